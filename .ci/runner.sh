@@ -14,7 +14,7 @@ while [ $# -gt 0 ]; do
 done
 
 # With CI set, a skip is a failure unless it matches this pattern: the limits of a machine that no installation can remove.
-allowed_skips='they need --long|Docker|docker compose|/dev/kmsg|requires root|allows no namespaces|strace is not permitted'
+allowed_skips='they need --long|Docker daemon|docker compose|/dev/kmsg|requires root|allows no namespaces|strace is not permitted'
 max_parallel=3
 results=$(mktemp -d)
 touch "$results"/{start,steps,skips,background}
@@ -33,7 +33,7 @@ is_selected() {
     started=$((started + 1))
 }
 
-# Runs a command, and records and prints its result: passed, skipped (in whole or in part), or FAILED.
+# Runs a command, and records and prints its result: passed, skipped (wholly or in part), or FAILED.
 run_step() {
     local name=$1 begun=$SECONDS result=passed output=$results/$started.log skips
     shift

@@ -28,8 +28,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let descriptors = protox::compile(FILES, ["."])?;
     let mut served = descriptors.clone();
-    // Reflection serves the comments. The positions of all other tokens would cost each replica 8
-    // MB.
+    // Source locations are kept only for comments, which gRPC reflection serves. The locations of
+    // all other tokens would use 8 MB of memory on each replica.
     for source in served.file.iter_mut().filter_map(|file| file.source_code_info.as_mut()) {
         source.location.retain(|at| {
             at.leading_comments.is_some()

@@ -5,7 +5,7 @@
 use crate::api::GpuMetrics;
 
 impl GpuMetrics {
-    /// Every reading is unknown.
+    /// GPU metrics in which every reading is unknown.
     pub const UNKNOWN: Self = Self {
         gpu_index: 0,
         temperature: -1,

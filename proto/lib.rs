@@ -21,7 +21,8 @@ pub mod frame;
 mod gpu_metrics;
 pub mod timestamp;
 
-/// Package `navarch`; the nesting follows the packages, which the generated code relies on.
+/// The `navarch` protobuf package. Modules are nested like the protobuf packages, because the
+/// generated code relies on that layout.
 #[allow(clippy::all, reason = "generated code")]
 pub mod navarch {
     tonic::include_proto!("navarch");

@@ -73,7 +73,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 const BASE: [&str; 3] = ["fleet", "host", "proto"];
 
-/// The complete dependencies of the crates that may not use all of [`BASE`].
+/// For each low-level crate that may not use all of [`BASE`], the complete list of allowed
+/// dependencies.
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("cluster", &["host", "proto"]),
     ("fleet", &["proto"]),
@@ -209,7 +210,7 @@ fn crates_depend_only_on_allowed_crates() {
 }
 
 #[test]
-fn no_crate_depends_on_the_facade() {
+fn no_workspace_crate_depends_on_the_top_level_navarch_crate() {
     for package in packages() {
         let depends = package.dependencies.iter().any(|dependency| dependency.name == "navarch");
         assert!(!depends, "{} must depend on the crates that it uses", package.name);
@@ -228,13 +229,13 @@ fn restricted_libraries_are_used_only_by_their_crates() {
 }
 
 #[test]
-fn fleet_depends_on_no_runtime_network_or_randomness() {
+fn fleet_crate_has_no_async_runtime_network_or_randomness_dependency() {
     for used in package("fleet").normal_dependencies() {
         assert!(!["tokio", "tonic", "rand"].contains(&used), "fleet must not depend on {used}");
     }
 }
 
-/// The manifest in `tests/support` explains why.
+/// The reason for this rule is documented in `tests/support/Cargo.toml`.
 #[test]
 fn testing_crate_lists_every_library_of_the_workspace() {
     let libraries = |package: &Package| -> BTreeSet<(String, Vec<String>)> {
@@ -249,7 +250,7 @@ fn testing_crate_lists_every_library_of_the_workspace() {
 }
 
 #[test]
-fn planted_bugs_are_in_no_default_build() {
+fn deliberately_injected_bugs_are_excluded_from_default_builds() {
     const FEATURE: &str = "planted-bugs";
     for package in packages() {
         let name = &package.name;

@@ -47,7 +47,8 @@ impl Drop for Process {
 
 impl Process {
     async fn start() -> Self {
-        // The port is released again, but the system is unlikely to reassign it this soon.
+        // The port is released before the server binds it, but the system is unlikely to reassign
+        // it this soon.
         let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let data = tempfile::tempdir().unwrap();
         let (address, peers) = (free(), free());
@@ -172,7 +173,7 @@ fn floods_of_frames() -> [Flood; 7] {
 }
 
 #[tokio::test]
-async fn floods_do_not_block_other_clients_or_exhaust_memory() {
+async fn request_floods_do_not_block_other_clients_or_exhaust_memory() {
     let process = Arc::new(Process::start().await);
     let before = process.peak();
     for Flood { name: flood, rounds, bytes } in

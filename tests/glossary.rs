@@ -22,7 +22,8 @@ const BANNED: &[(&[&str], &str)] = &[
 /// Names that must not be given to a type.
 const BANNED_TYPES: [&str; 8] = ["Told", "Seen", "Known", "Found", "Own", "Asked", "Whom", "Means"];
 
-/// Released names and stored texts that cannot change: a path prefix and a text on each line.
+/// Released names and stored texts that cannot change. Each line of the file has a path prefix and
+/// the text that is allowed under that path.
 const EXCEPTIONS: &str = include_str!("glossary_exceptions.txt");
 
 const EXTENSIONS: [&str; 9] = ["rs", "proto", "md", "py", "sh", "yaml", "toml", "js", "c"];

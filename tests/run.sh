@@ -21,6 +21,7 @@ if [ $# -gt 0 ]; then
     "${nextest[@]}" "$@" || status=1
 else
     cargo test --quiet --workspace --no-run || exit
+    echo "The tests run in two parts. nextest counts the tests of the other part as skipped."
     nice -n 19 "${nextest[@]}" --profile computing >"$scratch/computing" 2>&1 &
     "${nextest[@]}" --profile waiting || status=1
     cargo test --quiet --workspace --test 'embedded-*' || status=1

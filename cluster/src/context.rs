@@ -154,7 +154,7 @@ impl Context {
         });
     }
 
-    /// Subscribes to leader contact that follows a gap of more than one lease.
+    /// Subscribes to the first leader contact after each silence longer than one lease.
     pub(crate) fn leader_returns(&self) -> watch::Receiver<Option<Instant>> {
         self.leader_seen.subscribe()
     }
@@ -170,8 +170,9 @@ impl Context {
         self.config.timings.election_max
     }
 
-    /// Returns how long callers wait for a leader, which covers several elections. Callers then get
-    /// an error, because they may be able to reach a leader that this replica cannot.
+    /// Returns how long a call waits for a leader, which is long enough for several elections. The
+    /// call then fails, so that the client can try another replica that may be able to reach the
+    /// leader.
     pub(crate) fn leader_wait_limit(&self) -> Duration {
         self.lease() * LEADER_WAIT_LEASES
     }
@@ -272,13 +273,13 @@ impl Context {
     pub(crate) fn admit(&self, envelope: Option<&peer::Envelope>) -> Result<u64, Status> {
         let running = self.running().ok_or_else(|| {
             Status::failed_precondition(format!(
-                "replica {:?} with store {} has not joined a group",
+                "replica {:?} with store id {} has not joined a group",
                 self.config.name, self.store_id
             ))
         })?;
         let envelope =
             envelope.ok_or_else(|| Status::invalid_argument("the peer message has no envelope"))?;
-        // An uncommitted membership must not block the leader that would revert it.
+        // Only the committed membership counts, so a leader can revert an uncommitted change.
         let stored = self.committed_membership();
         let membership = stored.as_deref();
         let check = EnvelopeCheck {
@@ -313,7 +314,7 @@ impl EnvelopeCheck<'_> {
         let from = envelope.from.clone().unwrap_or_default();
         if from.cluster_id != self.identity.cluster_id {
             return Err(refuse(format!(
-                "this is cluster {}, the message is from cluster {}",
+                "this is cluster {}, but the message is from cluster {}",
                 self.identity.cluster_id, from.cluster_id
             )));
         }
@@ -321,7 +322,7 @@ impl EnvelopeCheck<'_> {
             || envelope.to_store_id != self.store_id
         {
             return Err(refuse(format!(
-                "this is replica {} with store {}, the message is for replica {} with store {}",
+                "this is replica {} (store id {}), but the message is for replica {} (store id {})",
                 self.identity.replica_id,
                 self.store_id,
                 envelope.to_replica_id,
@@ -331,15 +332,16 @@ impl EnvelopeCheck<'_> {
         match store_of(from.replica_id) {
             Some(store_id) if store_id == from.store_id => Ok(from.replica_id),
             Some(store_id) => Err(refuse(format!(
-                "replica {} has store {store_id} in this group, the message is from store {}; a replica that lost its data must be removed and added again",
+                "replica {} is registered with store id {store_id}, but the message is from \
+                 store id {}; a replica that lost its data must be removed and added again",
                 from.replica_id, from.store_id
             ))),
-            // The leader of a lagging replica may have been added after its membership.
+            // An unknown sender may be a leader that joined after this replica's last update.
             None if self.membership_index.is_none_or(|own| envelope.membership_index > own) => {
                 Ok(from.replica_id)
             }
             None => Err(refuse(format!(
-                "replica {} with store {} is not in this group",
+                "replica {} with store id {} is not in this group",
                 from.replica_id, from.store_id
             ))),
         }
@@ -377,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn only_current_or_newly_added_members_are_admitted() {
+    fn peer_messages_are_accepted_only_from_current_or_newly_added_raft_members() {
         let identity = GroupIdentity { cluster_id: "group".to_owned(), replica_id: 1 };
         let store_of = |id| (id == 2).then_some("two");
         let cases = [

@@ -1,8 +1,8 @@
 use std::{io, path::PathBuf};
 
 /// The recovery advice for a damaged data directory.
-const REJOIN: &str = "do not repair it in place: remove this replica from the group, empty its data directory, and \
-     start it again so that it joins as a new replica";
+const REJOIN: &str = "do not repair the data in place: remove this replica from the group, empty its data \
+     directory, and start it again so that it joins as a new replica";
 
 /// An error from opening or writing a replica's storage.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +54,8 @@ pub enum StoreError {
     },
     /// The directory belongs to another replica of the group.
     #[error(
-        "data directory {} belongs to replica {found}, this is replica {expected}: give each replica its own directory",
+        "data directory {} belongs to replica {found}, but this is replica {expected}: give each \
+         replica its own directory",
         directory.display()
     )]
     OtherReplica {
@@ -67,8 +68,8 @@ pub enum StoreError {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "data directory {} belongs to cluster {found}, this replica belongs to cluster {expected}: give it another \
-         directory",
+        "data directory {} belongs to cluster {found}, but this replica belongs to cluster \
+         {expected}: use another directory",
         directory.display()
     )]
     OtherCluster {

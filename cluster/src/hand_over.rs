@@ -31,7 +31,8 @@ pub(crate) async fn transfer_leadership(
     let target = choose_target(running, to, context.lease())?;
     let handing_over = TransferGuard::begin(context);
     let taken_over = async {
-        // A proposal that takes longer is stalled anyway, so the transfer does not wait.
+        // The transfer proceeds after the timeout, because a proposal that is still in flight by
+        // then is stalled anyway.
         let _ = context.clock.timeout(DRAIN, proposer.drained()).await;
         let triggered = running.raft.trigger().transfer_leader(target.0).await;
         triggered.map_err(|_| MembershipError::Stopping)?;
@@ -46,7 +47,9 @@ pub(crate) async fn transfer_leadership(
         Ok(result) => result,
         Err(_) => Err(MembershipError::BadTarget {
             id: target,
-            reason: "it did not take over in time; the group will hold an election".to_owned(),
+            reason: "the replica did not take over leadership in time; the group will hold an \
+                 election"
+                .to_owned(),
         }),
     };
     drop(handing_over);
@@ -97,8 +100,8 @@ fn choose_target(
             .max_by_key(|&id| matched(id))
             .map(ReplicaId)
             .ok_or_else(|| bad(own_id, "no other voter is reachable")),
-        Some(to) if !voters.any(|id| id == to.0) => Err(bad(to.0, "it is not a voter")),
-        Some(to) if !reachable(to.0) => Err(bad(to.0, "it is unreachable")),
+        Some(to) if !voters.any(|id| id == to.0) => Err(bad(to.0, "that replica is not a voter")),
+        Some(to) if !reachable(to.0) => Err(bad(to.0, "that replica is unreachable")),
         Some(to) => Ok(to),
     }
 }

@@ -24,13 +24,13 @@ use crate::{
 
 /// The lowest ID for an added replica. Lower IDs are reserved for the initial replicas.
 pub(crate) const FIRST_ADDED_ID: u64 = crate::config::MAX_INITIAL_REPLICAS as u64 + 1;
-/// The maximum lag at which a learner can be promoted. One batch closes this gap while the
-/// membership change commits.
+/// The maximum number of log entries by which a learner may lag and still be promoted. One append
+/// batch closes this gap while the membership change commits.
 const CAUGHT_UP_ENTRIES: u64 = 256;
 /// The interval between checks of a learner's replication progress.
 const PROGRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The interval between checks for a joint configuration left by a former leader. A normal voter
-/// change takes milliseconds.
+/// The interval between checks for an unfinished voter change (a Raft joint configuration) left by
+/// a former leader. A normal voter change takes milliseconds.
 const SETTLE_AFTER: Duration = Duration::from_secs(2);
 
 type WriteResult =
@@ -78,8 +78,8 @@ impl Membership {
                 name: name.to_owned(),
                 address: address.to_owned(),
                 reason: format!(
-                    "it was added as replica {id}, but could not be notified: {reason}; repeat \
-                     the command"
+                    "the replica was added with id {id}, but could not be notified: {reason}; \
+                     repeat the command"
                 ),
             }
         })?;
@@ -214,16 +214,17 @@ impl Membership {
         }
         if hello.formed {
             return Err(refused(format!(
-                "it already belongs to cluster {}; empty its data directory to move it to this \
-                 group",
+                "the replica already belongs to cluster {}; empty its data directory to move it \
+                 to this group",
                 identity.cluster_id
             )));
         }
         for (id, other) in stored.nodes() {
             if other.name == name || other.address == address {
                 return Err(refused(format!(
-                    "replica {id} already has that name or address, with a different store; if \
-                     its data is lost, remove it first: navarch replica remove {id}"
+                    "replica {id} already has that name or address, with a different store (data \
+                     directory); if its data is lost, remove it first: navarch replica remove \
+                     {id}"
                 )));
             }
         }
@@ -236,8 +237,8 @@ impl Membership {
         id: ReplicaId,
         deadline: Instant,
     ) -> Result<(), MembershipError> {
-        // The learner must have the entry that added it. In a short log, even an unresponsive
-        // learner has a small lag.
+        // The learner must have replicated the log entry that added it to the group. Lag alone is
+        // not enough, because in a short log even an unresponsive learner has a small lag.
         let named_at = index_of(&stored(running));
         let mut lag = u64::MAX;
         let caught_up = async {
@@ -287,7 +288,7 @@ impl Membership {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(MembershipError::Stopping),
             Err(_) => Err(MembershipError::Unknown {
-                reason: "it was not committed before the deadline".to_owned(),
+                reason: "the membership change was not committed before the deadline".to_owned(),
             }),
         }
     }
@@ -312,7 +313,7 @@ impl Membership {
                 let nothing_more = ChangeMembers::AddVoterIds(BTreeSet::new());
                 let deadline = context.clock.now() + SETTLE_AFTER;
                 let settled = self.change(&committed, nothing_more, deadline).await;
-                tracing::info!(?settled, "resumed an interrupted voter change");
+                tracing::info!(?settled, "resumed an interrupted change of the Raft voter set");
             }
         }
     }

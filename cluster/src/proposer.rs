@@ -36,11 +36,12 @@ type Answer = Result<Applied, ProposeError>;
 
 /// Batches proposals, so that each batch costs one Raft wakeup and one append on a quorum's disks.
 ///
-/// While a batch is in flight, the next one collects proposals until the first finishes, so batches
-/// grow with the load. If a batch takes longer than `proposal_linger`, several run concurrently.
-/// With no batch in flight, a new batch waits up to `BATCH_WAIT` to reach the size of the previous
-/// one, because clients that got their responses together send their next requests together. After
-/// a batch of one, a proposal is submitted immediately.
+/// While a batch is in flight, the next batch collects proposals, so batches grow with the load. If
+/// a batch takes longer than `proposal_linger`, several batches run concurrently.
+///
+/// When no batch is in flight, a new batch waits up to `BATCH_WAIT` to reach the previous batch's
+/// size, because clients that got their responses together send their next requests together. If
+/// the previous batch had a single proposal, the new batch is submitted immediately.
 pub(crate) struct Proposer {
     context: Arc<Context>,
     queue: mpsc::Sender<Proposal>,
@@ -86,8 +87,8 @@ impl Proposer {
         if payload.len() > proposal_bytes {
             return Err(ProposeError::TooLarge { bytes: payload.len(), limit: proposal_bytes });
         }
-        // A leadership transfer sets its flag and then reads the count, so this must count first
-        // and check the flag second.
+        // A leadership transfer sets its flag and then reads the in-flight count. To avoid a race,
+        // a proposal increments the count first and checks the flag second.
         let _counted = InFlightGuard::new(&self.in_flight);
         let leadership = *self.context.leadership.borrow();
         if !leadership.local || *self.context.handing_over.borrow() {
@@ -106,7 +107,7 @@ impl Proposer {
         match self.context.clock.timeout_at(deadline, answered).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(unknown("this replica stopped")),
-            Err(_) => Err(unknown("it was not committed before the deadline")),
+            Err(_) => Err(unknown("the proposal was not committed before the deadline")),
         }
     }
 
@@ -183,7 +184,7 @@ async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemap
     let mut results = match context.clock.timeout(SUBMIT_TIMEOUT, written).await {
         Ok(Ok(results)) => results.ready_chunks(answers.len()),
         Ok(Err(fatal)) => return answer_all(answers, &unknown(fatal.to_string())),
-        Err(_) => return answer_all(answers, &unknown("Raft did not accept it in time")),
+        Err(_) => return answer_all(answers, &unknown("Raft did not accept the proposal in time")),
     };
     context.raft_tasks.spawn("proposal batch", async move {
         let mut answers = answers.into_iter();
@@ -199,7 +200,8 @@ async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemap
                 Responder::send_all(answers.by_ref().take(ready.len()).zip(ready));
             }
         };
-        // Raft responds only after it reaches a quorum again, which may never happen.
+        // Raft responds to a proposal only once it reaches a quorum again, which may never happen,
+        // so the wait also ends when the leader's lease expires.
         let why = tokio::select! {
             biased;
             () = answering => "Raft stopped",
@@ -228,7 +230,7 @@ fn refusal(error: &ClientWriteError<TypeConfig>) -> ProposeError {
             ProposeError::NotLeader { leader: forward.leader_id.map(ReplicaId) }
         }
         ClientWriteError::LogEntryDiscarded(_) => {
-            unknown("another leader took over before it was committed")
+            unknown("another leader took over before the proposal was committed")
         }
         // These errors apply only to membership changes, which do not use the proposer.
         ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_) => {

@@ -136,8 +136,8 @@ impl GroupStart {
                 Err(StartError::WrongData {
                     path: config.data_dir.clone(),
                     reason: format!(
-                        "it belongs to replica {name:?}, but this replica is {:?}; give each \
-                         replica its own directory",
+                        "the directory belongs to replica {name:?}, but this replica is {:?}; \
+                         give each replica its own directory",
                         config.name
                     ),
                 })
@@ -249,7 +249,8 @@ fn raft_config(config: &ReplicaConfig, identity: &GroupIdentity) -> Config {
         // A leader that can send but not receive pauses periodically, so that the followers can
         // elect a replacement.
         quorum_loss_probe_interval: Some(millis(timings.election_max * 2)),
-        // The backoff starts short to reconnect quickly, and grows to keep a dead peer cheap.
+        // The backoff starts short to reconnect quickly, and grows to limit attempts to reach a
+        // dead replica.
         backoff: "20ms 40ms 80ms ...500ms".to_owned(),
         ..Config::default()
     }

@@ -49,9 +49,9 @@ fn removed_by_own_log(running: &Running) -> bool {
         && committed.get_node(&running.identity.replica_id).is_none()
 }
 
-/// Returns whether `membership` is recent enough to show if replica `id` was removed. An added
-/// replica's ID encodes the index of the membership it was added to. Older memberships, such as one
-/// in a snapshot, omit the replica without implying removal.
+/// Returns whether `membership` is recent enough to show that replica `id` was removed. The ID of
+/// an added replica encodes the log index of the membership that it was added to. An older
+/// membership, such as one in a snapshot, omits the replica only because it had not been added yet.
 fn covers_replica(membership: &StoredMembership, id: u64) -> bool {
     let added_to = id.checked_sub(FIRST_ADDED_ID);
     membership.log_id().is_some_and(|log_id| added_to.is_none_or(|before| log_id.index > before))
@@ -61,7 +61,8 @@ async fn removed_by_others(context: &Context, running: &Running) -> bool {
     let Some(known) = context.membership() else {
         return false;
     };
-    // Until its log lists this replica, it cannot distinguish older from newer memberships.
+    // A replica that is not yet listed in its log's membership cannot determine whether a peer's
+    // membership is older or newer than its addition to the group.
     if known.get_node(&running.identity.replica_id).is_none() {
         return false;
     }
@@ -90,7 +91,7 @@ mod tests {
 
     /// A snapshot from before a replica was added must not look like its removal.
     #[test]
-    fn membership_covers_only_replicas_added_before_it() {
+    fn raft_membership_can_show_removal_only_of_replicas_added_before_its_log_index() {
         let at = |index: Option<u64>| {
             let log_id = index.map(|index| LogId::new(LeaderId::new(1, 1), index));
             StoredMembership::new(log_id, Membership::default())

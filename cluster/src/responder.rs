@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn send_all_reaches_each_caller_despite_dropped_receivers_and_runtimes() {
+    fn batched_responses_reach_live_callers_when_other_callers_or_runtimes_are_gone() {
         let runtimes = [(); 3].map(|()| Builder::new_current_thread().build().unwrap());
         let channels =
             (0..9).map(|number| runtimes[number % 3].block_on(async { Responder::channel() }));

@@ -11,7 +11,8 @@ use crate::{
     vitals::Vitals,
 };
 
-/// The minimum contact limit. Shorter gaps between responses are normal on a busy host.
+/// The minimum time without a response before a replica counts as unreachable. Shorter gaps between
+/// responses are normal on a busy host.
 const MIN_CONTACT_LIMIT: Duration = Duration::from_secs(2);
 
 /// One replica's view of the group.
@@ -41,8 +42,9 @@ pub struct GroupStatus {
     pub level_hold: LevelHold,
     /// Statistics on this replica's log syncs since startup.
     pub log_syncs: LogSyncs,
-    /// Time since the last contact with the leader, or, without a leader, since this replica last
-    /// knew one, itself included. `None` on the leader, and if no leader was ever known.
+    /// Time since the last contact with the leader. If there is no leader, the time since this
+    /// replica last knew of a leader, which may have been itself. `None` on the leader, and if no
+    /// leader was ever known.
     pub leader_contact: Option<Duration>,
     /// All replicas in the latest membership, ordered by ID.
     pub replicas: Vec<ReplicaStatus>,
@@ -126,7 +128,8 @@ fn leader_contact(context: &Context, leadership: Leadership) -> Option<Duration>
     match leadership.leader {
         Some(_) if leadership.local => None,
         Some(_) => context.leader_contact(),
-        // The last message from another leader is older by the time for which this replica led.
+        // The time of the last leader message is not used here, because it would wrongly include
+        // any period in which this replica was itself the leader.
         None => context.leader_known.borrow().map(|known| context.clock.now().since(known)),
     }
 }

@@ -11,9 +11,9 @@ const MAX_SKEW_MS: u64 = 10_000;
 const TIE_BREAK_WAIT: Duration = Duration::from_millis(300);
 
 /// Returns the lower median of the wall clocks of a majority of voters, in milliseconds since the
-/// Unix epoch, so that one jumping clock has no effect.
+/// Unix epoch, so that a single wrong clock has no effect.
 ///
-/// If the clocks disagree, the remaining voters are included to break the tie. Otherwise a group
+/// If those clocks disagree, the remaining voters are included to break the tie. Otherwise, a group
 /// formed by a replica whose clock is a year behind would start in the past, and all its tokens
 /// would expire under the next leader.
 pub(crate) async fn majority_wall_clock(
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_outlier_clock_does_not_move_the_median() {
+    fn one_replica_with_a_wrong_clock_does_not_change_the_median_wall_clock_time() {
         assert_eq!(lower_median(vec![]), None);
         assert_eq!(lower_median(vec![7]), Some(7));
         assert_eq!(lower_median(vec![3_600_000, 5]), Some(5));

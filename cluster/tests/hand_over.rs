@@ -52,7 +52,7 @@ impl Network for CountingNetwork {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_leader_skips_log_search_for_voters_with_matching_logs() {
+async fn new_leader_skips_log_probing_for_voters_whose_logs_match_its_own() {
     let mut setups = setups(&["a", "b", "c"]);
     let sent = Arc::<AtomicU64>::default();
     for setup in &mut setups {
@@ -86,9 +86,9 @@ async fn new_leader_skips_log_search_for_voters_with_matching_logs() {
         all_have(&replicas, ENTRIES + turn).await;
         least = least.min((sent.load(Ordering::Relaxed) - before) / ENTRY_BYTES as u64);
     }
-    // A follower gets up to eight entries, plus eight if its vote arrived late. A binary search
-    // costs eight entries for each of five steps, and is still needed for a follower whose vote
-    // arrives last.
+    // The new leader sends a follower up to eight entries, plus eight more if the follower's vote
+    // arrived late. The follower whose vote arrives last may still need a binary search for the
+    // last shared entry, which costs five steps of eight entries.
     assert!(least <= 40, "at least {least} entries were sent per leadership transfer");
 }
 

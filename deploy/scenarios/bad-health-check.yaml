@@ -19,11 +19,11 @@ timeline:
   - {at: 3h, revive: {pool: training}}
   - {at: 3h10m, uncordon: {pool: training}}
 assertions:
-  - name: the check marks every machine
+  - name: the faulty check marks every machine unhealthy
     at: 30m
     within: 10m
     pool: {name: training, healthy: 0}
-  - name: in the end all serve again
+  - name: all ten machines are healthy again after the uncordon
     at: 3h10m
     within: 30m
     pool: {name: training, size: 10, healthy: 10}

@@ -28,29 +28,29 @@ timeline:
   - at: 10m
     load: {pool: training, to: 10, over: 1m}
 assertions:
-  - name: both pools come up
+  - name: the training pool starts with four healthy machines
     at: 0s
     within: 2m
     pool: {name: training, size: 4, healthy: 4}
-  - name: the second pool comes up too
+  - name: the inference pool starts with two healthy machines
     at: 0s
     within: 2m
     pool: {name: inference, healthy: 2}
-  - name: load makes the pool grow to its maximum
+  - name: the training pool grows to its maximum under load
     at: 3m
     within: 6m
     pool: {name: training, target: 8, healthy: 8}
-  - name: the pool next to it stays as it is
+  - name: the inference pool keeps its size
     at: 3m
     throughout: 17m
     pool: {name: inference, target: 2, size: 2, healthy: 2}
-  - name: without load it shrinks to its minimum
+  - name: the training pool shrinks to its minimum when the load drops
     at: 10m
     within: 9m
     pool: {name: training, target: 4, size: 4}
   - lost_nodes: 0
   - replacements: 0
-  - name: as many machines as were needed, and no more
+  - name: only the ten machines that are needed are launched
     machines_bought: 10
   - peak: {pool: training, max: 8}
   - nothing_bought_twice: true

@@ -45,10 +45,10 @@ assertions:
     at: 5m
     within: 5m
     pool: {name: training, target: 6, healthy: 6}
-  - name: with what the first refuses
+  - name: the second provider supplies the three machines that the first cannot
     at: 10m
     instances: {provider: second, pool: training, count: 3}
-  - name: the refusal is remembered
+  - name: launches at the first provider back off after its capacity error
     at: 5m
     within: 1m
     event: {kind: capacity-backoff, subject: provider/first}
@@ -56,11 +56,11 @@ assertions:
     at: 12m
     within: 8m
     pool: {name: training, size: 6, healthy: 6}
-  - name: the first one has capacity again
+  - name: the pool grows to ten machines after the outage ends
     pool: {name: training, size: 10, healthy: 10}
-  - name: and its machines are preferred again
+  - name: the first provider is preferred again after the outage ends
     instances: {provider: first, count: {min: 5}}
-  - name: never more than the second provider has
+  - name: the second provider ends with at most five machines
     instances: {provider: second, count: {max: 5}}
   - peak: {pool: training, max: 12}
   - nothing_bought_twice: true

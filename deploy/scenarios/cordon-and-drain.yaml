@@ -27,15 +27,15 @@ assertions:
   - name: two nodes are cordoned
     at: 3m
     event: {kind: node-cordoned, count: 2}
-  - name: one is drained
+  - name: one node is drained
     at: 5m
     within: 3m
     event: {kind: node-drained, count: 1}
-  - name: the pool stays as it is meanwhile
+  - name: the pool keeps its size while nodes are cordoned or drained
     at: 2m
     throughout: 13m
     pool: {name: training, target: 6, size: 6}
-  - name: all work again
+  - name: the cordoned and drained nodes are uncordoned
     event: {kind: node-uncordoned, count: {min: 2, max: 3}}
   - machines_bought: 6
   - replacements: 0

@@ -10,15 +10,15 @@ config:
 timeline:
   - {at: 20m, fail: {pool: training, nodes: 1, how: xid, xid: 95, mended_by: replace}}
 assertions:
-  - name: the agent tries the reset and the restart
+  - name: the agent tries a GPU reset and a reboot
     at: 20m
     within: 5m
     event: {kind: command-finished, count: 2}
-  - name: then another machine takes its place
+  - name: the machine is terminated after both repairs fail
     at: 25m
     within: 30m
     event: {kind: instance-terminated, count: 1}
-  - name: and everything serves
+  - name: the pool has four healthy machines after the replacement
     at: 1h
     throughout: 1h
     pool: {name: training, size: 4, healthy: 4}

@@ -30,7 +30,7 @@ assertions:
   - at: 0s
     within: 2m
     pool: {name: training, healthy: 4}
-  - name: the policy calls the node unhealthy at once
+  - name: the policy marks the node unhealthy immediately
     at: 3m
     within: 5s
     pool: {name: training, healthy: 3}
@@ -38,17 +38,17 @@ assertions:
     at: 3m
     within: 11m
     pool: {name: training, size: 4, healthy: 4}
-  - name: by one machine
+  - name: the fatal XID causes exactly one replacement
     at: 14m
     replacements: 1
-  - name: a recoverable XID replaces nothing
+  - name: a recoverable XID causes no replacement
     at: 18m
     replacements: 1
-  - name: a failing check does
+  - name: a failing health check causes a second replacement
     at: 18m
     within: 11m
     replacements: 2
-  - name: and the pool is whole again
+  - name: the pool ends with four healthy machines
     pool: {name: training, target: 4, size: 4, healthy: 4}
   - machines_bought: 6
   - lost_nodes: 0

@@ -19,17 +19,17 @@ assertions:
     at: 20m
     within: 5m
     event: {kind: command-finished, count: 1}
-  - name: and the node is back
+  - name: the node returns to service after the reset
     at: 25m
     pool: {name: training, size: 4, healthy: 4}
-  - name: after a reset and a restart no machine was launched
+  - name: the reset and the reboot cause no additional launch
     at: 1h20m
     machines_bought: 5
-  - name: the third fault costs the machine
+  - name: the machine is terminated after its third fault
     at: 1h30m
     within: 1h
     event: {kind: instance-terminated, count: 1}
-  - name: in the end everything serves
+  - name: the replacement machine stays healthy
     at: 3h
     throughout: 1h
     pool: {name: single, size: 1, healthy: 1}

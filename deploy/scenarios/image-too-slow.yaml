@@ -20,14 +20,14 @@ timeline:
         pools:
           training: {provider: cloud, instance_type: h100-8x, region: eu, min_nodes: 2, max_nodes: 4}
 assertions:
-  - name: a few machines are paid for, and not twelve an hour
+  - name: at most eight machines are launched in the first two hours
     at: 2h
     machines_bought: {max: 8}
-  - name: the journal says that the next one waits
+  - name: the event log records a launch backoff
     at: 0s
     within: 1h
     event: {kind: launch-backoff}
-  - name: with a longer time-out the pool comes up
+  - name: the pool becomes healthy once the timeout is longer
     at: 2h
     within: 2h
     pool: {name: training, size: 2, healthy: 2}

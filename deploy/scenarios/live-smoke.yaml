@@ -37,29 +37,29 @@ timeline:
   - at: 50s
     fail: {pool: training, nodes: 1, how: silent}
 assertions:
-  - name: the pool comes up, from the provider that is preferred
+  - name: the preferred provider supplies the first two machines
     at: 0s
     within: 15s
     instances: {provider: first, pool: training, count: 2}
-  - name: and works
+  - name: the first two machines become healthy
     at: 0s
     within: 15s
     pool: {name: training, target: 2, size: 2, healthy: 2}
-  - name: with load it grows, from the other provider
+  - name: the second provider supplies two more machines under load
     at: 16s
     within: 34s
     instances: {provider: second, pool: training, count: 2}
-  - name: up to its maximum
+  - name: the pool grows to its maximum
     at: 16s
     within: 34s
     pool: {name: training, target: 4, healthy: 4}
-  - name: a machine that falls silent is replaced
+  - name: a machine that stops sending heartbeats is replaced
     at: 51s
     within: 39s
     machines_bought: 5
-  - name: so that the pool is whole again
+  - name: the pool ends with four healthy machines
     pool: {name: training, target: 4, size: 4, healthy: 4}
-  - name: all that was missing came from the other provider
+  - name: the second provider supplies the machines launched during the outage
     instances: {provider: second, count: {min: 2, max: 3}}
   - peak: {pool: training, max: 4}
   - nothing_bought_twice: true

@@ -20,11 +20,11 @@ timeline:
   - {at: 23m, pause: {pool: training}}
   - {at: 1h20m, resume: {pool: training}}
 assertions:
-  - name: the unhealthy machine is still there
+  - name: the unhealthy machine is not terminated while the pool is paused
     at: 30m
     throughout: 45m
     instances: {provider: cloud, pool: training, count: 9}
-  - name: afterwards it is terminated
+  - name: the unhealthy machine is terminated after the pool is resumed
     at: 1h20m
     within: 30m
     pool: {name: training, size: 8, healthy: 8}

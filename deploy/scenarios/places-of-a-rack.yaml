@@ -18,15 +18,15 @@ timeline:
   - {at: 1h30m, scale: {pool: training, nodes: 8, hold: 4h}}
   - {at: 2h, cloud_fault: {provider: rack, kind: odd-listing}}
 assertions:
-  - name: agents that name another provider are those of the machines
+  - name: agents that report another provider name are matched to their machines
     at: 0s
     within: 10m
     pool: {name: training, size: 4, healthy: 4}
-  - name: machines in places of earlier ones serve
+  - name: machines that reuse the IDs of terminated machines become healthy
     at: 1h30m
     within: 10m
     pool: {name: training, size: 8, healthy: 8}
-  - name: and go on while the listings are odd
+  - name: the machines stay healthy while the provider returns unusual listings
     at: 2h
     throughout: 2h
     pool: {name: training, size: 8, healthy: 8}

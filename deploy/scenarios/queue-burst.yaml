@@ -26,22 +26,22 @@ assertions:
   - at: 0s
     within: 2m
     pool: {name: batch, target: 2, healthy: 2}
-  - name: as many nodes as the jobs fill
+  - name: the pool grows to the twelve nodes that the jobs need
     at: 5m
     within: 3m
     pool: {name: batch, target: 12, healthy: 12}
-  - name: no more than the maximum
+  - name: the pool stops growing at its maximum
     at: 10m
     within: 4m
     pool: {name: batch, target: 20, healthy: 20}
-  - name: fewer when the queue gets shorter
+  - name: the pool shrinks when the queue gets shorter
     at: 20m
     within: 5m
     pool: {name: batch, target: 4, size: 4}
-  - name: the minimum stays
+  - name: the pool keeps its minimum size when the queue is empty
     pool: {name: batch, target: 2, size: 2, healthy: 2}
   - machines_bought: 20
   - peak: {pool: batch, max: 20}
-  - name: a burst costs what it costs
+  - name: the run costs at most 200 dollars
     spending: {max: 200}
   - nothing_bought_twice: true

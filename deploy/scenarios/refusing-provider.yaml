@@ -18,11 +18,11 @@ timeline:
   - {at: 25m, scale: {pool: training, nodes: 5, hold: 2h}}
   - {at: 1h20m, cloud_fault_ends: {provider: ours}}
 assertions:
-  - name: the pool has what it was scaled to, while the first provider refuses
+  - name: the pool reaches its target while the first provider rejects requests
     at: 25m
     within: 15m
     pool: {name: training, size: 5, healthy: 5}
-  - name: it keeps that
+  - name: the pool keeps its five healthy machines
     at: 45m
     throughout: 1h15m
     pool: {name: training, size: 5, healthy: 5}

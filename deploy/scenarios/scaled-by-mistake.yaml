@@ -12,7 +12,7 @@ timeline:
   - {at: 5m, scale: {pool: training, nodes: 200}}
   - {at: 5m10s, scale: {pool: training, nodes: 20}}
 assertions:
-  - name: the pool comes to the corrected size
+  - name: the pool reaches the corrected size
     at: 6m
     within: 15m
     pool: {name: training, size: 20, healthy: 20}

@@ -33,27 +33,27 @@ timeline:
   - {at: 12h, load: {pool: office, to: 50, over: 10m}}
   - {at: 17h, load: {pool: office, to: 5, over: 30m}}
 assertions:
-  - name: at night one machine
+  - name: the pool has one machine at night
     at: 10m
     throughout: 7h
     pool: {name: office, target: 1, size: 1, healthy: 1}
-  - name: at eight there are four
+  - name: the pool grows to four machines at eight in the morning
     at: 8h
     within: 10m
     pool: {name: office, target: 4, healthy: 4}
-  - name: load of the morning fills the window
+  - name: the morning load grows the pool to between eight and twelve machines
     at: 9h
     within: 2h30m
     pool: {name: office, target: {min: 8, max: 12}, healthy: {min: 8}}
-  - name: in the evening the machines are terminated
+  - name: the pool shrinks to at most two machines in the evening
     at: 18h
     within: 4h
     pool: {name: office, target: {max: 2}, size: {max: 2}}
-  - name: the night is quiet
+  - name: the pool stays at one or two machines late at night
     at: 23h
     throughout: 1h
     pool: {name: office, size: {min: 1, max: 2}}
-  - name: a day costs no more than half of twelve machines all day
+  - name: the day costs at most half as much as running twelve machines all day
     spending: {max: 288}
   - lost_nodes: 0
   - peak: {pool: office, max: 12}

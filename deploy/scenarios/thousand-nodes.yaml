@@ -28,20 +28,20 @@ timeline:
   - at: 9m
     fail: {pool: training, nodes: 5, how: xid, xid: 79, mended_by: replace}
 assertions:
-  - name: a thousand machines in five minutes
+  - name: a thousand machines are healthy within five minutes
     at: 0s
     within: 5m
     pool: {name: training, size: 1000, healthy: 1000}
-  - name: from both providers
+  - name: each provider supplies about half of the machines
     at: 5m
     instances: {provider: south, count: {min: 450, max: 550}}
-  - name: all that failed is replaced
+  - name: every failed machine is replaced
     at: 9m
     within: 20m
     pool: {name: training, size: 1000, healthy: 1000}
-  - name: silent and vanished nodes are lost, the others are not
+  - name: only silent and vanished nodes are marked as lost
     lost_nodes: {min: 10, max: 20}
-  - name: one machine for each that failed
+  - name: exactly one replacement is launched for each failed machine
     machines_bought: 1025
   - peak: {pool: training, max: 1050}
   - nothing_bought_twice: true

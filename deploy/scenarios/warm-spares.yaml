@@ -15,19 +15,19 @@ timeline:
   - {at: 30m, scale: {pool: training, nodes: 8}}
   - {at: 45m, scale: {pool: training, nodes: 6}}
 assertions:
-  - name: spares wait
+  - name: no spare is activated before a failure
     at: 9m
     event: {kind: spare-activated, count: 0}
-  - name: one steps in within seconds of a verdict
+  - name: a spare is activated within seconds of a fatal XID
     at: 10m5s
     event: {kind: spare-activated, count: 1}
-  - name: and one within a heartbeat time-out and 5 s of a death
+  - name: a second spare is activated within the heartbeat timeout plus 5 s after a node goes silent
     at: 20m35s
     event: {kind: spare-activated, count: 2}
-  - name: the full pool is whole
+  - name: the tuning pool keeps three healthy machines
     at: 20m35s
     throughout: 30m
     pool: {name: tuning, size: 3, healthy: 3}
-  - name: the scale-down leaves the spares
+  - name: the training pool keeps its spares after scaling down
     pool: {name: training, target: 6, size: 8, healthy: 8}
   - nothing_bought_twice: true

@@ -18,15 +18,15 @@ config:
         schedule:
           - {days: [monday, tuesday, wednesday, thursday, friday], start: 8, end: 18, min_nodes: 6, max_nodes: 10}
 assertions:
-  - name: on Friday afternoon there are six machines
+  - name: the pool has six machines on Friday afternoon
     at: 0s
     within: 10m
     pool: {name: office, size: 6, healthy: 6}
-  - name: none is paid for on Friday evening
+  - name: the pool shrinks to zero machines on Friday evening
     at: 6h
     within: 1h
     pool: {name: office, size: 0}
-  - name: nor at night
+  - name: the pool stays empty at night
     at: 8h
     throughout: 4h
     pool: {name: office, size: 0}

@@ -75,7 +75,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Runs the scenario. Each step prints the fleet time that it took.
+/// Runs the scenario. Each step prints the simulated time that it took.
 async fn run_scenario(
     simulation: &mut Simulation,
     jobs: &Jobs,

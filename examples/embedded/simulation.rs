@@ -15,7 +15,7 @@ use navarch::{
 
 use crate::racks::{Racks, agent_labels};
 
-/// The fleet time that passes per step. It must be shorter than the heartbeat timeout.
+/// The simulated time that passes per step. It must be shorter than the heartbeat timeout.
 const STEP: Duration = Duration::from_secs(15);
 
 /// Simulated agents for the machines in the racks, driven by a fake clock.
@@ -89,8 +89,8 @@ impl Simulation {
         self.pool().await.map(drop)
     }
 
-    /// Advances fleet time by `duration`, in steps. The calls between steps give Raft and the disk
-    /// real time to work, but the effects of one step may still appear only after a later one.
+    /// Advances simulated time by `duration`, in steps. The API calls between steps give Raft and
+    /// the disk real time to work, but a step's effects may still appear only after a later step.
     pub(crate) async fn pass(&mut self, duration: Duration) -> Result<(), Box<dyn Error>> {
         let mut left = duration;
         while !left.is_zero() {
@@ -105,7 +105,7 @@ impl Simulation {
         Ok(())
     }
 
-    /// Advances time until `condition` is true. Fails after `limit` of fleet time.
+    /// Advances time until `condition` is true. Fails after `limit` of simulated time.
     pub(crate) async fn until(
         &mut self,
         what: &str,

@@ -111,10 +111,13 @@ fn driver(
         Ok(gpus) if gpus.is_empty() && expected == 0 => {
             (HealthStatus::Healthy, "no GPUs, none expected".to_owned())
         }
-        Ok(gpus) if gpus.is_empty() => {
-            (HealthStatus::Unhealthy, format!("no driver for {expected} expected GPUs"))
+        Ok(gpus) if gpus.is_empty() => (
+            HealthStatus::Unhealthy,
+            format!("no GPU driver found, but {expected} GPUs are expected"),
+        ),
+        Ok(gpus) => {
+            (HealthStatus::Healthy, format!("{source} reports metrics for {} GPUs", gpus.len()))
         }
-        Ok(gpus) => (HealthStatus::Healthy, format!("{source} responds for {} GPUs", gpus.len())),
         Err(error) => (HealthStatus::Unhealthy, error.to_string()),
     }
 }
@@ -176,7 +179,7 @@ mod tests {
     #[case(gpus(0), 8, HealthStatus::Unhealthy, HealthStatus::Unhealthy)]
     #[case(hung(), 8, HealthStatus::Unhealthy, HealthStatus::Unhealthy)]
     #[case(hung(), 0, HealthStatus::Healthy, HealthStatus::Unhealthy)]
-    fn boot_and_nvml_checks_compare_found_with_expected_gpus(
+    fn boot_and_nvml_health_checks_compare_detected_gpu_count_with_expected_count(
         #[case] sample: Result<Vec<GpuMetrics>, GpuError>,
         #[case] expected: usize,
         #[case] boot_status: HealthStatus,
@@ -206,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn xid_check_reports_unavailable_sources_and_dropped_events() {
+    fn xid_health_check_reports_unreadable_driver_events_or_kernel_log_and_dropped_events() {
         use HealthStatus::{Healthy, Unknown};
         let denied = || "permission denied".to_owned();
         let table = [

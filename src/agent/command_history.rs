@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_respects_character_boundaries() {
+    fn command_output_is_truncated_at_a_utf8_character_boundary() {
         let text = truncate(format!("x{}", "ä".repeat(MAX_TEXT)));
         assert_eq!(text.len(), MAX_TEXT - 1);
     }

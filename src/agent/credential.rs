@@ -95,9 +95,10 @@ impl Credential {
     pub(super) fn set_secret_accepted(&self, is_accepted: bool) {
         let Some(node_secret) = &self.node_secret else { return };
         if is_accepted && let Err(error) = node_secret.files.keep_offered() {
-            // This failure is harmless: after a restart, the same secret is tried after the startup
-            // token.
-            tracing::warn!(%error, "failed to rename the file of the accepted node secret");
+            // A failed rename is harmless. After a restart, the agent tries the startup token and
+            // then the same secret again.
+            tracing::warn!(%error, "the group accepted the new node secret, but its file could not be renamed; the \
+                 secret will be offered again after a restart");
         }
         node_secret.write(|current| current.is_accepted = is_accepted);
     }

@@ -131,7 +131,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(30);
 
     #[tokio::test]
-    async fn outcome_contains_stdout_stderr_and_exit_status() {
+    async fn diagnostic_result_contains_stdout_stderr_and_exit_status() {
         let good = shell("echo fine; echo note >&2", LONG).await;
         assert_eq!((good.succeeded, &*good.output, &*good.error), (true, "fine\n", "note\n"));
         let bad = shell("echo trouble >&2; exit 3", LONG).await;
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn diagnostic_gets_command_id_but_not_agent_environment() {
+    async fn diagnostic_process_receives_the_command_id_but_not_the_agents_environment_variables() {
         let outcome = shell("env; pwd", LONG).await;
         assert!(outcome.output.contains("NAVARCH_COMMAND_ID=command-7\n"), "{}", outcome.output);
         assert!(outcome.output.ends_with("\n/\n"), "{}", outcome.output);

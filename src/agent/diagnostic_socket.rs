@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn socket_response_succeeds_only_if_last_line_is_exit_zero() {
+    fn diagnostic_over_socket_succeeds_only_if_last_response_line_is_exit_0() {
         let good = outcome("GPU 0 was reset\nAll done.\nexit 0\n");
         assert_eq!((good.succeeded, &*good.output), (true, "GPU 0 was reset\nAll done."));
         assert!(outcome("exit 0\n").succeeded);

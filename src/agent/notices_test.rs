@@ -49,7 +49,7 @@ fn reader(url: &str) -> Reader<'_> {
 }
 
 #[tokio::test]
-async fn aws_spot_interruptions_and_scheduled_events_become_notices() {
+async fn aws_spot_interruptions_and_scheduled_events_are_parsed_from_instance_metadata() {
     let (answers, url) = service().await;
     let mut reader = reader(&url);
     assert_eq!(reader.poll(Cloud::Aws, 0).await, Ok(Vec::new()), "nothing is planned");
@@ -78,7 +78,7 @@ async fn aws_spot_interruptions_and_scheduled_events_become_notices() {
 
 /// Live migration must not produce a notice, because the machine would be replaced needlessly.
 #[tokio::test]
-async fn gcp_notice_time_is_stable_across_polls() {
+async fn time_of_gcp_interruption_notice_does_not_change_between_metadata_polls() {
     let (answers, url) = service().await;
     let mut reader = reader(&url);
     let set = |preempted, event| {

@@ -71,8 +71,8 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
         if is_forgotten && !wait_for_turn(shared, last).await {
             return;
         }
-        // An update keeps the inventory: a GPU that has failed since must stay on record for its
-        // repair or quarantine.
+        // When an existing registration is updated, the earlier GPU list is resent, so that a GPU
+        // that has since failed stays on record for its repair or quarantine.
         let gpus = if is_forgotten { Vec::new() } else { std::mem::take(&mut registered.gpus) };
         let mut backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
         registered = loop {
@@ -86,8 +86,8 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
     }
 }
 
-/// Waits until a slow-starting driver lists the GPUs, or until the reason that blocks a repair
-/// changes.
+/// Waits until the last registration is outdated: either a slow-starting driver now lists the GPUs,
+/// or the error that blocks a repair has changed.
 async fn until_outdated(shared: &Shared, registered: &Registered) {
     loop {
         shared.clock.sleep(COMPARE_EVERY).await;
@@ -105,7 +105,7 @@ async fn until_outdated(shared: &Shared, registered: &Registered) {
 /// Delays re-registration, so that a node registers at most once per heartbeat interval. Returns
 /// `false` if the agent stops first.
 async fn wait_for_turn(shared: &Shared, last: Instant) -> bool {
-    tracing::warn!(node = shared.config.node_id, "the group does not know this node");
+    tracing::warn!(node = shared.config.node_id, "the control plane has no record of this node");
     let Settings { heartbeat: interval, register_after, .. } = shared.settings();
     let since = shared.clock.now().since(last);
     let spread = || jittered(interval.min(MAX_JITTER), 0.0);

@@ -75,7 +75,7 @@ pub(super) async fn execute(
     let is_pending = until_idle(shared, command, elapsed).await;
     shared.set_repair_wait(None);
     if !is_pending {
-        return Outcome::failed("canceled: the node is back in service");
+        return Outcome::failed("the repair was canceled because the node is back in service");
     }
     shared.resets_gpus.store(true, Ordering::Release);
     if let Err(error) = shared.probe.release().await {
@@ -118,11 +118,16 @@ async fn until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -
         }
         match &processes {
             _ if processes == last => {}
-            Ok(busy) => tracing::info!(command = id, busy, "the GPUs are in use: waiting"),
+            Ok(busy) => tracing::info!(
+                command = id,
+                busy,
+                "the GPUs are in use; waiting for their processes to exit before the repair"
+            ),
             Err(error) => tracing::warn!(
                 command = id,
                 %error,
-                "the GPU processes are unknown: waiting until the drain's deadline; see `navarch explain node`"
+                "cannot list the processes that use the GPUs; delaying the repair until the \
+                 drain's deadline; see `navarch explain node`"
             ),
         }
         shared.set_repair_wait(processes.as_ref().err().map(ToString::to_string));
@@ -137,8 +142,8 @@ fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
     let Some(fault) = shared.probe.source().driver_fault() else { return false };
     let by_group = shared.settings().expected_gpus.max(gpus(command, "expected_gpus"));
     let expected = match fault.kind {
-        // The provider's count does not apply without the library: a container may have been given
-        // no GPUs.
+        // If the driver library is not installed, the provider's GPU count is ignored, because the
+        // agent may run in a container that was given no GPUs.
         DriverFaultKind::NotInstalled => gpus(command, "gpus"),
         DriverFaultKind::NotRunning => gpus(command, "gpus").max(by_group),
         DriverFaultKind::VersionMismatch => 1,
@@ -173,8 +178,8 @@ async fn wait_for_gpus(shared: &Shared, command: &NodeCommand) -> Result<String,
                 return Ok(format!("no GPUs are expected ({error})"));
             }
             Ok(found) => {
-                // A working source with no GPUs is simulated, so the provider's GPU count does not
-                // apply.
+                // Only a simulated GPU source succeeds with an empty GPU list, so the provider's
+                // GPU count is ignored in that case.
                 let by_group = if found.is_empty() { 0 } else { gpus(command, "expected_gpus") };
                 let expected = shared.config.expected_gpus.unwrap_or(had.max(by_group));
                 if found.len() >= expected {

@@ -39,7 +39,7 @@ impl SecretFiles {
         self.make(OFFERED).map(|secret| (secret, false))
     }
 
-    /// Marks the offered secret as accepted by renaming its file.
+    /// Marks the secret that the agent offered at registration as accepted, by renaming its file.
     pub(super) fn keep_offered(&self) -> io::Result<()> {
         match fs::rename(self.0.join(OFFERED), self.0.join(ACCEPTED)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

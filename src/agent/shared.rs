@@ -79,8 +79,8 @@ pub(super) struct Settings {
     pub(super) heartbeat: Duration,
     pub(super) health_check: Duration,
     pub(super) checks: Arc<[String]>,
-    /// Number of successful registrations. It identifies `not_found` responses that refer to an
-    /// earlier registration.
+    /// Number of successful registrations. The count is used to recognize `not_found` responses
+    /// that refer to an earlier registration.
     pub(super) registrations: u64,
     /// Number of the latest registration that the group reported as unknown, or 0 if none.
     forgotten: u64,
@@ -190,8 +190,9 @@ impl Shared {
         self.credential.is_refused(error) || error.failure() == Failure::NotFound
     }
 
-    /// Handles a `not_found` response to a call other than a heartbeat. With a retry delay, the
-    /// node re-registers. Without one, an early heartbeat verifies the registration.
+    /// Handles a `not_found` response to a call other than a heartbeat. If the response has a retry
+    /// delay, the node re-registers. Otherwise the agent sends its next heartbeat early to verify
+    /// the registration.
     pub(super) fn may_be_forgotten(&self, registrations: u64, after: Option<Duration>) {
         match after {
             Some(_) => self.mark_unregistered(registrations, after),

@@ -197,9 +197,9 @@ pub(super) struct CallContext {
     pub request_id: Arc<str>,
     pub deadline: Instant,
     pub consistency: Consistency,
-    /// An earlier attempt under this request id may have taken effect.
+    /// Whether an earlier attempt with this request id may have taken effect.
     pub may_be_retry: bool,
-    /// The caller has no other replica to fail over to.
+    /// Whether the caller knows only this replica and therefore cannot fail over.
     pub knows_one_replica: bool,
 }
 
@@ -218,8 +218,8 @@ impl Call {
             return Ok(());
         }
         Err(Status::unavailable(
-            "this replica belongs to no group yet: use another replica, which can add this one \
-             with `navarch replica add`",
+            "this replica belongs to no group yet: use a replica that is already a member, which \
+             can add this replica with `navarch replica add`",
         ))
     }
 }
@@ -265,8 +265,8 @@ impl Call {
         }
     }
 
-    /// Returns the operator as an author keyed by the request id, so that a retry returns the
-    /// stored outcome instead of running again.
+    /// Returns the operator as the author of a log entry, together with the call's idempotency key.
+    /// A retry then returns the stored outcome instead of running again.
     pub(super) fn operator_once(&self, method: &str, message: &impl Message) -> Author {
         let author = Author::caller(self.context.principal.name());
         author.under(self.request_key(method, message))

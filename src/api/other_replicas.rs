@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn agent_that_knows_only_one_replica_is_detected() {
+    fn agent_configured_with_only_one_replica_address_is_detected() {
         let names = ReplicaAddresses::new("https://r1.example:50051", "10.0.0.1:50052");
         let path = "/navarch.ControlPlaneService/SendHeartbeat";
         type Headers = &'static [(&'static str, &'static str)];

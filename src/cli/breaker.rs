@@ -86,8 +86,10 @@ impl BreakerCommand {
                 let answer = invocation.call::<ResetBreaker>(&what, request).await?;
                 let breaker = require_breaker(answer.breaker, &what)?;
                 let state = if breaker.open { "open" } else { "closed" };
-                let text =
-                    format!("the breaker of {} is automatic again: {state}", target.describe());
+                let text = format!(
+                    "the override on the breaker of {} is removed; the breaker is {state}",
+                    target.describe()
+                );
                 print_result(&text, &breaker, invocation)
             }
         }
@@ -109,7 +111,8 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
     let until = breaker.override_until.map(|at| at.to_string()).unwrap_or_default();
     let effect = if open { "stop" } else { "resume; heartbeat timeouts restart now" };
     let text = format!(
-        "the breaker of {} is forced {} until {until}: loss detection and replacements {effect}",
+        "the circuit breaker of {} is forced {} until {until}: node loss detection and node \
+         replacements {effect}",
         target.describe(),
         breaker.r#override
     );

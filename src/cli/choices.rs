@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pair_is_split_at_first_equals_sign() {
+    fn key_value_argument_is_split_at_first_equals_sign() {
         assert_eq!(parse_pair("k=v=w"), Ok(("k".to_owned(), "v=w".to_owned())));
         assert_eq!(parse_pair("k="), Ok(("k".to_owned(), String::new())));
         assert!(parse_pair("k").unwrap_err().contains("`k`"));

@@ -73,7 +73,9 @@ impl ConfigCommand {
         }
         let (pools, providers) = (config.fleet.pools.len(), config.fleet.providers.len());
         let name = file.path().display().to_string();
-        let text = format!("{name} is valid: {pools} pools, {providers} providers");
+        let pool_noun = if pools == 1 { "pool" } else { "pools" };
+        let provider_noun = if providers == 1 { "provider" } else { "providers" };
+        let text = format!("{name} is valid: {pools} {pool_noun}, {providers} {provider_noun}");
         let warnings = [config.warnings, extra_warnings].concat();
         let value = json!({ "file": name, "valid": true, "pools": pools, "providers": providers, "warnings": warnings });
         invocation.printer.result(&text, &name, &value)

@@ -120,7 +120,7 @@ impl DrainStage {
         match self {
             Self::Draining => "still in progress",
             Self::Drained => "drained",
-            Self::Refused => "refused by the workload system",
+            Self::Refused => "rejected by the workload scheduler",
             Self::Canceled => "canceled",
             Self::Gone => "terminated",
         }
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn drain_stage_follows_latest_drain_event() {
+    fn displayed_drain_progress_is_derived_from_the_latest_drain_event() {
         let stage =
             |kinds: &[&str]| kinds.iter().filter_map(|kind| DrainStage::after(kind)).next_back();
         assert_eq!(stage(&["node-registered"]), None);

@@ -220,7 +220,10 @@ impl From<io::Error> for Failure {
     /// Converts an error from writing to stdout.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
-            return Self::new(FailureKind::OutputClosed, "the output was closed");
+            return Self::new(
+                FailureKind::OutputClosed,
+                "stdout was closed before all output was written",
+            );
         }
         Self::refused(format!("cannot write to stdout: {error}"))
     }

@@ -56,7 +56,10 @@ impl GetArguments {
             (Some(name), Some(one)) => [one, &[name.as_str()]].concat(),
             (Some(_), None) => {
                 let list = named.list.join(" ");
-                let message = format!("{} cannot be shown by name", named.names[0]);
+                let message = format!(
+                    "resources of type {} cannot be shown individually by name",
+                    named.names[0]
+                );
                 return Err(
                     Failure::usage(message).help(format!("run `navarch {list}` to list them"))
                 );
@@ -90,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn get_maps_resource_types_to_equivalent_commands() {
+    fn get_command_maps_each_resource_type_to_the_equivalent_cli_command() {
         let read = |node_id: &str, name: Option<&str>| {
             let arguments =
                 GetArguments { node_id: node_id.to_owned(), name: name.map(str::to_owned) };

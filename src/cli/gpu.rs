@@ -60,8 +60,8 @@ impl GpuCommand {
                 let answer = invocation.call::<ForgiveGpu>(&what, request).await?;
                 let value = message_value("navarch.ForgiveGpuResponse", &answer)?;
                 let text = format!(
-                    "GPU {uuid} is released from quarantine; any launch pause that it caused at \
-                     its provider expires automatically"
+                    "GPU {uuid} is released from quarantine; if the GPU caused launches at its \
+                     provider to be paused, that pause expires automatically"
                 );
                 invocation.printer.result(&text, &uuid, &value)
             }

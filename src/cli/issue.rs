@@ -44,7 +44,11 @@ impl CommandRequest {
             command_type: api::NodeCommandType::from(self.kind).into(),
             parameters: self.parameters.clone().into_iter().collect(),
         };
-        let what = format!("{} node {}", self.kind_name(), self.node_id);
+        let what = if self.kind == CommandTypeChoice::RunDiagnostic {
+            format!("run a diagnostic on node {}", self.node_id)
+        } else {
+            format!("{} node {}", self.kind_name(), self.node_id)
+        };
         let mut options = invocation.call_options();
         if self.kind == CommandTypeChoice::Drain {
             // A drain needs a longer timeout, because the replica waits for the workload system

@@ -47,9 +47,11 @@ impl LevelArguments {
         let answer = invocation.call::<ChangeLevel>(what, request).await?;
         let level = answer.level;
         let done = match change {
-            LevelChange::Raise => format!("the group is at level {level}"),
-            LevelChange::Hold => format!("the group stays at level {level}"),
-            _ => format!("the group is at level {level}; the hold is released"),
+            LevelChange::Raise => format!("the group is at feature level {level}"),
+            LevelChange::Hold => {
+                format!("the group stays at feature level {level} until the hold is released")
+            }
+            _ => format!("the group is at feature level {level}; the hold is released"),
         };
         let unreached = match answer.not_told.as_slice() {
             [] => String::new(),
@@ -104,11 +106,12 @@ pub(crate) async fn require(
         return Ok(());
     }
     let why = match answer.obstacles.as_slice() {
-        [] => "every replica supports it".to_owned(),
+        [] => "every replica already supports the required level".to_owned(),
         obstacles => obstacles.join("; "),
     };
     let at = answer.level;
-    let message = format!("{what} needs level {level} of the group, which is at level {at}: {why}");
+    let message =
+        format!("{what} requires feature level {level}, but the group is at level {at}: {why}");
     let failure = Failure::new(FailureKind::Refused, message);
     Err(failure.help(
         "run `navarch replica level` to see the supported feature levels, and add `--raise` to \

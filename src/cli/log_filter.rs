@@ -1,7 +1,8 @@
 //! Keeps the log filters of earlier releases working. Their log targets were modules of one crate,
 //! such as `navarch::api`.
 
-/// Old target prefixes that do not simply become `navarch_NAME`, most specific first.
+/// Log targets of earlier releases that cannot be translated by replacing `navarch::` with
+/// `navarch_`, most specific first.
 const MOVED: &[(&str, &[&str])] = &[
     ("api::connect", &["connect"]),
     ("api::listener", &["connect::listener"]),
@@ -13,7 +14,7 @@ const MOVED: &[(&str, &[&str])] = &[
     ("metrics_source", &["scaling::metrics_source"]),
 ];
 
-/// Replaces the `navarch::` targets in a filter with the targets that the code has today.
+/// Replaces the old `navarch::` targets in a log filter with their current names.
 pub(crate) fn translate(filter: &str) -> String {
     filter.split(',').flat_map(translate_directive).collect::<Vec<_>>().join(",")
 }
@@ -34,7 +35,7 @@ mod tests {
     use super::translate;
 
     #[test]
-    fn old_targets_are_translated_and_others_are_kept() {
+    fn log_filter_translates_old_module_paths_and_keeps_other_targets() {
         for (old, new) in [
             ("info,navarch=debug,openraft=off", "info,navarch=debug,openraft=off"),
             ("navarch_api=trace", "navarch_api=trace"),

@@ -43,11 +43,13 @@ impl Overview {
             Outlook::Tolerates(_) | Outlook::Unknown => return Ok(()),
             Outlook::NoMajority => (
                 redundancy.to_string(),
-                "start the replicas that are down; the runbook has a section for a lost majority",
+                "start the replicas that are down; see \"The majority is lost\" in \
+                 docs/runbook.md",
             ),
             Outlook::NoLeader => (
-                "the replica that responded knows no leader, so writes through it fail".to_owned(),
-                "query the other replicas, and start those that are down; the runbook has a section for a lost majority",
+                "the responding replica has no known leader, so its writes fail".to_owned(),
+                "query the other replicas, and start those that are down; see \"The majority is \
+                 lost\" in docs/runbook.md",
             ),
         };
         Err(Failure::new(FailureKind::Unreachable, message).help(help))
@@ -203,8 +205,8 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
     let named = &fleet.single_replica_node_ids;
     let more = if count as usize > named.len() { ", ..." } else { "" };
     let text = format!(
-        "{count} are configured with only one replica and disconnect if it fails ({}{more}); \
-         give them the addresses of all replicas, or a DNS name that resolves to all",
+        "{count} agents are configured with only one replica and disconnect if it fails \
+         ({}{more}); give them the addresses of all replicas, or a DNS name that resolves to all",
         named.join(", ").replace(navarch_outbound::is_unprintable, " ")
     );
     Cell::styled(text, CellStyle::Warning)
@@ -213,8 +215,8 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
 /// Formats the notice that a restored fleet is in adopt mode.
 fn adopt_mode_line(mode: &api::AdoptMode) -> Cell {
     let mut text = format!(
-        "launches, terminations and scaling are paused since the restore of index {}; {} \
-         machines adopted",
+        "launches, terminations and scaling are paused because the fleet was restored from a \
+         snapshot (index {}); {} machines adopted",
         mode.snapshot_index, mode.adopted
     );
     if mode.unknown_agents > 0 {
@@ -310,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_response_omits_reachable_count_and_progress() {
+    fn status_answered_by_a_follower_omits_replica_reachability_and_replication_progress() {
         let mut overview = overview();
         let replicas =
             (1..=3).map(|id| ReplicaInfo { applied_index: 0, ..replica(id, true, None) });
@@ -324,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn require_majority_fails_without_quorum_or_leader() {
+    fn status_with_require_majority_flag_fails_without_quorum_or_leader() {
         let mut overview = overview();
         assert!(overview.require_majority().is_ok());
         overview.group.replicas[0].state = "unreachable".to_owned();
@@ -340,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn status_shows_adopt_mode_on_first_line() {
+    fn status_first_line_shows_that_launches_are_paused_while_adopting_existing_machines() {
         let mut overview = overview();
         overview.fleet.adopt_mode = Some(api::AdoptMode {
             adopted: 3,
@@ -358,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn status_warns_about_agents_configured_with_one_replica() {
+    fn status_warns_about_agents_configured_with_only_one_replica_address() {
         let mut overview = overview();
         overview.fleet.single_replica_nodes = 7;
         overview.fleet.single_replica_node_ids = vec!["n-1".to_owned(), "n-2".to_owned()];

@@ -155,15 +155,18 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
 fn scaled(pool: &api::PoolInfo, surplus: &[api::SurplusInstance], planned: Option<u32>) -> String {
     let api::PoolInfo { name, size, target, .. } = pool;
     let mut text = match planned {
-        Some(nodes) => format!("pool {name} would have the target {nodes} (size {size})"),
-        None => format!("pool {name} has the target {target} (size {size})"),
+        Some(nodes) => {
+            format!("pool {name} would have a target of {nodes} nodes (current size {size})")
+        }
+        None => format!("pool {name} has a target of {target} nodes (current size {size})"),
     };
     if let (None, Some(until)) = (planned, &pool.hold_until) {
         text += &format!("; its autoscaler is suspended until {until}");
     }
     if !surplus.is_empty() {
-        let would = if planned.is_some() { "would be" } else { "are" };
-        text += &format!("\n{} machines {would} drained and terminated:", surplus.len());
+        let would = if planned.is_some() { "would be" } else { "will be" };
+        let machines = if surplus.len() == 1 { "machine" } else { "machines" };
+        text += &format!("\n{} {machines} {would} drained and terminated:", surplus.len());
         for one in surplus {
             let node = if one.node_id.is_empty() { "no node yet" } else { one.node_id.as_str() };
             text += &format!("\n  {node} (instance {})", one.instance_id);
@@ -192,8 +195,15 @@ async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Res
     let answer = invocation.call::<RetryPool>(&what, request).await;
     let pool = require_pool(suggest_pool(answer, &name, invocation).await?.pool, &what)?;
     let value = message_value(api::PoolInfo::MESSAGE, &pool)?;
-    let missing = pool.target.saturating_sub(pool.size);
-    let text = format!("pool {name} is retrying launches now: {missing} machines missing");
+    let text = match pool.target.saturating_sub(pool.size) {
+        0 => {
+            format!("pool {name} may retry launches now, but the pool is not below its target size")
+        }
+        1 => format!("pool {name} is retrying launches now: it is 1 machine below its target"),
+        missing => format!(
+            "pool {name} is retrying launches now: it is {missing} machines below its target"
+        ),
+    };
     invocation.printer.result(&text, &pool.name, &value)
 }
 

@@ -1,5 +1,5 @@
-//! Checks that a configuration's providers can launch instances for its pools. A pool that fails
-//! these checks is held at run time.
+//! Checks that a configuration's providers can launch instances for its pools. At run time,
+//! launches are paused for a pool that fails these checks.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -43,7 +43,7 @@ fn held(config: &Config, pool: &PoolSpec, context: &BuildContext) -> Option<Stri
         if kind == Some(ProviderType::Static)
             && !spec.hosts.iter().any(|one| one.instance_type == wanted)
         {
-            reasons.push(format!("no host of {} is of type {wanted}", entry.name));
+            reasons.push(format!("provider {} has no host of instance type {wanted}", entry.name));
             continue;
         }
         // Build errors are ignored for custom providers, which an embedding binary supplies, and

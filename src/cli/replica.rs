@@ -66,7 +66,7 @@ impl ReplicaCommand {
             Self::List => {
                 let answer = list(invocation).await?;
                 invocation.printer.list(&answer.replicas, "no replicas")?;
-                // Scripts count the lines of the table, so this goes to stderr.
+                // Scripts count the lines of the table on stdout, so the summary goes to stderr.
                 if matches!(invocation.printer.format(), Format::Table | Format::Wide) {
                     message(&format!("Redundancy: {}", redundancy_line(&answer).text()));
                 }
@@ -95,8 +95,8 @@ pub(crate) async fn fetch(
 ) -> Result<api::ListReplicasResponse, CallError> {
     let call = || client.call::<ListReplicas>(api::ListReplicasRequest {}, options);
     let mut group = call().await?.message;
-    // A follower responds with its own view if the leader changes during the call. It can forward a
-    // second call to the new leader.
+    // If the leader changes during the call, a follower responds with its local view. The call is
+    // then repeated, so that the follower can forward it to the new leader.
     if !options.stale && group.leader_id != 0 && group.answered_by != group.leader_id {
         group = call().await.map_or(group, |answer| answer.message);
     }

@@ -93,7 +93,8 @@ impl Settings {
             (Some(token), _) => Some(token),
             (None, Some(name)) => Some(variable(name).ok_or_else(|| {
                 Failure::usage(format!(
-                    "the context file takes the token from {name}, which is not set"
+                    "the context file reads the token from the environment variable {name}, \
+                     which is not set"
                 ))
                 .help(format!("set {name} or {TOKEN_VARIABLE}"))
             })?),

@@ -68,10 +68,11 @@ impl TlsCommand {
             .collect();
         print(&rows, invocation)?;
         message(
-            "set cluster.tls.ca, cert and key to these files in each replica's configuration; \
-             server.tls.cert and key can use the same files if clients trust ca.pem; keep \
-             ca-key.pem offline; set cluster.join_key to the same join.key on all replicas, \
-             which use it to authenticate the instances that they launch",
+            "Next steps:\n  1. In each replica's configuration, set cluster.tls.ca, cert and key \
+             to these files. server.tls.cert and key can use the same files if clients trust \
+             ca.pem.\n  2. Set cluster.join_key to the same join.key on all replicas. The \
+             replicas use it to authenticate the instances that they launch.\n  3. Keep \
+             ca-key.pem offline.",
         );
         Ok(())
     }

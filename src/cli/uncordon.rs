@@ -72,7 +72,7 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
         _ if node.lost => "sends no heartbeats".to_owned(),
         _ if node.spare => "is kept as a spare".to_owned(),
         api::NodeStatus::Active if node.cordoned_in_scheduler.is_empty() => {
-            return "takes work again".to_owned();
+            return "is schedulable again".to_owned();
         }
         api::NodeStatus::Active => {
             format!("is still cordoned in the scheduler ({})", node.cordoned_in_scheduler)
@@ -85,7 +85,7 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
 /// Describes the faults that the node had before the uncordon, or returns an empty string if it had
 /// none.
 fn overridden(before: &api::NodeInfo) -> String {
-    const CLEARED: &str = "; its unhealthy verdict is cleared";
+    const CLEARED: &str = "; the node's unhealthy status is cleared";
     if !before.unhealthy_reasons.is_empty() {
         return format!("{CLEARED}: {}", before.unhealthy_reasons.join("; "));
     }
@@ -97,7 +97,9 @@ fn overridden(before: &api::NodeInfo) -> String {
         _ if before.status() == api::NodeStatus::Unhealthy && !before.lost => {
             format!("{CLEARED}: {}", before.reason)
         }
-        api::HealthStatus::Degraded => format!("; it is degraded: {}", before.health_rule),
+        api::HealthStatus::Degraded => {
+            format!("; the node is degraded according to health rule {}", before.health_rule)
+        }
         _ => String::new(),
     }
 }
@@ -108,10 +110,11 @@ async fn clear(
     reason: String,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
-    let what = format!("clear the verdicts of rule {rule}");
+    let what = format!("clear the unhealthy statuses set by health rule {rule}");
     let request = api::ClearRuleVerdictsRequest { rule: rule.clone(), pool, reason };
     let answer = invocation.call::<ClearRuleVerdicts>(&what, request).await?;
-    let mut text = format!("{} verdicts of rule {rule} are cleared", answer.cleared);
+    let mut text =
+        format!("cleared {} unhealthy statuses set by health rule {rule}", answer.cleared);
     if answer.remaining > 0 {
         text += &format!("; {} remain, run the command again to clear them", answer.remaining);
     }
@@ -128,22 +131,22 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_lists_verdicts_of_draining_node_that_reports_healthy() {
+    fn uncordon_output_lists_cleared_unhealthy_reasons_even_if_draining_node_is_now_healthy() {
         let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Healthy);
         assert_eq!(overridden(&before), "");
         before.unhealthy_reasons = vec!["XID 79".to_owned(), "XID 48".to_owned()];
-        assert_eq!(overridden(&before), "; its unhealthy verdict is cleared: XID 79; XID 48");
+        assert_eq!(overridden(&before), "; the node's unhealthy status is cleared: XID 79; XID 48");
     }
 
     #[test]
-    fn uncordon_names_the_rule_if_replica_reports_no_reasons() {
+    fn uncordon_output_names_the_health_rule_if_the_server_returns_no_unhealthy_reasons() {
         let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Unhealthy);
         before.health_rule = "fatal-xid".to_owned();
-        assert_eq!(overridden(&before), "; its unhealthy verdict is cleared: fatal-xid");
+        assert_eq!(overridden(&before), "; the node's unhealthy status is cleared: fatal-xid");
     }
 
     #[test]
-    fn uncordon_of_lost_node_reports_missing_heartbeats_and_no_verdict() {
+    fn uncordon_output_for_lost_node_mentions_missing_heartbeats_and_no_health_failure() {
         let mut lost = node(api::NodeStatus::Unhealthy, api::HealthStatus::Unhealthy);
         lost.lost = true;
         assert_eq!(overridden(&lost), "");
@@ -151,9 +154,9 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_reports_node_still_cordoned_in_scheduler() {
+    fn uncordon_output_warns_if_the_workload_scheduler_still_has_the_node_cordoned() {
         let mut after = node(api::NodeStatus::Active, api::HealthStatus::Healthy);
-        assert_eq!(outcome(Some(&after)), "takes work again");
+        assert_eq!(outcome(Some(&after)), "is schedulable again");
         after.cordoned_in_scheduler = "new cables".to_owned();
         assert!(outcome(Some(&after)).ends_with("still cordoned in the scheduler (new cables)"));
     }

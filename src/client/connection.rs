@@ -85,8 +85,9 @@ impl Keepalive {
         MAX_PING_TIMEOUT.max(Self::least(period))
     }
 
-    /// Returns the next ping's timeout, given the slowest recent round trip. Earlier connections
-    /// affect only the first ping, because a replica that was frozen may be fast again.
+    /// Returns the next ping's timeout, given the slowest recent round trip. Failures of earlier
+    /// connections lengthen only the first ping's timeout, because a replica that was frozen may
+    /// have recovered.
     fn ping_timeout(self, slow: Option<Duration>) -> Duration {
         let Some(slow) = slow else { return self.first };
         slow.saturating_mul(4).clamp(Self::least(self.period), Self::most(self.period))
@@ -255,7 +256,8 @@ async fn keep_alive(
             Ok(Ok(_)) => {
                 state.pongs.fetch_add(1, Ordering::Relaxed);
                 let took = clock.now().since(sent_at);
-                // Let a slow round trip decay gradually.
+                // The recorded slowest round-trip time decays gradually when later pings are
+                // faster.
                 slow = Some(slow.map_or(took, |before| took.max(before / 2)));
             }
             // The connection driver reports the underlying error.
@@ -289,7 +291,7 @@ mod tests {
     const FIRST: Duration = Duration::from_secs(1);
 
     #[tokio::test]
-    async fn extended_ping_timeout_applies_only_to_the_first_ping() {
+    async fn only_the_first_ping_on_a_new_connection_gets_a_longer_timeout() {
         for answers in [false, true] {
             let fake = FakeClock::new(0);
             let (near, far) = tokio::io::duplex(1 << 16);

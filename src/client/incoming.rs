@@ -11,7 +11,7 @@ use super::connection::InFlight;
 /// Adapts a streaming response body to the interface that tonic reads.
 pub(super) struct Incoming {
     stream: h2::RecvStream,
-    /// Keeps the keepalive active while the stream is idle.
+    /// Marks the call as in flight, so that keepalive pings continue while the stream is idle.
     in_flight: InFlight,
     data_ended: bool,
 }

@@ -89,8 +89,9 @@ impl Picker {
             .or_else(|| in_order().next())
     }
 
-    /// Returns the backoff between a call's rounds. Non-sticky clients are few and retry quickly to
-    /// find a new leader. Agents back off sooner, to avoid a retry storm.
+    /// Returns the backoff between a call's rounds over all replicas. Non-sticky clients are few,
+    /// so they retry quickly to find a new leader. Sticky clients, such as agents, increase their
+    /// delay faster to avoid a retry storm.
     pub(super) fn backoff(&self) -> Backoff {
         Backoff::between_rounds(match self.balance {
             Balance::EachCall => 4,
@@ -152,7 +153,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn round_tries_every_replica_once_and_failed_replicas_last(
+        fn client_retry_round_tries_each_replica_once_and_recently_failed_ones_last(
             count in 1_usize..=MAX_REPLICAS,
             random: usize,
             sticky: bool,
@@ -194,7 +195,7 @@ mod tests {
 
     /// Following the hint would send the token to an unconfigured address.
     #[test]
-    fn leader_hint_outside_configured_replicas_is_ignored() {
+    fn client_ignores_a_leader_address_that_is_not_among_its_configured_replicas() {
         let picker = picker(3, Balance::EachCall, 0, &clock());
         picker.leader_is("r1:1");
         picker.leader_is("elsewhere:1");
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn sticky_clients_keep_their_replica_and_fail_over_evenly() {
+    fn sticky_clients_stay_on_one_replica_and_spread_evenly_over_the_others_on_failover() {
         let clock = clock();
         let mut seconds = BTreeSet::new();
         for random in 0..6 {

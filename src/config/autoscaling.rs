@@ -115,7 +115,10 @@ fn reactive(section: &Section<'_>) -> Reactive {
 fn queue(section: &Section<'_>) -> Queue {
     let jobs_per_node = section.whole("jobs_per_node", 0..=1_000_000).unwrap_or(10);
     if jobs_per_node == 0 {
-        section.warning("jobs_per_node", "0 keeps the pool at its current size");
+        section.warning(
+            "jobs_per_node",
+            "a value of 0 disables queue-based scaling and keeps the pool at its current size",
+        );
     }
     Queue { jobs_per_node }
 }

@@ -91,7 +91,8 @@ fn read_command(block: &Section<'_>, folder: &Path) -> Vec<String> {
         }
         Some(program) if !program.is_empty() => {}
         Some(_) | None => {
-            let message = "names no program; write for example `[/usr/local/bin/copy-backup, --to, s3://bucket]`";
+            let message = "does not specify a program to run; write for example \
+                 `[/usr/local/bin/copy-backup, --to, s3://bucket]`";
             block.problem(KEY, message);
         }
     }
@@ -140,7 +141,10 @@ mod tests {
     #[case::no_duration("{every: hourly}", "`hourly` is not a duration")]
     #[case::none_kept("{every: 1h, keep: 0}", "server.backup.keep: `0` is out of range: 1 to")]
     #[case::no_list("{every: 1h, command: cp}", "expected a list, found the text `cp`")]
-    #[case::no_program("{every: 1h, command: []}", "server.backup.command: names no program")]
+    #[case::no_program(
+        "{every: 1h, command: []}",
+        "server.backup.command: does not specify a program to run"
+    )]
     #[case::typo("{every: 1h, directry: x}", "unknown key `directry`; did you mean `directory`?")]
     fn invalid_backup_block_is_rejected(#[case] block: &str, #[case] message: &str) {
         let text = refusal(&format!("server:\n  backup: {block}\n"));

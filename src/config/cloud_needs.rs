@@ -25,12 +25,14 @@ fn ssh_key_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
     let names = || pool.ssh_keys.iter().filter(|key| !key.contains(':'));
     match (ProviderType::of(spec)?.properties().ssh_keys, names().count()) {
         (SshKeys::ExactlyOne, 0) => Some(format!(
-            "`{name}` rejects launch requests without an SSH key; specify the name of a key in \
-             the account"
+            "provider `{name}` rejects launch requests without an SSH key; specify the name of a \
+             key in the account"
         )),
         (SshKeys::ExactlyOne | SshKeys::AtMostOne, 2..) => {
             let first = names().next()?;
-            Some(format!("`{name}` supports only one SSH key: its machines get only `{first}`"))
+            Some(format!(
+                "provider `{name}` supports only one SSH key: its machines get only `{first}`"
+            ))
         }
         _ => None,
     }
@@ -47,7 +49,10 @@ fn region_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) ->
     };
     let name = &spec.name;
     lacks.then(|| {
-        format!("`{name}` rejects launch requests without a region; set one here or for `{name}`")
+        format!(
+            "provider `{name}` rejects launch requests without a region; set a region here or in \
+             the configuration of `{name}`"
+        )
     })
 }
 
@@ -63,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_cloud_requirements_produce_warnings() {
+    fn config_warns_if_a_setting_required_by_the_cloud_provider_is_missing() {
         let table = [
             ("type: lambda, api_key_env: K, region: eu", ", ssh_keys: [a]", None),
             ("type: lambda, api_key_env: K, region: eu", "", Some("without an SSH key")),

@@ -162,8 +162,8 @@ fn settings_leaves(leaves: &mut Leaves, settings: &Settings) {
     leaves.put("server.enabled_health_checks".to_owned(), checks);
     let orphans = if settings.orphans_report_only { "report" } else { "terminate" };
     leaves.put("instance_manager.orphans".to_owned(), orphans);
-    // The default maps to an empty value, like the unset field of earlier releases, so that a file
-    // without this key causes no change.
+    // The default is stored as an empty value, as in earlier releases that lacked this key, so that
+    // a file without the key produces no diff.
     let shared = if settings.shared_agent_token_refused { "refuse" } else { "" };
     leaves.put("server.shared_agent_token".to_owned(), shared);
     leaves.put("server.max_registered_nodes".to_owned(), settings.max_registered_nodes);

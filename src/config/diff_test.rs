@@ -88,7 +88,7 @@ fn diff_is_empty_for_equal_specs_and_detects_policy_changes() {
 }
 
 #[test]
-fn removal_is_reported_once_with_its_note() {
+fn config_diff_reports_a_removed_pool_once_and_notes_that_the_pool_is_draining() {
     let old = fleet(OLD);
     let mut new = old.clone();
     new.pools.retain(|pool| pool.name != "batch");

@@ -27,7 +27,7 @@
 //!
 //! | key | meaning and default |
 //! |---|---|
-//! | `cluster.replica` | the replica's name; `r1` |
+//! | `cluster.replica` | the replica's name; required in a `cluster` block, and `r1` without one |
 //! | `cluster.data_dir` | directory for the Raft log and snapshots; `navarch-data` in the working directory |
 //! | `cluster.peer_address` | listen address for other replicas; `127.0.0.1:50052` |
 //! | `cluster.advertise_peer_address` | address advertised to other replicas; the replica's entry in `initial_replicas`, or else `peer_address` |

@@ -60,8 +60,8 @@ pub fn load(path: impl AsRef<Path>) -> Result<Config, ConfigError> {
     load_whole(path.as_ref()).map(|(config, _)| config)
 }
 
-/// Settings that cannot be added to [`Config`], because its public fields are fixed by an earlier
-/// release.
+/// Additional settings that are kept outside [`Config`], because adding public fields to it would
+/// break compatibility.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ExtraConfig {
     /// The settings for scheduled snapshots, if they are configured.
@@ -246,7 +246,11 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
 fn check_length(report: &Report, text: &str) -> Option<()> {
     let bytes = text.len() as u64;
     if bytes > MAX_FILE {
-        report.problem("", 0..0, format!("{bytes} bytes, and at most {MAX_FILE} are allowed"));
+        report.problem(
+            "",
+            0..0,
+            format!("the configuration has {bytes} bytes, and at most {MAX_FILE} are allowed"),
+        );
         return None;
     }
     Some(())

@@ -24,9 +24,11 @@ pub(crate) fn read(pool: &Section<'_>) -> Option<PoolMetricsSpec> {
     let prometheus = prometheus.map(|section| read_prometheus(&section));
     let is_used = order.is_empty() || order.iter().any(|name| name == "prometheus");
     match (is_used, prometheus.is_some()) {
-        (false, true) => section.warning("prometheus", "not used: `order` does not include it"),
+        (false, true) => {
+            section.warning("prometheus", "not used, because `order` does not include `prometheus`")
+        }
         (true, false) if !order.is_empty() => {
-            section.problem("order", "names `prometheus`, and there is no `prometheus` block");
+            section.problem("order", "includes `prometheus`, but there is no `prometheus` block");
         }
         (true | false, true | false) => {}
     }
@@ -36,7 +38,7 @@ pub(crate) fn read(pool: &Section<'_>) -> Option<PoolMetricsSpec> {
 fn order(section: &Section<'_>) -> Vec<String> {
     let Some(order) = section.texts("order") else { return Vec::new() };
     if order.is_empty() {
-        section.problem("order", "names no source; leave the key out for the default");
+        section.problem("order", "lists no metrics source; omit the key to use the default order");
     }
     for (index, name) in order.iter().enumerate() {
         if order[..index].contains(name) {
@@ -49,7 +51,7 @@ fn order(section: &Section<'_>) -> Vec<String> {
             Some(near) => format!("did you mean `{near}`?"),
             None => format!("one of {}, or `{CUSTOM_PREFIX}...`", SOURCES.join(", ")),
         };
-        section.problem("order", format!("unknown source `{name}`; {hint}"));
+        section.problem("order", format!("unknown metrics source `{name}`; {hint}"));
     }
     order
 }
@@ -63,7 +65,10 @@ fn read_prometheus(section: &Section<'_>) -> PrometheusSpec {
     }
     let timeout_ms = section.duration_ms("timeout", Zero::Refused).unwrap_or(DEFAULT_TIMEOUT_MS);
     if timeout_ms > MAX_TIMEOUT_MS {
-        section.problem("timeout", format!("{timeout_ms} ms is longer than `1m`"));
+        section.problem(
+            "timeout",
+            format!("the timeout of {timeout_ms} ms exceeds the maximum of `1m`"),
+        );
     }
     let queries = section.section("queries", &QUERY_KEYS);
     let query = |key| queries.as_ref().and_then(|queries| queries.text(key)).unwrap_or_default();

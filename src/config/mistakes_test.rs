@@ -27,7 +27,7 @@ pub(super) const BASE: &str = "provider: f\ninstance_type: t\nmax_nodes: 8\n";
     "server:\n  heartbeat_intervall: 5s",
     "f.yaml:2:3: server.heartbeat_intervall: unknown key `heartbeat_intervall`; did you mean `heartbeat_interval`?"
 )]
-#[case::nothing_near("server:\n  zzz: 5s", "known here: address, external_address,")]
+#[case::nothing_near("server:\n  zzz: 5s", "valid keys: address, external_address,")]
 #[case::not_a_map("server: 5", "f.yaml:1:9: server: expected a map of keys, found `5`")]
 #[case::a_list_for_a_map("pools: [a]", "f.yaml:1:8: pools: expected a map of keys, found a list")]
 #[case::twice(

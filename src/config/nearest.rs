@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nearest_suggests_similar_key_or_none() {
+    fn misspelled_config_key_gets_a_suggestion_only_if_a_similar_key_exists() {
         let keys = ["min_nodes", "max_nodes", "cooldown", "instance_type", "ssh_keys", "region"];
         for (word, expected) in [
             ("max_nods", Some("max_nodes")),

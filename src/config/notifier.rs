@@ -86,7 +86,11 @@ fn read_webhook(webhook: &Section<'_>, spec: &mut NotifierSpec) {
     let [cordon, uncordon, drain, drain_status, health] =
         URLS.map(|key| url(key).unwrap_or_default());
     if drain.is_empty() && !drain_status.is_empty() {
-        webhook.problem("drain_status_url", "needs `drain_url`: nothing else starts a drain");
+        webhook.problem(
+            "drain_status_url",
+            "requires `drain_url`, because a drain must be started before its status can be \
+             polled",
+        );
     }
     spec.cordon_url = cordon;
     spec.uncordon_url = uncordon;
@@ -99,8 +103,8 @@ fn read_webhook(webhook: &Section<'_>, spec: &mut NotifierSpec) {
             webhook.problem("headers", message);
         }
         if name.eq_ignore_ascii_case("authorization") && !value.contains("${") {
-            let message = "`authorization` has a literal value, so it enters the replicated log; write \
-                 `${VARIABLE}`";
+            let message = "the `authorization` header has a literal value, which would be stored in the \
+                 replicated log; write `${VARIABLE}` to read it from the environment";
             webhook.warning("headers", message);
         }
         spec.headers.insert(name, value);

@@ -7,7 +7,7 @@ use super::mistakes_test::{BASE, in_pool, refusal};
 #[rstest]
 #[case::provider(
     "instance_type: t\nmax_nodes: 8\nprovider: g",
-    "f.yaml:6:15: pools.p.provider: `g` is not one of `providers`; known here: f"
+    "f.yaml:6:15: pools.p.provider: provider `g` is not defined in `providers`; configured providers: f"
 )]
 #[case::no_provider("instance_type: t\nmax_nodes: 8", "f.yaml:3:3: pools.p.provider: missing")]
 #[case::both(
@@ -73,7 +73,7 @@ fn invalid_pool_limits_and_providers_are_rejected(#[case] keys: &str, #[case] ex
     "expected `true` or `false`, found the text `sometimes`"
 )]
 #[case::health_zero("health: {unhealthy_after: 0}", "`0` is out of range: 1 to 1000")]
-#[case::no_key("setup_commands: [ls]", "need `ssh_private_key_path` here or in `defaults`")]
+#[case::no_key("setup_commands: [ls]", "need `ssh_private_key_path` in this pool or in `defaults`")]
 #[case::command_map(
     "setup_commands: [{a: b}]\nssh_private_key_path: k",
     "pools.p.setup_commands[0]: expected text, found a map"
@@ -167,9 +167,9 @@ fn invalid_pool_settings_are_rejected(#[case] keys: &str, #[case] expected: &str
 }
 
 #[rstest]
-#[case::near_source("{order: [pushd]}", "unknown source `pushd`; did you mean `pushed`?")]
+#[case::near_source("{order: [pushd]}", "unknown metrics source `pushd`; did you mean `pushed`?")]
 #[case::source("{order: [slurm]}", "one of pushed, prometheus, heartbeats, or `x-...`")]
-#[case::no_source("{order: []}", "pools.p.metrics.order: names no source")]
+#[case::no_source("{order: []}", "pools.p.metrics.order: lists no metrics source")]
 #[case::twice("{order: [pushed, pushed]}", "`pushed` is named twice")]
 #[case::missing_prometheus_block("{order: [prometheus]}", "there is no `prometheus` block")]
 #[case::no_url("{prometheus: {queries: {queue_depth: q}}}", "metrics.prometheus.url: missing")]
@@ -189,7 +189,7 @@ fn invalid_pool_settings_are_rejected(#[case] keys: &str, #[case] expected: &str
 )]
 #[case::timeout_too_long(
     "{prometheus: {url: 'http://p', queries: {queue_depth: q}, timeout: 61s}}",
-    "61000 ms is longer than `1m`"
+    "the timeout of 61000 ms exceeds the maximum of `1m`"
 )]
 #[case::secret(
     "{prometheus: {url: 'http://p', queries: {queue_depth: q}, token_env: secret-key}}",

@@ -208,8 +208,9 @@ fn warn_if_stuck_at_zero(
     let prometheus = metrics.and_then(|metrics| metrics.prometheus.as_ref());
     let has_query = prometheus.is_some_and(|spec| !spec.utilization_query.is_empty());
     if by_utilization && !has_query {
-        let message = "0 with a utilization-based strategy: an empty pool reports no utilization, so only \
-             `navarch pool report` or `navarch pool scale` can launch the first machine";
+        let message = "is 0, but an empty pool reports no utilization, so a utilization-based strategy \
+             cannot scale it up; only `navarch pool report` or `navarch pool scale` can launch \
+             the first machine";
         section.warning("min_nodes", message);
     }
 }
@@ -295,15 +296,15 @@ fn check_known(section: &Section<'_>, key: &str, name: &str, known: &Providers) 
     let hint = match (nearest(name, &names), names.is_empty()) {
         (Some(near), _) => format!("did you mean `{near}`?"),
         (None, true) => "the file has no `providers`".to_owned(),
-        (None, false) => format!("known here: {}", names.join(", ")),
+        (None, false) => format!("configured providers: {}", names.join(", ")),
     };
-    section.problem(key, format!("`{name}` is not one of `providers`; {hint}"));
+    section.problem(key, format!("provider `{name}` is not defined in `providers`; {hint}"));
 }
 
 fn labels(section: &Section<'_>) -> Vec<(String, String)> {
     let labels = section.text_map("labels");
     if labels.len() > MAX_LABELS {
-        let message = format!("{} labels, and at most {MAX_LABELS} are allowed", labels.len());
+        let message = format!("has {} labels, but at most {MAX_LABELS} are allowed", labels.len());
         section.problem("labels", message);
     }
     for (key, _) in &labels {
@@ -346,7 +347,7 @@ fn bootstrap(section: &Section<'_>, defaults: &Defaults) -> Option<Bootstrap> {
     }
     setup_commands::check(section, "setup_commands");
     if bootstrap.ssh_private_key_path.is_empty() {
-        let message = "need `ssh_private_key_path` here or in `defaults`";
+        let message = "setup commands need `ssh_private_key_path` in this pool or in `defaults`";
         section.problem("setup_commands", message);
     }
     Some(bootstrap)

@@ -41,7 +41,7 @@ pub(crate) struct Properties {
     installs_agent: bool,
 }
 
-/// A key without which a provider's configuration is invalid.
+/// A configuration key that a provider type requires.
 #[derive(Clone, Copy)]
 pub(crate) enum RequiredKey {
     Url,
@@ -60,7 +60,7 @@ enum Secret {
     Fixed(&'static str),
 }
 
-/// The number of named SSH keys that a launch request can have.
+/// How many named SSH keys a provider type accepts in a launch request.
 #[derive(Clone, Copy)]
 pub(crate) enum SshKeys {
     Any,

@@ -73,7 +73,8 @@ fn origin(url: &str) -> Option<Origin> {
 
 fn forbidden(variable: &str, url: &str) -> String {
     format!(
-        "server.secrets does not let {variable} go to {url}; add that to the file of every replica, and restart it"
+        "server.secrets does not allow {variable} to be sent to {url}; add the destination to \
+         server.secrets in every replica's configuration file, and restart the replicas"
     )
 }
 
@@ -106,7 +107,8 @@ impl SecretRules {
     /// Checks a notifier. Each `${VARIABLE}` in its headers is sent to all of its URLs.
     pub fn check_notifier(&self, spec: &NotifierSpec) -> Result<(), String> {
         if let Some(slurm) = &spec.slurm {
-            // Tokens signed with a key file are checked under Slurm's variable name, `SLURM_JWT`.
+            // If tokens are signed with a key file instead of read from a variable, the allowlist
+            // is checked for Slurm's variable name, `SLURM_JWT`.
             let variable = if slurm.token_env.is_empty() { "SLURM_JWT" } else { &slurm.token_env };
             self.check(variable, &slurm.url)?;
         }
@@ -148,7 +150,8 @@ impl SecretRules {
         self.check(&spec.password_env, &spec.url)
     }
 
-    /// Returns a warning for each secret that `fleet` needs but these rules would withhold.
+    /// Returns a warning for each secret that `fleet` needs to send to a destination that the
+    /// allowlist does not permit.
     pub(super) fn withheld(&self, fleet: &FleetSpec) -> Vec<String> {
         let clouds = fleet.providers.iter().map(|spec| self.check_provider(spec));
         let notifier = fleet.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
@@ -230,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_rules_apply_to_bmc_passwords_and_notification_urls() {
+    fn secret_destination_restrictions_apply_to_bmc_passwords_and_notification_urls() {
         let rules = rules("server: {secrets: {KEY: [https://listed.example]}}");
         let notifications = NotificationsSpec {
             url_env: "HOOK".to_owned(),
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn config_that_withholds_a_secret_it_needs_produces_warning() {
+    fn config_warns_if_a_provider_url_is_not_an_allowed_destination_for_its_token() {
         let text = "server: {secrets: {RACK: [https://other.example]}}\n\
                     providers: {rack: {type: http, url: 'https://racks.example', token_env: RACK}}";
         let warnings = parse_whole(text, "f.yaml").unwrap().0.warnings;
@@ -264,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_secret_rules_are_rejected() {
+    fn invalid_secret_destination_restrictions_are_rejected() {
         for (secrets, expected) in [
             ("{RACK: [https://racks.example/v1]}", "HOST:PORT"),
             ("{RACK: [racks]}", "not a URL"),

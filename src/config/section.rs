@@ -61,7 +61,7 @@ impl<'a> Section<'a> {
         };
         let mut section = Self { report, path, at, entries: Vec::with_capacity(all.len()) };
         if all.len() > MAX_ENTRIES {
-            let message = format!("{} keys, and at most {MAX_ENTRIES} are allowed", all.len());
+            let message = format!("has {} keys, but at most {MAX_ENTRIES} are allowed", all.len());
             report.problem(&section.path, section.at.clone(), message);
             return None;
         }
@@ -78,7 +78,7 @@ impl<'a> Section<'a> {
     fn unknown(&self, entry: &Entry, known: &[&str]) {
         let hint = match nearest(&entry.key, known) {
             Some(key) => format!("did you mean `{key}`?"),
-            None => format!("known here: {}", known.join(", ")),
+            None => format!("valid keys: {}", known.join(", ")),
         };
         let message = format!("unknown key `{}`; {hint}", shown(&entry.key));
         self.report.problem(&self.key(&entry.key), entry.key_span.clone(), message);
@@ -185,7 +185,8 @@ impl<'a> Section<'a> {
             return Vec::new();
         };
         if items.len() > MAX_ENTRIES {
-            let message = format!("{} items, and at most {MAX_ENTRIES} are allowed", items.len());
+            let message =
+                format!("has {} items, but at most {MAX_ENTRIES} are allowed", items.len());
             self.problem(key, message);
             return Vec::new();
         }

@@ -114,7 +114,7 @@ fn unknown_variable(name: &str) -> String {
     let near = near.and_then(|near| VARIABLES.iter().find(|known| known.to_lowercase() == near));
     let hint = match near {
         Some(known) => format!("did you mean `{{{{.{known}}}}}`?"),
-        None => format!("known here: {}", VARIABLES.join(", ")),
+        None => format!("valid variables: {}", VARIABLES.join(", ")),
     };
     format!("there is no variable `{{{{.{}}}}}`; {hint}", shown(name))
 }
@@ -167,7 +167,10 @@ mod tests {
     fn unknown_template_variables_and_actions_are_rejected() {
         for (template, message) in [
             ("a {{.NodeId}}", "2: there is no variable `{{.NodeId}}`; did you mean `{{.NodeID}}`?"),
-            ("{{.Cluster}}", "0: there is no variable `{{.Cluster}}`; known here: ControlPlane,"),
+            (
+                "{{.Cluster}}",
+                "0: there is no variable `{{.Cluster}}`; valid variables: ControlPlane,",
+            ),
             ("{{if .Pool}}x{{end}}", "0: between `{{` and `}}` only a variable"),
             ("é {{.Pool", "3: between `{{`"),
             ("{{.Pool | printf}}", "0: between `{{`"),

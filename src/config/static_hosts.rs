@@ -66,7 +66,7 @@ fn read_one(section: &Section<'_>, max_gpus: u32) -> Option<StaticHost> {
     }
     for (key, needed) in [("bmc_user", "bmc_url"), ("bmc_password_env", "bmc_user")] {
         if section.has(key) && !section.has(needed) {
-            section.problem(key, format!("needs a `{needed}`"));
+            section.problem(key, format!("requires `{needed}` to be set as well"));
         }
     }
     Some(host)

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn yaml_set_replaces_existing_key_and_map_mut_creates_maps() {
+    fn yaml_editing_replaces_existing_keys_and_creates_missing_maps() {
         let mut yaml = Yaml::Null;
         yaml.map_mut("server").set("address", Yaml::text(":1"));
         yaml.map_mut("server").set("address", Yaml::text(":2"));

@@ -44,7 +44,8 @@ impl GetCall {
         let required = |name: &str| {
             parameter(name).ok_or_else(|| {
                 Status::invalid_argument(format!(
-                    "the query parameter {name} is missing; a GET is ?encoding=json&message=%7B%7D"
+                    "the query parameter {name} is missing; a GET request needs a query such as \
+                     ?encoding=json&message=%7B%7D"
                 ))
             })
         };

@@ -159,10 +159,10 @@ mod tests {
 
     use super::*;
 
-    /// Otherwise curl before 7.89 prints "stream error" instead of the reason for about half of the
-    /// rejected calls.
+    /// If the response were sent before the body is read, curl before 7.89 would print "stream
+    /// error" instead of the reason for about half of the rejected calls.
     #[tokio::test]
-    async fn rejection_waits_for_a_small_body_but_not_a_large_one() {
+    async fn rejected_request_has_its_body_read_to_the_end_only_if_the_body_is_small() {
         const CHUNK: usize = 16 << 10;
         for (chunks, read) in [(1, 1), (4, 4), (1_000, 5)] {
             let taken = Arc::new(AtomicUsize::new(0));

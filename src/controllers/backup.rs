@@ -19,8 +19,8 @@ const NAME: &str = "backup";
 const SAVE_LIMIT: Duration = Duration::from_secs(600);
 /// Timeout for listing the backup directory.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum interval between passes. Log time can run slightly faster than the timer's clock, so a
-/// long sleep could overshoot the next slot.
+/// Maximum interval between runs of the backup controller. The replicated clock can run slightly
+/// faster than the timer's clock, so a long sleep could overshoot the next scheduled backup.
 const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 
 /// The dependencies of the backup controller.
@@ -38,7 +38,8 @@ pub struct BackupParts {
     pub outcomes: Arc<Outcomes>,
 }
 
-/// The controller that saves one snapshot of the group per backup slot.
+/// The controller that saves one snapshot of the fleet state in each period ("slot") of the backup
+/// schedule.
 pub struct Backups {
     parts: BackupParts,
     directory: BackupDirectory,
@@ -58,7 +59,7 @@ enum Step {
     RunCommand,
 }
 
-/// The inputs for planning a backup. All times are log time in milliseconds.
+/// The inputs for planning a backup. All times are milliseconds on the replicated clock.
 #[derive(Clone, Copy, Debug, Default)]
 struct Situation {
     now_ms: u64,
@@ -73,7 +74,7 @@ struct Situation {
 
 impl Situation {
     fn is_in_current_slot(&self, taken_ms: Option<u64>) -> bool {
-        // A backup dated in the future does not count for the current slot.
+        // A backup dated in the future does not count as the backup for the current period.
         taken_ms.is_some_and(|taken_ms| {
             (slot_ms(self.now_ms, self.every)..=self.now_ms).contains(&taken_ms)
         })
@@ -108,8 +109,9 @@ impl Backups {
     fn situation(&self, fleet: &FleetState, now_ms: u64) -> Situation {
         let outcomes = &self.parts.outcomes;
         let known = outcomes.newest(fleet).map(|backup| backup.taken_ms);
-        // Files count only if the log cannot record backups, because a leader may have crashed
-        // after writing a file but before finishing the backup.
+        // A backup file counts as a completed backup only if the feature level is too low to record
+        // backups in the Raft log. A leader may have crashed after writing the file but before
+        // finishing the backup.
         let found = self.found_ms.flatten().filter(|_| !can_record_backups(fleet));
         Situation {
             now_ms,
@@ -120,9 +122,9 @@ impl Backups {
         }
     }
 
-    /// Returns the proposal that records this replica's latest backup, unless the log already has
-    /// it. The record lets the next leader skip completed slots. A failed proposal is retried in
-    /// the next pass.
+    /// Returns the proposal that records this replica's latest backup in the Raft log, unless the
+    /// backup is already recorded. The record keeps the next leader from repeating the backup. A
+    /// failed proposal is retried on the controller's next run.
     fn note(&self, fleet: &FleetState) -> Option<Kind> {
         let last = self.parts.outcomes.last().filter(|_| can_record_backups(fleet))?;
         let is_newer = fleet.last_backup().is_none_or(|noted| noted.taken_ms < last.taken_ms);
@@ -155,7 +157,7 @@ impl Backups {
             Ok(backup) => {
                 tracing::info!(path = backup.path, bytes = backup.bytes, "backup saved");
                 report.steps += 1;
-                report.summary = format!("saved {}", backup.path);
+                report.summary = format!("saved backup {}", backup.path);
                 self.parts.outcomes.succeeded(backup);
             }
             Err(error) => {
@@ -198,7 +200,7 @@ impl Backups {
         let BackupParts { config, owner, source, spawner, outcomes } = &self.parts;
         let name = BackupName::new(taken_ms, owner.clone());
         let ended = CancellationToken::new();
-        // Dropping this pass cancels the writer thread.
+        // If this future is dropped, the guard cancels the thread that writes the backup file.
         let _guard = ended.clone().drop_guard();
         let directory = self.directory.clone();
         let saving = async {

@@ -98,14 +98,14 @@ impl Fixture {
         backups.reconcile(&self.world.leader(NAME)).await
     }
 
-    /// Returns the number of seconds until the next pass.
+    /// Returns the number of seconds until the backup controller runs again.
     fn rest(&self, backups: &Backups) -> u64 {
         backups.situation(&self.world.fleet(), self.world.now_ms()).rest().as_secs()
     }
 }
 
 #[test]
-fn backup_is_planned_once_per_slot_and_respects_retry_delay() {
+fn backup_is_planned_once_per_interval_and_respects_retry_delay() {
     let now_ms = 10 * HOUR_MS + 1_800_000;
     let usual = Situation { now_ms, every: 60 * MINUTE, ..Situation::default() };
     let (early, late) = (Some(10 * HOUR_MS - 1), Some(10 * HOUR_MS));
@@ -125,7 +125,7 @@ fn backup_is_planned_once_per_slot_and_respects_retry_delay() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn each_slot_produces_one_readable_backup() {
+async fn each_backup_interval_produces_one_readable_backup() {
     let fixture = Fixture::new("");
     let mut backups = fixture.session();
     let first = fixture.pass(&mut backups).await;
@@ -143,7 +143,7 @@ async fn each_slot_produces_one_readable_backup() {
         assert_eq!(fixture.files().len(), count, "{:?}", fixture.files());
     }
     assert_eq!(fixture.parts.outcomes.counts(), (3, 0));
-    // Neither a new session nor a restarted process takes a second backup in the same slot.
+    // Neither a new leader session nor a restarted process takes a second backup in the same hour.
     let restarted = BackupParts { outcomes: Arc::default(), ..fixture.parts.clone() };
     for mut next in [fixture.session(), Backups::new(restarted)] {
         assert_eq!(fixture.pass(&mut next).await, Report::default());
@@ -151,7 +151,7 @@ async fn each_slot_produces_one_readable_backup() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn backups_are_recorded_in_log_from_feature_level_1() {
+async fn backups_are_recorded_in_raft_log_from_feature_level_1() {
     let fixture = Fixture::new("");
     let mut backups = fixture.session();
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
@@ -238,7 +238,7 @@ async fn failed_backup_command_is_retried_with_same_file() {
     let asked = fs::read_to_string(fixture.root.path().join("asked")).unwrap();
     let path = fixture.directory().join(file);
     assert_eq!(asked, format!("{}\n", path.display()).repeat(3));
-    // The next slot gets a new file.
+    // The next hourly backup is saved to a new file.
     fixture.world.advance(3_600).await;
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
     assert_eq!(fixture.files().len(), 2);
@@ -249,6 +249,6 @@ async fn leader_without_confirmed_lease_takes_no_backup() {
     let fixture = Fixture::new("");
     fixture.world.group.group.cut_off(navarch_cluster::ReplicaId(1));
     let report = fixture.pass(&mut fixture.session()).await;
-    assert!(report.last_error.contains("not acting"), "{report:?}");
+    assert!(report.last_error.contains("so the action was skipped"), "{report:?}");
     assert_eq!((fixture.files(), fixture.parts.outcomes.counts()), (Vec::new(), (0, 0)));
 }

@@ -14,7 +14,7 @@ const NAME: &str = "level";
 /// How often the replicas' builds are polled while the group is below this build's highest feature
 /// level.
 const POLL_PERIOD: Duration = Duration::from_secs(10);
-/// The pass interval once the group is at the highest feature level.
+/// How often the controller runs once the group is at the highest feature level.
 const SETTLED_PERIOD: Duration = Duration::from_hours(1);
 
 /// The controller that raises the group's feature level once every replica has supported the next
@@ -38,12 +38,12 @@ impl Controller for Level {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        // A new group passes through all levels in one pass, because its first configuration may
-        // need the highest.
+        // A new group is raised through all feature levels in one run of the controller, because
+        // the group's first configuration may need the highest level.
         for _ in leader.view().fleet.level()..HIGHEST_LEVEL {
             let next = leader.store().next_level().await;
-            // Log time is used because this replica's wall clock may be wrong and raising the level
-            // is irreversible.
+            // The replicated clock is used because this replica's wall clock may be wrong, and
+            // raising the feature level is irreversible.
             let level = match plan(&next, leader.store().log_time_ms()) {
                 Ok(level) => level,
                 Err(waits_for) => {
@@ -63,9 +63,14 @@ impl Controller for Level {
 /// Returns the feature level to raise the group to, or a message that explains the delay.
 fn plan(next: &NextLevel, now_ms: u64) -> Result<u32, String> {
     let Some(level) = next.next else { return Err(String::new()) };
-    let waits = |what: String| Err(format!("staying at level {}: {what}", next.level));
+    let waits = |what: String| {
+        Err(format!("the replica group is staying at feature level {}: {what}", next.level))
+    };
     if next.hold.held {
-        return waits(format!("an operator has put the level on hold ({})", next.hold.reason));
+        return waits(format!(
+            "an operator has put the feature level on hold ({})",
+            next.hold.reason
+        ));
     }
     if let Some(obstacle) = next.obstacles().first() {
         return waits(obstacle.clone());
@@ -74,8 +79,8 @@ fn plan(next: &NextLevel, now_ms: u64) -> Result<u32, String> {
         Some(left_ms @ 1..) => {
             let hours = left_ms.div_ceil(3_600_000);
             waits(format!(
-                "level {level} will be raised in {hours} h; to raise it now, run `navarch \
-                 replica level --raise`"
+                "the feature level will be raised to {level} in {hours} h; to raise it now, run \
+                 `navarch replica level --raise`"
             ))
         }
         _ => Ok(level),
@@ -108,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn level_is_raised_after_all_replicas_support_it_for_a_day() {
+    fn feature_level_is_raised_after_all_replicas_support_it_for_a_day() {
         let day_ago = NOW_MS - 24 * HOUR_MS;
         let known = Ok((1, day_ago));
         let table = [
@@ -123,9 +128,13 @@ mod tests {
             (
                 "silence",
                 next(&[known, known, Err("refused")], false),
-                Err("replica r3 does not answer"),
+                Err("replica r3 does not respond"),
             ),
-            ("held", next(&[known, known], true), Err("an operator has put the level on hold")),
+            (
+                "held",
+                next(&[known, known], true),
+                Err("an operator has put the feature level on hold"),
+            ),
             ("no replicas to query", next(&[], false), Ok(1)),
         ];
         for (case, next, expected) in table {

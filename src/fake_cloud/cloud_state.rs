@@ -71,7 +71,7 @@ impl CloudState {
             lines = replay.last_seq,
             torn_bytes = replay.torn_bytes,
             machines,
-            "ledger read"
+            "loaded the fake cloud's ledger file"
         );
         let writer = AuditLogWriter::start(file, &*spawner)?;
         let cloud_state = Arc::new(Self {

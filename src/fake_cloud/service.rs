@@ -38,7 +38,7 @@ pub async fn serve(
     stop: CancellationToken,
 ) -> Result<(), FakeCloudError> {
     let cloud = FakeCloud::start(options, clock, spawner).await?;
-    tracing::info!(address = %cloud.address(), "fake cloud listens");
+    tracing::info!(address = %cloud.address(), "fake cloud is listening");
     cloud.run(stop).await
 }
 
@@ -145,7 +145,7 @@ impl FakeCloud {
         cloud_state.power_off_all();
         drop(cloud_state);
         if self.clock.timeout(CLOSE_LIMIT, writer.closed()).await.is_err() {
-            tracing::warn!("the ledger's thread has not ended yet");
+            tracing::warn!("timed out waiting for the ledger's writer thread to exit");
         }
         result
     }

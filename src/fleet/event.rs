@@ -16,7 +16,7 @@ macro_rules! event_kinds {
             /// All event kinds.
             pub const ALL: &[Self] = &[$(Self::$name,)+];
 
-            /// The `kind` on the wire.
+            /// Returns the event's `kind` field as it appears in API responses.
             pub fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$name => $text,)+

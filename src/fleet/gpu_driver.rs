@@ -1,4 +1,5 @@
-//! The expected GPU count of a node whose driver reports none, and the reason for a delayed repair.
+//! The expected GPU count of a node whose driver reports no GPUs, and the reason for a delayed
+//! repair.
 
 use crate::{
     model::{Health, Node},
@@ -10,8 +11,8 @@ pub const GPU_DRIVER_CHECK: &str = "gpu-driver";
 /// The label in which a replica keeps the GPU count of a node that has since registered without
 /// GPUs.
 pub const EARLIER_GPUS_LABEL: &str = "navarch.earlier-gpus";
-/// The label in which an agent reports why it cannot list the GPU processes, while a repair waits
-/// for that reason.
+/// The node label in which an agent reports why it cannot list the processes that use the GPUs,
+/// while that problem delays a repair.
 pub const REPAIR_WAIT_LABEL: &str = "navarch.repair-waits";
 
 impl Node {

@@ -34,12 +34,13 @@ impl FleetState {
         self.level() > 0
             && RepairAction::RepairHost.is_made_by(spec)
             && (!spec.repair.is_empty() || spec.providers.iter().any(reserves))
-            // Only a new boot id shows that the repair is over.
+            // The node must report a boot ID, because only a new boot ID shows that the host repair
+            // has finished.
             && !node.boot_id().is_empty()
     }
 
-    /// The GPU that makes a node unhealthy again although its host was repaired for that GPU within
-    /// the last week.
+    /// Returns the GPU that made a node unhealthy again, although the node's host was repaired for
+    /// that GPU within the last week.
     pub fn unrepaired_gpu(&self, node: &Node) -> Option<Arc<str>> {
         let gpu = repaired_gpu(node);
         let is_gpu = *gpu != *node.id.as_str();

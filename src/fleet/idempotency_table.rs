@@ -24,7 +24,7 @@ pub(crate) struct StoredOutcome {
     pub(crate) payload_hash: [u8; 32],
     /// The time at which the call was applied.
     pub(crate) at: LogTime,
-    /// Encoded [`fleet::Outcome`].
+    /// The call's outcome, as an encoded [`fleet::Outcome`].
     pub(crate) outcome: Arc<[u8]>,
 }
 

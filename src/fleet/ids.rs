@@ -157,11 +157,12 @@ number!(
     NodeNumber(u32)
 );
 number!(
-    /// Identifies a leader's tenure by the log index of its opening entry. 0 means no session yet.
+    /// Identifies a leader session by the Raft log index of the entry that opened it. 0 means no
+    /// session yet.
     SessionId(u64)
 );
 number!(
-    /// A record's change counter, from 1.
+    /// A counter that starts at 1 and increases with each change to a record.
     Revision(u64)
 );
 

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn since_returns_exactly_the_events_after_the_index() {
+    fn event_log_returns_exactly_the_events_after_a_given_index() {
         let mut journal = Journal::default();
         assert_eq!(indexes(journal.since(0, 9)), [0; 0]);
         for _ in 0..5 {

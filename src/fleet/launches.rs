@@ -10,6 +10,7 @@ use crate::{
     model::{BackoffKey, Instance, InstanceState, LaunchFailures, LaunchPlace, Pool},
     state::FleetState,
     time::LogTime,
+    wording::wording,
 };
 
 const HOUR_MS: u64 = 3_600_000;
@@ -45,10 +46,9 @@ impl FleetState {
         let LaunchFailures { reason, since, until, .. } = failures;
         let machines = failures.in_a_row();
         if *until > now {
-            return Some(format!(
-                "{machines} never served ({place}; the last: {reason}); the next is ordered after {}, or at \
-                 once with `navarch pool retry {pool}`",
-                until.to_timestamp()
+            return Some(wording!(
+                self.level(),
+                launches_paused(machines, place, reason, until.to_timestamp(), pool)
             ));
         }
         let is_tried = |one: &&Arc<Instance>| {
@@ -58,10 +58,7 @@ impl FleetState {
                 && one.launch_place() == *place
         };
         let tried = self.instances_in_pool(pool).find(is_tried)?;
-        Some(format!(
-            "{} has to serve first: {machines} never served ({place}; the last: {reason})",
-            tried.id
-        ))
+        Some(wording!(self.level(), waiting_for_trial_launch(&tried.id, machines, place, reason)))
     }
 
     /// Returns an instance that became ready at the location after the failures and has stayed
@@ -126,7 +123,8 @@ impl FleetState {
         refused.max_by_key(|one| one.state_since)
     }
 
-    /// Returns whether the instance is running and its node is neither lost nor latched unhealthy.
+    /// Returns whether the instance is running and its node is not lost and has no active unhealthy
+    /// verdict.
     pub(crate) fn is_healthy(&self, instance: &Instance) -> bool {
         instance.state == InstanceState::Running
             && self

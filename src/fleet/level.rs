@@ -27,8 +27,8 @@ pub const HIGHEST_LEVEL: u32 = 2;
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
-        // The group is still one level lower. Replica support for the new level is checked
-        // separately.
+        // The proposal that raises the feature level is applied while the group is still one level
+        // lower. Replica support for the new level is checked separately.
         Kind::SetLevel(raise) => raise.level.saturating_sub(1),
         Kind::PausePool(pause) => u32::from(pause.until_ms != 0 || pause.pool_revision != 0),
         Kind::ScalePool(scale) => u32::from(!scale.reason.is_empty()),

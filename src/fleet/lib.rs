@@ -24,6 +24,7 @@
 //! | `journal` | the event log |
 //! | `event` | [`EventKind`], the kinds of fleet event |
 //! | `level` | [`required_level`], each proposal's feature level |
+//! | `wording/` | stored texts that differ between feature levels |
 //! | `outcome` | [`Applied`], [`ApplyFault`] |
 //! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
 
@@ -58,6 +59,7 @@ mod time;
 mod tokens;
 mod view;
 mod wire;
+mod wording;
 
 #[cfg(test)]
 mod fleet_test;

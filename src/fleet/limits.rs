@@ -40,11 +40,14 @@ pub const MAX_SPEC_BYTES: usize = 4 * 1024 * 1024;
 pub const MAX_POOL_NODES: u32 = 200_000;
 /// Time to live of pool metrics that were reported without one.
 pub const DEFAULT_METRICS_TTL_MS: u64 = 5 * 60 * 1000;
-/// Maximum time to live of pool metrics, so that a source that stops reporting is detected.
+/// Maximum time to live of pool metrics, so that Navarch notices when an external system stops
+/// pushing them.
 pub const LONGEST_METRICS_TTL_MS: u64 = 60 * 60 * 1000;
-/// First pause after a capacity failure; it doubles with each further one.
+/// The first pause in launches after a provider reports no capacity. The pause doubles with each
+/// further failure.
 pub const FIRST_BACKOFF_MS: u64 = 30 * 1000;
-/// Longest pause after capacity failures, and how long their count is remembered after it.
+/// The longest pause in launches after a provider reports no capacity. The failure count is also
+/// remembered for this long after a pause.
 pub const LONGEST_BACKOFF_MS: u64 = 30 * 60 * 1000;
 
 /// Maximum launch backoff after instances never became ready, as a multiple of the initial backoff.
@@ -54,7 +57,7 @@ pub const MAX_LAUNCH_FAILURES: usize = 1000;
 /// Lower bound of a pool's default hourly relaunch limit.
 pub const LEAST_REPURCHASES: u32 = 10;
 
-/// How long the GPUs of an abandoned machine stay quarantined: one week.
+/// How long the GPUs of a machine that failed as unhealthy stay quarantined: one week.
 pub const RETAIN_GIVEN_UP_GPUS_MS: u64 = 7 * 24 * 3_600 * 1000;
 /// Maximum quarantined GPUs. Further GPUs are not recorded.
 pub const MAX_GIVEN_UP_GPUS: usize = 10_000;
@@ -86,7 +89,8 @@ pub const MAX_REPORTED_EVENTS: usize = 9 * MAX_KIND_HISTORY;
 pub const RETAIN_RULE_REMARKS_MS: u64 = 3_600 * 1000;
 /// Maximum rule notices per hour. Further notices are counted in metrics but not in the event log.
 pub const MAX_RULE_REMARKS: usize = 1_000;
-/// Maximum additional findings (rules and checks beyond the first) retained for a latched node.
+/// Maximum additional findings (rules and checks beyond the first) retained for a node with an
+/// active unhealthy verdict.
 pub const MAX_FINDINGS: usize = 16;
 /// Maximum bytes retained of the deciding event's message.
 pub const MAX_EVENT_MESSAGE_BYTES: usize = 256;

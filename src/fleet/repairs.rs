@@ -161,8 +161,8 @@ impl FleetState {
             Some((made, _)) => Some(made),
             None => {
                 let gpu = gpu_of(node, event);
-                // While another node reports the same GPU, incidents are recorded under the node's
-                // id.
+                // While another node reports the same GPU UUID, this node's incidents are recorded
+                // under its node ID instead of the UUID.
                 let by_record_key =
                     self.repaired_before(&self.gpu_record_key(node, Arc::clone(&gpu)), since);
                 by_record_key.max(self.repaired_before(&gpu, since))
@@ -191,15 +191,16 @@ impl FleetState {
         since.filter_map(|command| Some((command.repair()?, command.state))).next()
     }
 
-    /// Returns the record key for a node's GPU reports. From level 1 on, this is the node id while
-    /// another live node reports the same GPU, so that a false report cannot harm the other node's
-    /// GPU.
+    /// Returns the key under which a node's reports about a GPU are recorded. From feature level 1
+    /// on, the key is the node ID while another live node reports the same GPU, so that a false
+    /// report cannot harm the other node's GPU.
     pub(crate) fn gpu_record_key(&self, node: &Node, gpu: Arc<str>) -> Arc<str> {
         let is_shared = self.level() > 0 && self.nodes.is_gpu_shared(&node.id, &gpu);
         if is_shared { Arc::from(node.id.as_str()) } else { gpu }
     }
 
-    /// Returns the strongest recent repair of the GPU, which evidently did not last.
+    /// Returns the most disruptive recent repair of the GPU. The GPU has failed again, so that
+    /// repair did not fix it.
     fn repaired_before(&self, gpu: &str, since: LogTime) -> Option<RepairAction> {
         let record = self.gpu_record(gpu)?;
         let lately = record.incidents().iter().filter(|incident| {
@@ -217,8 +218,8 @@ impl FleetState {
     }
 }
 
-/// Returns a running repair. A lost node cannot reset GPUs, but silence is expected during a
-/// reboot.
+/// Returns `action` as a repair in progress, if it can continue. A lost node cannot reset its GPUs,
+/// but a node is expected to miss heartbeats during a reboot.
 fn running(node: &Node, action: RepairAction) -> Option<Repair> {
     let continues = !node.is_lost() || action >= RepairAction::Reboot;
     continues.then_some(Repair { action, step: RepairStep::Running })

@@ -93,7 +93,8 @@ pub(crate) fn effective(given: &Settings) -> Settings {
             given.losses_a_minute_percent,
             default.losses_a_minute_percent,
         ),
-        // These default to one half and one fifth of the registration timeout.
+        // The minimum ready time and the launch backoff default to one half and one fifth of the
+        // registration timeout, respectively.
         min_ready_ms: or(given.min_ready_ms, registration_timeout_ms / 2),
         launch_backoff_ms: or(given.launch_backoff_ms, registration_timeout_ms / 5),
         shared_agent_token_refused: given.shared_agent_token_refused,

@@ -15,8 +15,8 @@ pub(crate) const KEPT_DAYS: u32 = 396;
 const MAX_DROPPED_PER_CALL: usize = 64;
 
 impl FleetState {
-    /// Records the instance's final cost, up to the provider's `ended_ms` if set or else the log
-    /// time. Does nothing at level 0.
+    /// Records the instance's final cost, up to the provider's `ended_ms` if set, or else up to the
+    /// current time on the replicated clock. Does nothing at feature level 0.
     pub(crate) fn record_final_cost(&mut self, instance: &Instance, ended_ms: u64) {
         if self.level == 0 || instance.provider_ref.is_none() {
             return;

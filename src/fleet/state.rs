@@ -24,12 +24,13 @@ use crate::{
     table::{CommandTable, GpuRecordTable, HistoryTable, InstanceTable, NodeTable},
     text::SharedTexts,
     time::LogTime,
+    wording::wording,
 };
 
 /// Expired outcomes removed per insert, so that the idempotency table shrinks without a sweep.
 const EXPIRED_PER_INSERT: usize = 4;
 
-/// One leader's tenure.
+/// A leader session: the period during which one replica acts as the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Session {
     /// The log index of the session's opening entry, or 0 if no session was ever opened.
@@ -155,16 +156,16 @@ impl FleetState {
     /// Applies the log entry at `index`, whose payload is an encoded `Envelope`.
     ///
     /// The same sequence of entries yields the same state and outcomes on every replica. A rejected
-    /// proposal changes no record. It only advances the log time, stores the request's outcome, and
-    /// logs an event for an invalid instance transition.
+    /// proposal changes no record. It only advances the replicated clock, stores the request's
+    /// outcome, and logs an event for an invalid instance transition.
     ///
     /// # Errors
     ///
     /// Fails if this build does not understand the entry. The replica must then stop.
     pub fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Applied, ApplyFault> {
         let envelope = check_envelope(index, payload)?;
-        // A session's opening entry is stamped from the clocks of a majority, not the leader's
-        // alone.
+        // The timestamp of the entry that opens a leader session comes from the clocks of a
+        // majority of replicas, not from the leader's clock alone.
         self.log_time = self.log_time.max(LogTime::from_ms(envelope.stamp_ms()));
         let request_id = envelope.request_id().to_owned();
         let (actor, token_id) = (envelope.actor.clone(), envelope.token_id.clone());
@@ -287,7 +288,11 @@ impl FleetState {
 
     /// Builds a rejection outcome and logs its event, unless that repeats the previous event.
     fn refuse(&self, refusal: Refusal, context: &mut Context<'_>) -> Outcome {
-        debug_assert!(!context.has_events(), "validate first, then mutate");
+        debug_assert!(
+            !context.has_events(),
+            "a rejected proposal emitted events; validation must finish before the state is \
+             changed"
+        );
         if let Some(event) = refusal.event
             && !self.journal.last().is_some_and(|last| event.repeats(last))
         {
@@ -317,16 +322,14 @@ impl FleetState {
     pub(crate) fn unused_command_id(&self, id: &str) -> Result<CommandId, Refusal> {
         let id = CommandId::new(id).map_err(Refusal::from)?;
         if self.commands.get(id.as_str()).is_some() {
-            return Err(Refusal::already_exists(format!(
-                "command {id} exists already; mint a new id for each command"
-            )));
+            return Err(Refusal::already_exists(wording!(self.level(), duplicate_command_id(&id))));
         }
         Ok(id)
     }
 }
 
-/// Returns whether a retry should get the same rejection. A stale proposal is instead rebuilt and
-/// evaluated again under the same id.
+/// Returns whether a retry should get the same rejection. A proposal that was rejected as stale is
+/// instead rebuilt and evaluated again under the same request ID.
 fn is_final(refusal: &Refusal) -> bool {
     refusal.rejection.code() != navarch_proto::fleet::RejectionCode::Stale
 }

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_respects_character_boundaries() {
+    fn stored_text_is_truncated_at_a_utf8_character_boundary() {
         assert_eq!(cut("aä", 2), "a");
         assert_eq!(cut("aä", 3), "aä");
         assert_eq!(cut("a", 9), "a");

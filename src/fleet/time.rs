@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn log_time_is_clamped_to_protobuf_timestamp_range() {
+    fn replicated_clock_time_is_clamped_to_protobuf_timestamp_range() {
         let last = LogTime::from_ms(u64::MAX).to_timestamp();
         assert_eq!((last.seconds, last.nanos), (253_402_300_799, 999_000_000));
         assert_eq!(LogTime::from_ms(u64::MAX).plus_ms(u64::MAX), LogTime::from_ms(LAST_MS));

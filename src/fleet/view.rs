@@ -18,9 +18,10 @@ use crate::{
     },
     state::{FleetState, Session},
     time::LogTime,
+    wording::wording,
 };
 
-/// Time, session, configuration.
+/// Queries for the replicated clock, the leader session and the configuration.
 impl FleetState {
     /// The time of the last entry.
     pub fn log_time(&self) -> LogTime {
@@ -57,11 +58,7 @@ impl FleetState {
     /// launches and terminates nothing.
     pub fn superseded(&self) -> Option<String> {
         (self.superseded_ms > 0).then(|| {
-            format!(
-                "a group that was restored from a snapshot at {} manages the machines of this fleet: nothing is bought or \
-                 given back here; stop these replicas",
-                LogTime::from_ms(self.superseded_ms).to_timestamp()
-            )
+            wording!(self.level(), superseded(LogTime::from_ms(self.superseded_ms).to_timestamp()))
         })
     }
 
@@ -86,14 +83,14 @@ impl FleetState {
     }
 }
 
-/// Nodes.
+/// Queries for nodes.
 impl FleetState {
     /// Returns the node with this id.
     pub fn node(&self, id: &str) -> Option<&Arc<Node>> {
         self.nodes.get(id)
     }
 
-    /// Returns the id of the node with this digest number.
+    /// Returns the ID of the node with this number, which identifies the node in heartbeat digests.
     pub fn node_by_number(&self, number: NodeNumber) -> Option<&NodeId> {
         self.nodes.by_number(number)
     }
@@ -175,7 +172,7 @@ impl FleetState {
     }
 }
 
-/// Health.
+/// Queries for node health.
 impl FleetState {
     /// Returns a node's recent health events, if it reported any.
     pub fn history(&self, node: &str) -> Option<&Arc<NodeHistory>> {
@@ -204,7 +201,7 @@ impl FleetState {
     }
 }
 
-/// Instances.
+/// Queries for instances.
 impl FleetState {
     /// Returns the instance with this id.
     pub fn instance(&self, id: &str) -> Option<&Arc<Instance>> {
@@ -259,8 +256,8 @@ impl FleetState {
         self.instances.occupying(provider)
     }
 
-    /// Returns the backoff for a provider, region and instance type, which may have expired. If
-    /// `key` has no region, bad-GPU backoffs from every region apply.
+    /// Returns the launch backoff for a provider, region and instance type, which may have expired.
+    /// If `key` has no region, backoffs caused by quarantined GPUs in any region apply.
     pub fn backoff(&self, key: &BackoffKey) -> Option<Backoff> {
         let exact = self.backoffs.get(key).copied();
         if !key.region.is_empty() {
@@ -297,7 +294,7 @@ impl FleetState {
     }
 }
 
-/// Pools.
+/// Queries for pools.
 impl FleetState {
     /// Returns the pool with this name.
     pub fn pool(&self, name: &str) -> Option<&Arc<Pool>> {
@@ -320,7 +317,7 @@ impl FleetState {
     }
 }
 
-/// Commands.
+/// Queries for node commands.
 impl FleetState {
     /// Returns the command with this id.
     pub fn command(&self, id: &str) -> Option<&Arc<NodeCommand>> {
@@ -344,7 +341,7 @@ impl FleetState {
     }
 }
 
-/// The event log.
+/// Queries for the event log.
 impl FleetState {
     /// The fleet events after an index, oldest first, at most `limit`.
     pub fn events_since(&self, index: u64, limit: usize) -> impl Iterator<Item = &Arc<FleetEvent>> {
@@ -374,7 +371,7 @@ impl FleetState {
     }
 }
 
-/// Outcomes of requests.
+/// Queries for the stored outcomes of API requests.
 impl FleetState {
     /// Returns whether an outcome is stored under this request id, even for a different payload.
     pub fn remembers(&self, key: &RequestKey) -> bool {

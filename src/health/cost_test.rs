@@ -20,7 +20,7 @@ fn balanced(part: &str, operator: &str, times: usize) -> String {
 }
 
 #[test]
-fn expensive_policy_is_rejected() {
+fn health_policy_above_the_evaluation_cost_limit_is_rejected() {
     let or = |part: &str, times| balanced(part, "||", times);
     for (condition, rules) in [
         (format!("[event.message].exists(m, ({}) == 'x')", balanced("m", "+", 300)), 16),
@@ -39,7 +39,10 @@ fn expensive_policy_is_rejected() {
     ] {
         let refused = Policy::compile(&policy(&condition, rules), 1);
         let refused = refused.expect_err(&condition).to_string();
-        assert!(refused.contains("us are allowed; this one may take"), "{condition}: {refused}");
+        assert!(
+            refused.contains("us are allowed. This rule is the slowest, at up to"),
+            "{condition}: {refused}"
+        );
         assert!(refused.contains("rules[") && refused.contains("rule `r"), "{refused}");
     }
 }
@@ -92,7 +95,7 @@ fn metric(value: &str) -> HealthEvent {
 
 /// An invalid sensor reading must not silently pass as a low temperature.
 #[test]
-fn nan_and_text_metrics_fail_comparisons_and_infinity_compares() {
+fn health_rule_comparison_returns_an_error_for_nan_or_text_metric_but_not_for_infinity() {
     use HealthStatus::{Degraded, Healthy};
     for (value, condition, expected) in [
         // An ordering comparison with a non-number is reported as a rule failure and does not

@@ -38,7 +38,10 @@ impl PolicyError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReportError {
     /// The report has too many events.
-    #[error("{count} events in one report, and at most {limit} are allowed: send several reports")]
+    #[error(
+        "the health report has {count} events, but at most {limit} are allowed: send several \
+         reports"
+    )]
     TooManyEvents {
         /// Number of events in the report.
         count: usize,
@@ -47,7 +50,8 @@ pub enum ReportError {
     },
     /// The report has too many check results.
     #[error(
-        "{count} check results in one report, and at most {limit} are allowed: send several reports"
+        "the health report has {count} check results, but at most {limit} are allowed: send \
+         several reports"
     )]
     TooManyResults {
         /// Number of check results in the report.
@@ -69,8 +73,8 @@ pub enum ReportError {
     },
     /// A metric's name or value is too long.
     #[error(
-        "the {what} of metric `{metric}` of event {position} has {bytes} bytes, and at most {limit} are allowed: put \
-         text into the message"
+        "the {what} of metric `{metric}` of event {position} has {bytes} bytes, and at most \
+         {limit} are allowed: put long text in the event's message instead"
     )]
     MetricTooLong {
         /// Zero-based index of the event in the report.

@@ -43,8 +43,8 @@ impl Evaluation {
         } else if status == HealthStatus::Unhealthy {
             let mut found = self.worst.iter_mut().chain(&mut self.also);
             if let Some(known) = found.find(|one| Some(one.name.as_str()) == rule) {
-                // A later event of a crash can require more than the first, such as a reboot
-                // instead of a reset.
+                // A later event from the same GPU crash can require a more disruptive repair than
+                // the first event, such as a reboot instead of a reset.
                 let before = known.event.as_ref().and_then(|event| xid::repair_rank(&event.action));
                 if xid::repair_rank(xid::repair(event, &rules.xid_actions)) > before {
                     *known = decider();

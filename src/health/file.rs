@@ -36,9 +36,8 @@ impl PolicyFile {
         if !self.names_version {
             Err("version: missing; write `version: v1`")
         } else if !self.xid_actions.is_empty() || self.rules.iter().any(sees_action) {
-            Err(
-                "`xid_actions` and `event.xid` are not known yet; name XIDs by `event.metrics.xid_code`",
-            )
+            Err("`xid_actions` and `event.xid` are not supported yet; match XIDs with \
+                 `event.metrics.xid_code`")
         } else {
             Ok(())
         }
@@ -62,7 +61,8 @@ pub(super) struct RuleText {
 pub(super) fn read(report: &Report, text: &str) -> Option<PolicyFile> {
     if text.len() > MAX_FILE {
         let bytes = text.len();
-        let message = format!("{bytes} bytes, and a health policy has at most {MAX_FILE}");
+        let message =
+            format!("the health policy is {bytes} bytes long, but the limit is {MAX_FILE}");
         report.problem("", 0..0, message);
         return None;
     }
@@ -84,7 +84,7 @@ fn read_xid_actions(file: &Section<'_>) -> XidActions {
     let Some(section) = file.free_section("xid_actions") else { return XidActions::new() };
     let action = |key: &str| {
         let Ok(code) = key.parse::<u32>() else {
-            section.problem(key, "an XID is a number, as in `63: reset-gpu`");
+            section.problem(key, "the key must be an XID number, as in `63: reset-gpu`");
             return None;
         };
         Some((code, Action::named(&section.choice(key, &Action::names())?)?))
@@ -102,7 +102,10 @@ fn read_rules(file: &Section<'_>) -> Vec<RuleText> {
     }
     if sections.len() > MAX_RULES {
         let count = sections.len();
-        file.problem("rules", format!("{count} rules, and at most {MAX_RULES} are allowed"));
+        file.problem(
+            "rules",
+            format!("the policy has {count} rules, but at most {MAX_RULES} are allowed"),
+        );
         return Vec::new();
     }
     let mut rules: Vec<RuleText> = Vec::new();
@@ -124,11 +127,12 @@ fn read_rules(file: &Section<'_>) -> Vec<RuleText> {
 fn read_rule(section: &Section<'_>) -> Option<RuleText> {
     let name = section.required_text("name", "any-xid");
     if let Some(name) = name.as_ref().filter(|name| name.len() > MAX_NAME) {
-        let message = format!("{} bytes, and a rule's name has at most {MAX_NAME}", name.len());
+        let message =
+            format!("the rule name is {} bytes long, but the limit is {MAX_NAME}", name.len());
         section.problem("name", message);
     }
     if name.as_ref().is_some_and(|name| name.chars().any(char::is_control)) {
-        section.problem("name", "a rule's name is one line without control characters");
+        section.problem("name", "a rule name must be one line without control characters");
     }
     section.long_text("description", MAX_CONDITION);
     if !section.has("result") {

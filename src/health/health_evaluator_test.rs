@@ -32,9 +32,10 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
     }
 }
 
-/// This happens when the leader runs an older version than the replica that accepted the policy.
+/// A policy can fail to compile when the leader runs an older version than the replica that
+/// accepted the policy.
 #[tokio::test(flavor = "current_thread")]
-async fn uncompilable_policy_keeps_check_results_and_degrades_events() {
+async fn if_health_policy_does_not_compile_checks_still_apply_and_events_are_rated_degraded() {
     use HealthStatus::{Degraded, Healthy, Unhealthy};
 
     let fleet = skewed();

@@ -64,9 +64,9 @@ impl<'a> History<'a> {
         entry
     }
 
-    /// Like [`Self::join`], for an event that a 0.2.0 agent read from DCGM. That agent also reports
-    /// the same XID from the driver, and again whenever DCGM's text changes, so the XID counts only
-    /// if the history does not have it for this GPU.
+    /// Like [`Self::join`], for an event that a 0.2.0 agent read from DCGM. Such an agent reports
+    /// the same XID several times: from the driver, and whenever DCGM's text changes. The XID is
+    /// therefore counted only if the history does not already contain it for this GPU.
     pub(super) fn join_from_dcgm(
         &mut self,
         position: usize,

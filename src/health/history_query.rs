@@ -86,7 +86,9 @@ impl HistoryQueries {
             return Ok(number);
         }
         if queries.len() == MAX_QUERIES {
-            return Err(format!("more than {MAX_QUERIES} distinct history queries in one policy"));
+            return Err(format!(
+                "the health policy has more than {MAX_QUERIES} distinct history queries"
+            ));
         }
         queries.push(query);
         Ok(queries.len() - 1)
@@ -122,18 +124,23 @@ fn read(
             (kind, Some(window))
         }
         (HistoryFunction::Since, _) => {
-            return Err((target, "write `history.since(\"xid\")`: one kind of event".to_owned()));
+            return Err((
+                target,
+                "`since` takes one argument, the kind of event, as in `history.since(\"xid\")`"
+                    .to_owned(),
+            ));
         }
         (HistoryFunction::Count | HistoryFunction::Distinct, _) => {
-            let form = "write `history.count(\"xid\", \"24h\")`: a kind of event and a window";
+            let form = "this function takes a kind of event and a time window, as in \
+                 `history.count(\"xid\", \"24h\")`";
             return Err((target, form.to_owned()));
         }
     };
     let (kind, code) = read_kind(kind)?;
     let distinct = function == HistoryFunction::Distinct;
     if distinct && (kind != HealthEventType::Xid || code.is_some()) {
-        let hint =
-            "`distinct` counts different XID numbers, so it takes \"xid\" alone; use `count`";
+        let hint = "`distinct` counts different XID numbers, so it accepts only \"xid\"; use `count` \
+             for other events";
         return Err((target, hint.to_owned()));
     }
     let window_ms = window.map_or(Ok(RETAIN_HISTORY_MS), read_window)?;

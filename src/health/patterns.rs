@@ -30,7 +30,8 @@ impl Patterns {
         if pattern.len() > MAX_PATTERN {
             let bytes = pattern.len();
             return Err(format!(
-                "a regular expression of {bytes} bytes, and at most {MAX_PATTERN} are allowed"
+                "the regular expression is {bytes} bytes long, but at most {MAX_PATTERN} are \
+                 allowed"
             ));
         }
         if self.compiled.contains_key(pattern) {
@@ -38,10 +39,10 @@ impl Patterns {
         }
         let limit = MAX_COMPILED.min(MAX_ALL_COMPILED.saturating_sub(self.bytes));
         let compiled = compile(pattern, limit).map_err(|error| match error {
-            Some(error) => format!("not a regular expression: {error}"),
+            Some(error) => format!("invalid regular expression: {error}"),
             None if limit < MAX_COMPILED => format!(
-                "the policy's regular expressions together need more than {MAX_ALL_COMPILED} bytes \
-                 of memory; use fewer"
+                "the policy's regular expressions together need more than {MAX_ALL_COMPILED} \
+                 bytes of memory; use fewer regular expressions"
             ),
             None => format!(
                 "the regular expression needs more than {MAX_COMPILED} bytes of memory; use \
@@ -70,7 +71,10 @@ impl Patterns {
         // The lookup cannot fail, because conditions with a non-literal pattern are rejected at
         // compile time.
         let wrong = |message: &str| ExecutionError::function_error("matches", message);
-        let compiled = self.compiled.get(pattern).ok_or_else(|| wrong("an unknown pattern"))?;
+        let compiled = self
+            .compiled
+            .get(pattern)
+            .ok_or_else(|| wrong("the regular expression was not compiled with the policy"))?;
         let found = compiled.try_search_fwd(&Input::new(text).earliest(true));
         found.map(|found| found.is_some()).map_err(|error| wrong(&error.to_string()))
     }

@@ -202,8 +202,9 @@ fn check_cost(report: &Report, rules: &[Rule], texts: &[RuleText]) {
     }
     let Some(text) = texts.iter().find(|text| text.name == costliest.name) else { return };
     let message = format!(
-        "rule `{}`: the rules may take {} us on one event, and at most {} us are allowed; this \
-         one may take {} us: use fewer loops, or process less text per iteration",
+        "rule `{}`: evaluating all rules may take {} us per event, but at most {} us are \
+         allowed. This rule is the slowest, at up to {} us: use fewer loops, or process less \
+         text per iteration",
         costliest.name,
         total / 1_000,
         MAX_COST_NS / 1_000,

@@ -103,7 +103,7 @@ pub(super) fn check(root: &IdedExpr, patterns: &mut Patterns) -> Vec<Refusal> {
     if checker.refusals.is_empty() && never_boolean(&root.expr) {
         checker.refuse(
             root.id,
-            "the condition is not a boolean; compare it with something".to_owned(),
+            "the condition is not a boolean; use a comparison such as `==` or `>`".to_owned(),
         );
     }
     checker.refusals
@@ -129,17 +129,24 @@ impl<'a> Checker<'a> {
         if self.nodes == MAX_NODES + 1 {
             self.refuse(
                 part.id,
-                format!("the condition has more than {MAX_NODES} parts; make it several rules"),
+                format!(
+                    "the condition has more than {MAX_NODES} parts; split it into several rules"
+                ),
             );
         }
         if depth == MAX_DEPTH {
-            self.refuse(part.id, format!("nested more than {MAX_DEPTH} levels deep"));
+            self.refuse(
+                part.id,
+                format!("the condition is nested more than {MAX_DEPTH} levels deep"),
+            );
         }
         if self.nodes > MAX_NODES || depth >= MAX_DEPTH {
             return;
         }
         match &part.expr {
-            Expr::Unspecified => self.refuse(part.id, "an empty expression".to_owned()),
+            Expr::Unspecified => {
+                self.refuse(part.id, "the condition contains an empty expression".to_owned())
+            }
             Expr::Literal(_) => {}
             Expr::Ident(name) => self.name(part.id, name),
             Expr::Select(select) => self.select(part.id, select, depth, inside),
@@ -175,8 +182,9 @@ impl<'a> Checker<'a> {
         if !known {
             let hint = match plain {
                 "history" => {
-                    "it has `count`, `distinct` and `since`, as in `history.count(\"xid\", \"24h\")`, and \
-                     `history.gpu` has them for the event's own GPU"
+                    "call `count`, `distinct` or `since` on `history`, as in \
+                     `history.count(\"xid\", \"24h\")`; use `history.gpu` to consider only the \
+                     event's own GPU"
                 }
                 _ => "the variables are `event` and `history`; strings must be quoted",
             };
@@ -201,7 +209,7 @@ impl<'a> Checker<'a> {
         if !FIELDS.contains(&field) {
             let hint = match navarch_config::nearest(field, &FIELDS) {
                 Some(near) => format!("did you mean `event.{near}`?"),
-                None => format!("an event has {}", FIELDS.join(", ")),
+                None => format!("valid fields are {}", FIELDS.join(", ")),
             };
             self.refuse(id, format!("unknown field `event.{field}`; {hint}"));
         }
@@ -277,14 +285,19 @@ impl<'a> Checker<'a> {
         if self.loops == MAX_LOOPS + 1 {
             self.refuse(
                 id,
-                format!("more than {MAX_LOOPS} loops in one condition; make it several rules"),
+                format!(
+                    "the condition has more than {MAX_LOOPS} loops; split it into several rules"
+                ),
             );
         }
         if ["event", "history"].contains(&comprehension.iter_var.as_str()) {
             let name = &comprehension.iter_var;
             self.refuse(
                 id,
-                format!("`{name}` cannot be a loop's variable: it would hide the {name}"),
+                format!(
+                    "`{name}` cannot be a loop's variable: it would hide the built-in variable \
+                     `{name}`"
+                ),
             );
         }
         self.walk(&comprehension.iter_range, depth + 1, inside);

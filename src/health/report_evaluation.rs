@@ -23,7 +23,8 @@ pub(super) struct ReportEvaluation<'a> {
     evaluation: Evaluation,
     /// Index of the next event in the report.
     next: usize,
-    /// Events converted from the previous report event that are not evaluated yet.
+    /// Events that were derived from the previous event in the report and have not been evaluated
+    /// yet.
     upgraded: std::vec::IntoIter<HealthEvent>,
 }
 

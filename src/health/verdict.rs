@@ -84,8 +84,10 @@ impl Verdict {
         });
         let shadowed = self.shadowed.iter().map(|shadowed| {
             let result = status_word(shadowed.result);
-            let text =
-                format!("rule {} on trial would say {result}: {}", shadowed.rule, shadowed.event);
+            let text = format!(
+                "rule {} is in shadow mode and would have reported {result}: {}",
+                shadowed.rule, shadowed.event
+            );
             (RuleRemarkKind::Shadowed, shadowed.rule.as_str(), text)
         });
         let is_new = |kind: RuleRemarkKind, rule: &str| {

@@ -55,7 +55,7 @@ impl Clock {
         Self(Source::Fake(fake))
     }
 
-    /// Monotonic time now.
+    /// Returns the current monotonic time.
     #[allow(clippy::disallowed_methods, reason = "this is the clock that all others go through")]
     pub fn now(&self) -> Instant {
         match &self.0 {
@@ -103,8 +103,8 @@ impl Clock {
         self.timeout_at(self.now() + limit, future).await
     }
 
-    /// Runs `future` until `deadline` at most; a future that is ready wins over a deadline that has
-    /// passed.
+    /// Runs `future` until it completes or `deadline` passes. If the future is ready and the
+    /// deadline has also passed, the future's result is returned.
     pub async fn timeout_at<F: Future>(
         &self,
         deadline: Instant,

@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn panic_in_body_is_returned_as_an_error() {
+    fn panic_on_the_large_stack_thread_is_returned_as_an_error() {
         let result = with_deep_stack("panics", 1 << 20, || assert!(std::hint::black_box(false)));
         assert!(result.is_err());
     }

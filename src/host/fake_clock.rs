@@ -23,7 +23,7 @@ pub struct FakeClock {
 struct State {
     now: Duration,
     wall_origin_ms: u64,
-    /// Keyed by deadline, then by the order of arrival.
+    /// The sleeping tasks, keyed by deadline and then by arrival order.
     sleepers: BTreeMap<(Duration, u64), oneshot::Sender<()>>,
     arrivals: u64,
 }
@@ -97,7 +97,8 @@ impl FakeClock {
             state.sleepers.insert(key, sender);
             receiver
         };
-        // The sender lives in the clock that this future holds, so it cannot be dropped unsent.
+        // The receive cannot fail: the fake clock owns the channel's sender, and this future keeps
+        // the clock alive until the sender fires.
         let _ = woken.await;
     }
 
@@ -116,7 +117,7 @@ impl State {
     /// Advances to the next deadline up to `end`, and returns its sleepers in arrival order. If
     /// there is none, advances to `end`.
     fn next_sleepers(&mut self, end: Duration) -> Vec<oneshot::Sender<()>> {
-        // Canceled sleeps would only cause needless steps.
+        // Canceled sleeps are removed, so that the clock does not stop at their deadlines.
         self.sleepers.retain(|_, sleeper| !sleeper.is_closed());
         let next = self.sleepers.first_key_value().map(|(&(deadline, _), _)| deadline);
         let Some(deadline) = next.filter(|&deadline| deadline <= end) else {
@@ -139,7 +140,7 @@ mod tests {
     use crate::Clock;
 
     #[tokio::test(flavor = "current_thread")]
-    async fn sleepers_wake_in_order_and_at_their_deadlines() {
+    async fn fake_clock_wakes_sleeping_tasks_in_order_at_their_deadlines() {
         let fake = FakeClock::new(1_000);
         let clock = Clock::fake(Arc::clone(&fake));
         let seen = Arc::new(Mutex::new(Vec::new()));

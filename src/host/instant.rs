@@ -3,7 +3,8 @@ use std::{
     time::Duration,
 };
 
-/// A point of monotonic time, counted from an origin that only its clock knows.
+/// A point in monotonic time, measured from an origin that is specific to the clock that produced
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(pub(crate) Duration);
 

@@ -110,8 +110,8 @@ pub enum Stream {
 
 impl Stream {
     fn tcp(stream: TcpStream) -> Self {
-        // Messages are written whole, so Nagle's algorithm only delays them, by 40 ms with delayed
-        // ACKs. A failure to disable it only adds latency.
+        // Nagle's algorithm is disabled because messages are written whole, so it would only delay
+        // them (by 40 ms with delayed ACKs). An error is ignored because it only adds latency.
         let _ = stream.set_nodelay(true);
         Self::Tcp(stream)
     }
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn connection_is_readable_after_detach_and_attach() {
+    async fn tcp_connection_is_readable_after_being_detached_from_and_attached_to_a_runtime() {
         let port = SystemNetwork.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
         let at = port.address().unwrap();
         let dialled = SystemNetwork.connect("127.0.0.1", at.port());

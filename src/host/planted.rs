@@ -16,7 +16,7 @@ pub enum Bug {
     DropFence,
     /// A pool counts only registered nodes, ignoring provisioning and booting instances.
     CountOnlyRegistered,
-    /// A call that is sent again under its request id takes effect again.
+    /// Idempotency is broken: a call that is retried with the same request ID takes effect again.
     ForgetRequestTable,
     /// A machine is launched before its launch request is in the log.
     BuyBeforeIntent,
@@ -48,14 +48,14 @@ impl Bug {
     }
 }
 
-/// Whether this process has `bug`.
+/// Returns whether the deliberate test bug `bug` is enabled in this process.
 #[cfg(not(feature = "planted-bugs"))]
 #[inline(always)]
 pub const fn is(_: Bug) -> bool {
     false
 }
 
-/// Whether this process has `bug`.
+/// Returns whether the deliberate test bug `bug` is enabled in this process.
 #[cfg(feature = "planted-bugs")]
 pub fn is(bug: Bug) -> bool {
     static PLANTED: std::sync::OnceLock<Option<String>> = std::sync::OnceLock::new();
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn default_build_has_no_planted_bugs() {
+    fn default_build_contains_no_active_mutation_testing_bugs() {
         const NONE: bool = is(Bug::SkipSync);
         const { assert!(!NONE) };
         assert!(Bug::ALL.iter().all(|bug| !is(*bug)));

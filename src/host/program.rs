@@ -83,7 +83,8 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // This usually fails because the group has already exited.
+            // The error is ignored: the kill usually fails because the process group has already
+            // exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }

@@ -77,7 +77,7 @@ impl TaskHandle {
         self.0.abort();
     }
 
-    /// A handle that can only abort.
+    /// Returns a handle that can abort the task but not wait for it.
     pub fn abort_handle(&self) -> AbortHandle {
         self.0.abort_handle()
     }

@@ -22,7 +22,8 @@ impl Notifier for Noop {
     }
 
     async fn drain_status(&self, _: &str) -> Result<DrainStatus, NotifyError> {
-        let message = "no workload system is configured: nothing to wait for".to_owned();
+        let message =
+            "no workload system is configured, so the drain has nothing to wait for".to_owned();
         Ok(DrainStatus { drained: true, message })
     }
 }

@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn retry_after_accepts_seconds_or_date_and_is_clamped() {
-        // This is 1994-11-06T08:49:30Z.
+        // This timestamp is 1994-11-06T08:49:30Z.
         let wall_ms = 784_111_770_000;
         let table = [
             ("7", Some(7)),
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn quote_truncates_and_removes_control_characters() {
+    fn quoted_response_text_is_truncated_and_stripped_of_control_characters() {
         let long = vec![b'x'; 10_000];
         assert_eq!(quote(&long).len(), QUOTE_LIMIT);
         assert_eq!(quote(b"a\nb\x1b[2J"), "a b [2J");

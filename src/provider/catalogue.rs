@@ -69,7 +69,10 @@ pub struct UnknownKind(pub(crate) String);
 
 /// Error returned when a cloud has no equivalent of an abstract instance type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{kind} has no machine for {instance_type:?}; name one of its own types instead")]
+#[error(
+    "{kind} has no equivalent of instance type {instance_type:?}; specify one of the cloud's \
+     native instance types instead"
+)]
 pub struct NotOffered {
     kind: ProviderKind,
     instance_type: String,
@@ -130,7 +133,9 @@ pub fn abstract_types() -> impl Iterator<Item = &'static AbstractType> {
 #[doc(hidden)]
 pub fn other_gpu(kind: ProviderKind, instance_type: &str) -> Option<&'static str> {
     let is_l4 = kind == ProviderKind::Gcp && instance_type == "a10-1x";
-    is_l4.then_some("Google Cloud has no A10: g2-standard-4 has an L4")
+    is_l4.then_some(
+        "Google Cloud offers no A10 GPU, so g2-standard-4 with an L4 GPU is used instead",
+    )
 }
 
 /// Returns the name of `instance_type` on a provider of the given kind. A name that is not an
@@ -162,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn abstract_types_map_to_the_documented_cloud_types() {
+    fn abstract_instance_types_map_to_the_documented_cloud_instance_types() {
         let contract = "
             h100-8x gpu_8x_h100_sxm5 / a3-highgpu-8g / p5.48xlarge;
             h100-1x gpu_1x_h100_pcie / a3-highgpu-1g / p5.4xlarge;
@@ -189,11 +194,11 @@ mod tests {
     }
 
     #[test]
-    fn unavailable_abstract_type_error_suggests_a_native_type() {
+    fn error_for_unsupported_generic_instance_type_suggests_a_cloud_specific_type() {
         let refused = provider_type(ProviderKind::Lambda, "l4-1x").unwrap_err();
         assert_eq!(
             refused.to_string(),
-            r#"lambda has no machine for "l4-1x"; name one of its own types instead"#
+            r#"lambda has no equivalent of instance type "l4-1x"; specify one of the cloud's native instance types instead"#
         );
     }
 }

@@ -41,8 +41,8 @@ pub(super) struct CloudApi {
 }
 
 impl CloudApi {
-    /// Creates a client for the configured `url`, or for `default_url` if none is set. No connection is
-    /// made yet.
+    /// Creates a client for the configured `url`, or for `default_url` if none is set. No
+    /// connection is made yet.
     pub(super) fn new(
         spec: &ProviderSpec,
         default_url: &str,
@@ -233,8 +233,8 @@ impl NotFoundTracker {
             return Ok(());
         }
         Err(ProviderError::Unanswered(format!(
-            "machine {id} was not found; it counts as gone only after {} s, because a new \
-             machine may not be visible yet",
+            "machine {id} was not found; it is considered terminated only after {} s, because a \
+             new machine may not be visible in the provider's API yet",
             self.grace_period.as_secs()
         )))
     }
@@ -268,7 +268,7 @@ mod tests {
     /// Treating a new machine as nonexistent would leave it running and billed without being
     /// tracked.
     #[tokio::test]
-    async fn not_found_is_trusted_only_after_the_grace_period() {
+    async fn provider_not_found_response_counts_as_machine_gone_only_after_the_grace_period() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let not_found = NotFoundTracker::new(Duration::from_secs(300));

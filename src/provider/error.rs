@@ -29,10 +29,10 @@ pub enum ProviderError {
     #[error("cannot reach the provider: {0}")]
     Unreachable(String),
     /// A read-only request got no usable response. Nothing was changed.
-    #[error("no usable answer: {0}")]
+    #[error("no usable response from the provider: {0}")]
     Unanswered(String),
     /// The request may or may not have taken effect.
-    #[error("unknown whether it took effect: {0}")]
+    #[error("the request may or may not have taken effect: {0}")]
     Ambiguous(String),
 }
 

@@ -25,7 +25,7 @@ systemctl() { echo "$1"; }
 /// Falling back from a package to a download could install a different build than the pool
 /// specifies.
 #[test]
-fn failed_agent_install_is_retried_from_the_same_kind_of_source() {
+fn agent_install_script_retries_failed_binary_download_or_package_install() {
     for (package, steps) in [
         ("", "program\n"),
         ("https://packages/a.deb", "apt-get install\napt-get update\nsleep\napt-get install\n"),

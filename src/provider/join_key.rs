@@ -38,8 +38,8 @@ impl JoinKey {
         let keys = lines.map(|line| blake3::Hash::from_hex(line).map(|key| *key.as_bytes()));
         let keys: Vec<_> = keys.collect::<Result<_, _>>().map_err(|_| {
             let message =
-                "a line is not a key of 64 hexadecimal digits; `navarch tls init` creates a \
-                 valid file";
+                "the join key file has a line that is not a key of 64 hexadecimal digits; \
+                 `navarch tls init` creates a valid file";
             io::Error::new(io::ErrorKind::InvalidData, message)
         })?;
         if keys.is_empty() {
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn launch_credential_is_valid_only_for_its_instance_and_key() {
+    fn agent_launch_credential_is_valid_only_for_its_instance_id_and_signing_key() {
         let proof = key().proof("i-1");
         assert_eq!(key().instance_of_credential(&proof), Some("i-1"));
         assert_eq!(key().instance_of_credential(&proof.replace("i-1", "i-2")), None);

@@ -1,5 +1,6 @@
-//! Connects [`ProviderType`] to the released [`ProviderKind`], which lacks some types. It cannot
-//! gain variants, because released code matches on it exhaustively.
+//! Maps [`ProviderType`] to the public [`ProviderKind`], which lacks some provider types.
+//! `ProviderKind` cannot gain variants, because that would break exhaustive matches in external
+//! code.
 
 use navarch_config::ProviderType;
 use navarch_proto::fleet::ProviderSpec;

@@ -14,7 +14,7 @@ pub const INSTANCE: &str = "navarch.instance";
 /// Tag for the provider's configured name. A simulated agent registers its node with this name.
 pub const PROVIDER: &str = "navarch.provider";
 
-/// Tag for the time at which the launching group was restored from a snapshot, in milliseconds
-/// since the Unix epoch. It is absent if the group was never restored. A group that finds a later
-/// time than its own has been superseded.
+/// Tag for the time at which the group that launched the machine was restored from a snapshot, in
+/// milliseconds since the Unix epoch. The tag is absent if the group was never restored. If a group
+/// finds a machine with a later restore time, a newer restore has superseded that group.
 pub const RESTORED: &str = "navarch.restored";

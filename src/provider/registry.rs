@@ -72,9 +72,9 @@ pub enum BuildError {
     /// In-process simulated machines are configured for a group with several voters. A failover
     /// would lose them.
     #[error(
-        "provider {provider:?}: type fake keeps its machines in the replica's own process, which works \
-         for a group of one; this group has {voters} voters. Run `navarch fake-cloud` and set type http \
-         with its url"
+        "provider {provider:?}: type fake keeps its machines in the replica's memory, so it \
+         requires a single-replica group, but this group has {voters} voters. Run `navarch \
+         fake-cloud` and set type http with its url"
     )]
     FakeInGroup {
         /// The provider's configured name.
@@ -84,8 +84,8 @@ pub enum BuildError {
     },
     /// The environment variable that should hold the token is not set on this replica.
     #[error(
-        "provider {provider:?}: token_env names {variable:?}, which this replica's environment lacks; \
-         set it and restart the replica"
+        "provider {provider:?}: the environment variable {variable:?} (token_env) is not set on \
+         this replica; set it and restart the replica"
     )]
     MissingVariable {
         /// The provider's configured name.
@@ -95,9 +95,9 @@ pub enum BuildError {
     },
     /// The embedding application has not registered a custom provider with this name.
     #[error(
-        "provider {provider:?} is of type custom, but the binary of the leader {replica:?} has \
-         no provider with that name; run a binary that includes it on every replica, or change \
-         the provider's type"
+        "provider {provider:?} is of type custom, but the binary that the leader {replica:?} \
+         runs does not register a custom provider with that name; run a binary that includes the \
+         provider on every replica, or change the provider's type"
     )]
     NoOwn {
         /// The provider's configured name.
@@ -160,7 +160,8 @@ fn build_lambda(
     let variable = ProviderType::Lambda.secret_variable(spec);
     let key = environment(variable).filter(|key| !key.is_empty()).ok_or_else(|| {
         format!(
-            "this replica's environment lacks {variable}, the API key; set it and restart the replica"
+            "the environment variable {variable} (the API key) is not set on this replica; set \
+             it and restart the replica"
         )
     })?;
     LambdaProvider::new(spec, SecretString::from(key), caller).map_err(|error| error.to_string())
@@ -222,8 +223,9 @@ fn build_custom(
         return Err(BuildError::NoOwn { provider, replica: context.replica.clone() });
     };
     // The factory is third-party code, and its panic must not abort the calling controller.
-    let built = catch_unwind(AssertUnwindSafe(|| build(spec)))
-        .unwrap_or_else(|panic| Err(format!("it panicked, {}", panic_message(&*panic))));
+    let built = catch_unwind(AssertUnwindSafe(|| build(spec))).unwrap_or_else(|panic| {
+        Err(format!("the provider's factory function panicked: {}", panic_message(&*panic)))
+    });
     let built = built.map_err(|reason| BuildError::Own { provider, reason })?;
     Ok(Arc::new(Guarded { provider: built, clock: context.clock.clone() }))
 }
@@ -271,24 +273,24 @@ mod tests {
             (spec("http", "https://cloud.example", ""), 3, ""),
             (spec("fake", "", ""), 1, ""),
             (spec("fake", "http://127.0.0.1:1", ""), 3, ""),
-            (spec("fake", "", ""), 3, "group of one; this group has 3 voters"),
-            (spec("aws", "", ""), 1, "it has no region"),
-            (spec("gcp", "", ""), 1, "it has no credentials"),
-            (spec("lambda", "", ""), 1, "lacks LAMBDA_API_KEY"),
+            (spec("fake", "", ""), 3, "single-replica group, but this group has 3 voters"),
+            (spec("aws", "", ""), 1, "no region is configured"),
+            (spec("gcp", "", ""), 1, "no credentials are configured"),
+            (spec("lambda", "", ""), 1, "LAMBDA_API_KEY (the API key) is not set"),
             (spec("static", "", ""), 3, ""),
-            (spec("docker", "", ""), 1, "it has no image"),
+            (spec("docker", "", ""), 1, "no image is configured"),
             (spec("kubernetes", "", ""), 3, "no kubeconfig is set"),
             (
                 spec("custom", "", ""),
                 1,
-                "binary of the leader \"r1\" has no provider with that name",
+                "the leader \"r1\" runs does not register a custom provider with that name",
             ),
             (spec("azure", "", ""), 1, r#"no provider type "azure""#),
             (spec("http", "", ""), 1, "cannot be used"),
             (spec("http", "ftp://x", ""), 1, "must start with http"),
             (spec("http", "http://x?y", ""), 1, "must not have a query"),
             (spec("http", "http://me:pw@x", ""), 1, "token_env"),
-            (spec("http", "http://x", "ABSENT"), 1, r#"names "ABSENT""#),
+            (spec("http", "http://x", "ABSENT"), 1, r#""ABSENT" (token_env) is not set"#),
         ];
         for (spec, voters, expected) in table {
             match build(&spec, &context(voters)) {

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn strategies_rank_by_priority_price_availability_or_turn() {
+    fn provider_selection_ranks_by_priority_price_availability_or_round_robin() {
         let candidates = [
             candidate(3, Some(2.0), Some(false)),
             candidate(1, None, None),

@@ -9,8 +9,8 @@ pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Formats a time as RFC 3339 in UTC with milliseconds. Later times are clamped to the end of the
-/// year 9999.
+/// Formats a time as RFC 3339 in UTC with milliseconds. Times after the year 9999 are clamped to
+/// the end of that year.
 pub fn format_ms(at_ms: u64) -> String {
     let at = i64::try_from(at_ms)
         .ok()
@@ -19,7 +19,7 @@ pub fn format_ms(at_ms: u64) -> String {
     format!("{at:.3}")
 }
 
-/// Parses an RFC 3339 time into milliseconds since the Unix epoch. Earlier times yield 0.
+/// Parses an RFC 3339 time into milliseconds since the Unix epoch. Times before the epoch yield 0.
 pub(crate) fn parse_ms(text: &str) -> Result<u64, jiff::Error> {
     let at: jiff::Timestamp = text.parse()?;
     Ok(u64::try_from(at.as_millisecond()).unwrap_or(0))

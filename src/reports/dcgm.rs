@@ -37,7 +37,8 @@ const OPENINGS: [&str; 11] = [
     "# # * NvLink errors found",
 ];
 
-/// Messages that DCGM uses for one XID only, and that lack its number before 4.6.
+/// DCGM messages that each identify a single XID. Before DCGM 4.6, these messages do not include
+/// the XID number.
 const XID_PHRASES: [(&str, u32); 4] = [
     ("fallen off the bus", 79),
     ("uncontained error", 95),
@@ -69,7 +70,8 @@ pub enum Problem {
     RebootRequired,
     /// A hardware failure.
     Failure,
-    /// An XID, which the health policy evaluates like one from any other source.
+    /// An XID error, which the health policy evaluates in the same way as XIDs that do not come
+    /// from DCGM.
     Xid(u32),
     /// NVLinks that are down. This is a failure only for a link that was up before.
     LinksDown(BTreeSet<u32>),
@@ -134,7 +136,7 @@ impl Incident {
                 set("xid_code", &code.to_string())
             }
             Problem::RebootRequired => {
-                // This is NVML_GPU_RECOVERY_ACTION_NODE_REBOOT.
+                // The value 2 is `NVML_GPU_RECOVERY_ACTION_NODE_REBOOT`.
                 set("recovery_action", "2");
                 set(HEALTH, "failure")
             }
@@ -194,7 +196,8 @@ fn classify(message: &str, is_failure: bool) -> Option<Problem> {
         return Some(Problem::LinksDown([link].into()));
     }
     if has("IMEX * status") {
-        // IMEX runs only while a job spans several machines.
+        // Messages about NVIDIA's IMEX service are ignored, because the service runs only while a
+        // job spans several machines.
         return None;
     }
     Some(match is_failure {
@@ -206,8 +209,9 @@ fn classify(message: &str, is_failure: bool) -> Option<Problem> {
     })
 }
 
-/// Splits a system's text into its messages. `dcgmi` joins them with a comma, but drops a comma or
-/// a period at which it wraps a line, so the known openings also start a message.
+/// Splits the text that `dcgmi` prints for one health system into messages. `dcgmi` joins messages
+/// with a comma, but drops a comma or period where it wraps a line. The known first words of DCGM
+/// messages therefore also mark the start of a message.
 fn split(text: &str) -> Vec<&str> {
     let (offsets, words): (Vec<usize>, Vec<&str>) = words(text).into_iter().unzip();
     let (mut messages, mut start) = (Vec::new(), 0);
@@ -215,7 +219,8 @@ fn split(text: &str) -> Vec<&str> {
         let before = words[at - 1];
         let gap = &text[offsets[at - 1] + before.len()..offsets[at]];
         let follows_comma = gap.contains(", ") && !words[at].starts_with(char::is_lowercase);
-        // "In GPU 3" and "(triggered by XID 79: GPU 3 has ...)" continue a message.
+        // In phrases such as "In GPU 3" and "(triggered by XID 79: GPU 3 has ...)", the word "GPU"
+        // does not start a new message.
         let continues = gap.contains(':') || ["in", "for", "on", "the", "this"].contains(&before);
         let opens = |opening| starts_with(&words[at..], opening, |one, other| one == other);
         if follows_comma || (!continues && OPENINGS.into_iter().any(opens)) {

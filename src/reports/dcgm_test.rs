@@ -86,7 +86,7 @@ fn joined_dcgm_messages_are_classified_separately() {
 }
 
 #[test]
-fn unrecognized_failure_is_a_warning() {
+fn unrecognized_dcgm_failure_is_classified_as_a_warning() {
     for text in ["", "Something new happened to GPU 2."] {
         assert_eq!(problems("failure", text), [Warning].into(), "{text}");
     }

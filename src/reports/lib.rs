@@ -4,6 +4,7 @@
 pub mod dcgm;
 pub mod driver_report;
 
-/// The metric that holds the ID of an earlier event of the same fault. The policy evaluates an
-/// event that has this metric, and the history counts both events as one.
+/// Name of the event metric that holds the ID of an earlier event about the same fault. The health
+/// policy still evaluates an event that has this metric, but the node's event history counts both
+/// events as one.
 pub const REPEAT_OF: &str = "repeat_of";

@@ -118,9 +118,10 @@ impl Autoscaler for CustomAutoscaler {
     fn decide(&self, view: &PoolView) -> Decision {
         match catch_unwind(AssertUnwindSafe(|| self.autoscaler.decide(view))) {
             Ok(decision) => decision.bounded(view),
-            Err(panic) => {
-                Decision::no_data(view, &format!("it panicked, {}", panic_message(&*panic)))
-            }
+            Err(panic) => Decision::no_data(
+                view,
+                &format!("the custom autoscaler panicked: {}", panic_message(&*panic)),
+            ),
         }
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         let missing = missing.join("; ");
         return Decision::no_data(
             view,
-            &format!("none of {member_count} strategies has data [{missing}]"),
+            &format!("none of the {member_count} scaling strategies has data [{missing}]"),
         );
     }
     let targets = votes.iter().map(|vote| vote.target);
@@ -45,8 +45,8 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
     decision
 }
 
-/// Returns the cause of a change that no member attributes to demand: a repair if any member wants
-/// one, and otherwise the limits.
+/// Returns the cause of a target change that no member strategy attributes to demand. The cause is
+/// a repair if any member strategy recommends a repair, and otherwise the pool's limits.
 fn strongest(votes: &[Decision]) -> Cause {
     match votes.iter().any(|vote| vote.cause == Cause::Repair) {
         true => Cause::Repair,
@@ -91,12 +91,12 @@ mod tests {
     }
 
     #[test]
-    fn composite_takes_max_min_or_floor_average_of_members_with_data() {
+    fn composite_autoscaler_takes_max_min_or_average_of_strategies_that_have_data() {
         let members = vec![queue(10), queue(5), reactive()];
         for (mode, depth, utilization, expected, cause) in [
-            ("max", Some(60), Some(90.0), 12, Cause::Demand), // The members want 6, 12 and 5.
+            ("max", Some(60), Some(90.0), 12, Cause::Demand), // The member strategies recommend 6, 12 and 5 nodes.
             ("min", Some(60), Some(90.0), 5, Cause::Demand),
-            ("avg", Some(60), Some(90.0), 7, Cause::Demand), // 23 / 3 rounds down to 7.
+            ("avg", Some(60), Some(90.0), 7, Cause::Demand), // The average of the three targets, 23 / 3, rounds down to 7.
             ("", Some(60), Some(90.0), 12, Cause::Demand),
             ("max", None, Some(90.0), 5, Cause::Demand),
             ("min", Some(60), None, 6, Cause::Demand),
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn member_schedule_cannot_exceed_the_pool_maximum() {
+    fn schedule_inside_composite_autoscaler_cannot_exceed_the_pool_maximum() {
         let window = Window { end_hour: 24, min_nodes: 50, max_nodes: 60, ..Window::default() };
         let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
         let member = Autoscaling { strategy: Some(Strategy::Scheduled(Box::new(scheduled))) };
@@ -129,7 +129,7 @@ mod tests {
 
     /// The cause must be preserved, because only repairs bypass a cooldown.
     #[test]
-    fn composite_preserves_the_repair_cause() {
+    fn composite_autoscaler_reports_unhealthy_node_replacement_as_the_cause_of_a_scale_up() {
         let composite = Composite { mode: "max".to_owned(), autoscalers: vec![reactive()] };
         let mut view = view(None, Some(50.0));
         view.limits.min = 3;

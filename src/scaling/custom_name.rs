@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn custom_names_are_validated_and_recognized_in_reasons() {
+    fn custom_autoscaler_names_are_validated_and_recognized_in_decision_reasons() {
         for (name, fits) in [
             ("x-night", true),
             ("x-2_b-c", true),

@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn demand_sets_target_within_limits_and_no_data_keeps_it() {
+    fn demand_autoscaler_sets_pool_size_within_limits_and_keeps_the_size_without_data() {
         let view = PoolView { target: 4, limits: Limits { min: 1, max: 8 }, ..PoolView::default() };
         for (nodes, target, cause) in [
             (Some(6), 6, Cause::Demand),
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn scheduler_demand_is_filled_into_nested_strategies() {
+    fn scheduler_demand_is_passed_to_nested_autoscaling_strategies() {
         let demand = || of(Strategy::Demand(Demand::default()));
         let queue = || of(Strategy::Queue(Queue { jobs_per_node: 1 }));
         let composite = |autoscalers| {

@@ -47,7 +47,8 @@ pub enum LaunchHold {
     },
     /// Instances at a location never became ready. Contains the fleet's description of the backoff.
     LaunchBackoff(String),
-    /// Instances at a location never became ready, and this pass already launches one as a trial.
+    /// Instances at a location never became ready, and the provisioner is already launching one
+    /// trial instance there.
     TrialLaunch(LaunchPlace),
     /// A provider is in observe mode.
     ObserveMode {
@@ -88,7 +89,8 @@ impl fmt::Display for LaunchHold {
         match self {
             Self::Paused => out.write_str("an operator paused the pool"),
             Self::BreakerOpen => out.write_str(
-                "a breaker is open: until it closes, the pool is refilled only up to min_nodes",
+                "a circuit breaker is open because too many nodes failed or an operator opened \
+                 it: until the breaker closes, the pool is refilled only up to min_nodes",
             ),
             Self::AtMaxNodes => out.write_str(
                 "max_nodes is reached, counting instances whose termination is not confirmed yet",
@@ -120,17 +122,25 @@ impl fmt::Display for LaunchHold {
                 error.iter().try_for_each(|error| write!(out, ": {error}"))
             }
             Self::TrialLaunch(location) => {
-                write!(out, "trying one instance first ({location}): others never became ready")
+                write!(
+                    out,
+                    "launching one instance as a trial ({location}), because earlier instances \
+                     never became ready"
+                )
             }
             Self::ObserveMode { provider, count, instance_type } => {
                 write!(out, "{provider} is in observe mode: would launch {count} {instance_type}")
             }
             Self::NoZoneOffered { provider, instance_type, regions } => {
                 let regions = regions.join(", ");
-                write!(out, "{provider} has listed no zone with {instance_type} in {regions}")
+                write!(out, "{provider} lists no zone that offers {instance_type} in {regions}")
             }
             Self::ZonesOutsideRegions { provider, regions } => {
-                write!(out, "none of the pool's zones is in {} of {provider}", regions.join(", "))
+                write!(
+                    out,
+                    "none of the pool's zones is in the configured regions ({}) of {provider}",
+                    regions.join(", ")
+                )
             }
             Self::Unconfirmed { provider, error } => {
                 write!(out, "{provider} has not confirmed a launch request: {error}")
@@ -141,7 +151,8 @@ impl fmt::Display for LaunchHold {
 
 /// Returns the `kind` metric label for a stored hold reason, which any release may have written.
 pub fn hold_label(reason: &str) -> &'static str {
-    // The first three phrases are the prefixes of `ProviderError` messages, which a hold quotes.
+    // The first three phrases are the prefixes of `ProviderError` messages, which are quoted in the
+    // reason why launches are on hold.
     if reason.contains("no capacity") {
         "capacity"
     } else if reason.contains("quota exceeded") {

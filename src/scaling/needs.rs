@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn required_metrics_include_those_of_members_and_fallbacks() {
+    fn autoscaler_requires_the_metrics_of_its_nested_and_fallback_strategies() {
         let queue = || of(Strategy::Queue(Queue { jobs_per_node: 1 }));
         let reactive = || of(Strategy::Reactive(Reactive::default()));
         let scheduled = |fallback: Option<Autoscaling>| {

@@ -6,8 +6,8 @@ use super::{
     view::PoolView,
 };
 
-/// The cooldowns and the operator hold on a pool. Each is an end time in milliseconds of log time,
-/// or 0 if unset.
+/// A pool's scaling cooldowns, and the hold that an operator's manual scaling starts. Each field is
+/// an end time in milliseconds on the replicated clock, or 0 if unset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScalingHolds {
     /// The end of the cooldown for scaling up.
@@ -28,7 +28,8 @@ pub type Gates = ScalingHolds;
 pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, holds: ScalingHolds) -> Decision {
     let decision = autoscaler.decide(view);
     if view.now_ms < holds.hold_until_ms {
-        let why = format!("set by hand, held until {}", time(holds.hold_until_ms));
+        let why =
+            format!("the target was set manually and is held until {}", time(holds.hold_until_ms));
         return held(decision, view, Cause::ByHand, &why);
     }
     let passes = match decision.cause {
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn cooldown_allows_repairs_and_hold_allows_only_limit_changes() {
+    fn cooldown_allows_replacing_unhealthy_nodes_but_operator_pause_only_enforces_pool_limits() {
         let cases = [
             ("demand", view(4, 4, 90.0), [5, 4, 4]),
             ("steady", view(4, 4, 50.0), [4, 4, 4]),
@@ -139,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn pool_without_strategy_is_only_clamped_to_its_limits() {
+    fn pool_without_autoscaling_strategy_is_resized_only_to_stay_within_its_limits() {
         for (target, expected) in [(0, 2), (5, 5), (9, 8)] {
             assert_eq!(plan_target(&None, &view(target, 0, 99.0), FREE).target, expected);
         }
     }
 
     #[test]
-    fn blocked_decision_reason_includes_the_hold_and_the_wanted_change() {
+    fn blocked_scaling_reason_names_the_cooldown_or_operator_pause_and_the_intended_change() {
         let plan = plan_target(&Some(reactive()), &view(4, 4, 90.0), COOLING);
         assert_eq!(
             plan.reason,
@@ -156,7 +157,7 @@ mod tests {
         let plan = plan_target(&Some(reactive()), &view(4, 4, 90.0), HELD);
         assert_eq!(
             plan.reason,
-            "set by hand, held until 1970-01-01T00:00:11Z (utilization 90.0 % is above 80 %: 4 to 5)"
+            "the target was set manually and is held until 1970-01-01T00:00:11Z (utilization 90.0 % is above 80 %: 4 to 5)"
         );
     }
 }

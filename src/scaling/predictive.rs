@@ -18,11 +18,11 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     let window = usize::try_from(predictive.lookback_window).unwrap_or(usize::MAX).max(1);
     let count = view.history.len();
     let Some(utilization) = view.utilization.filter(|value| value.is_finite()) else {
-        let missing = with_origin("no fresh utilization", &view.origins.utilization);
+        let missing = with_origin("no recent utilization data", &view.origins.utilization);
         return fall_back(predictive, view, None, &missing);
     };
     let Some(recent) = count.checked_sub(window).and_then(|from| view.history.get(from..)) else {
-        let missing = format!("fewer samples than the window of {window}");
+        let missing = format!("fewer utilization samples than the {window} needed for a forecast");
         return fall_back(predictive, view, None, &missing);
     };
     let per_ms = slope(recent);
@@ -33,8 +33,10 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     let seconds = view.provisioning_delay_ms / 1_000;
     let current =
         with_origin(&format!("utilization {utilization:.1} %"), &view.origins.utilization);
-    let metrics =
-        format!("{current} moving {per_minute:+.2} per minute is {forecast:.1} % in {seconds} s");
+    let metrics = format!(
+        "{current}, changing by {per_minute:+.2} per minute, is forecast to be {forecast:.1} \
+             % in {seconds} s"
+    );
     if forecast.is_finite() && forecast > SCALE_UP_PERCENT {
         return Decision::demand(view, needed(view, forecast).max(view.target), &metrics);
     }
@@ -52,8 +54,8 @@ fn fall_back(
     match (&predictive.fallback, forecast) {
         (Some(fallback), _) => {
             let mut decision = super::decide(fallback, view);
-            // A no-data reason omits the forecast, whose changing values would produce a new reason
-            // on every pass.
+            // The reason for a "no data" decision omits the forecast, whose changing values would
+            // produce a new reason on every run of the autoscaler.
             if decision.cause != Cause::NoData || forecast.is_none() {
                 decision.reason = format!("{metrics}; {}", decision.reason);
             }
@@ -140,19 +142,22 @@ mod tests {
     }
 
     #[test]
-    fn predictive_target_follows_forecast_at_end_of_provisioning_delay() {
+    fn predictive_autoscaler_sizes_pool_for_the_load_forecast_for_when_new_nodes_are_ready() {
         for (samples, growth, expected, cause) in [
-            // From 62, rising 4 per minute for 5 minutes gives 82, so 10 * 82 / 70 = 11.7 nodes.
+            // Utilization of 62% that rises by 4 points per minute for 5 minutes reaches 82%. At
+            // the 70% target, the pool needs 10 * 82 / 70 = 11.7 nodes.
             (&[50.0, 54.0, 58.0, 62.0][..], 1.0, 12, Cause::Demand),
-            // With half the growth factor, the forecast stays below 80.
+            // With half the growth factor, the forecast utilization stays below the 80% scale-up
+            // threshold.
             (&[50.0, 54.0, 58.0, 62.0], 0.5, 10, Cause::Steady),
-            // With a growth factor of 1.5, the forecast is 92, which needs 13.1 nodes.
+            // With a growth factor of 1.5, the forecast utilization is 92%, which needs 13.1 nodes.
             (&[50.0, 54.0, 58.0, 62.0], 1.5, 14, Cause::Demand),
             // Only the last four samples are used.
             (&[99.0, 0.0, 50.0, 54.0, 58.0, 62.0], 1.0, 12, Cause::Demand),
             // A steep rise is clamped to the pool's maximum.
             (&[0.0, 30.0, 60.0, 90.0], 10.0, 20, Cause::Demand),
-            // With falling or flat load, only a forecast above 80 adds nodes.
+            // With falling or flat load, nodes are added only if the forecast utilization is above
+            // 80%.
             (&[90.0, 80.0, 70.0, 60.0], 1.0, 10, Cause::Steady),
             (&[70.0, 70.0, 70.0, 70.0], 1.0, 10, Cause::Steady),
             (&[90.0, 90.0, 90.0, 90.0], 1.0, 13, Cause::Demand),
@@ -172,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn fallback_decides_with_short_history_or_low_forecast() {
+    fn predictive_autoscaler_uses_fallback_strategy_with_short_history_or_low_forecast() {
         for (samples, expected) in [
             (&[90.0, 90.0, 90.0][..], 11),
             (&[10.0, 10.0, 10.0, 10.0], 9),
@@ -190,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn slope_ignores_nan_and_is_zero_without_a_time_span() {
+    fn utilization_trend_ignores_nan_and_is_zero_without_a_time_span() {
         let at = |points: &[(u64, f64)]| {
             let sample = |(at_ms, utilization): &(u64, f64)| Sample {
                 at_ms: *at_ms,

@@ -10,7 +10,7 @@ use super::{
 pub(super) fn decide(queue: &Queue, view: &PoolView) -> Decision {
     let per_node = queue.jobs_per_node;
     let Some(depth) = view.queue_depth else {
-        let missing = with_origin("no fresh queue depth", &view.origins.queue_depth);
+        let missing = with_origin("no recent queue depth data", &view.origins.queue_depth);
         return Decision::no_data(view, &missing);
     };
     if per_node == 0 {
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn queue_target_is_depth_per_node_rounded_up_within_limits() {
+    fn queue_strategy_target_is_queue_depth_divided_by_jobs_per_node_rounded_up() {
         for (jobs_per_node, depth, expected, cause) in [
             (10, Some(40), 4, Cause::Steady),
             (10, Some(41), 5, Cause::Demand),
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_apply_without_queue_depth_or_with_zero_jobs_per_node() {
+    fn queue_autoscaler_enforces_pool_limits_if_queue_depth_is_missing_or_jobs_per_node_is_0() {
         for (target, expected) in [(0, 2), (9, 8)] {
             assert_eq!(decide(&Queue { jobs_per_node: 10 }, &view(target, None)).target, expected);
             assert_eq!(
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn queue_reason_includes_metrics_and_their_source() {
+    fn queue_scaling_reason_includes_the_metrics_and_their_data_source() {
         let mut view = view(4, Some(95));
         view.pending_jobs = Some(60);
         let reason = decide(&Queue { jobs_per_node: 10 }, &view).reason;
@@ -93,6 +93,6 @@ mod tests {
         view.queue_depth = None;
         view.origins.queue_depth = "pushed: no unexpired report".to_owned();
         let reason = decide(&Queue { jobs_per_node: 20 }, &view).reason;
-        assert_eq!(reason, "no fresh queue depth (pushed: no unexpired report): holding 4");
+        assert_eq!(reason, "no recent queue depth data (pushed: no unexpired report): holding 4");
     }
 }

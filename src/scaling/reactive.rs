@@ -21,7 +21,7 @@ pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
         return repair;
     }
     let Some(utilization) = view.utilization.filter(|value| value.is_finite()) else {
-        let missing = with_origin("no fresh utilization", &view.origins.utilization);
+        let missing = with_origin("no recent utilization data", &view.origins.utilization);
         return Decision::no_data(view, &missing);
     };
     let current =
@@ -67,7 +67,8 @@ fn repair(view: &PoolView) -> Option<Decision> {
         limits: view.limits,
         cause: Cause::Repair,
         reason: format!(
-            "{healthy} healthy and {booting} starting are below the minimum {min}: {} to {target}",
+            "the pool has {healthy} healthy and {booting} starting nodes, fewer than the minimum \
+             {min}: {} to {target}",
             view.target
         ),
     })
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn reactive_steps_only_beyond_thresholds_and_within_limits() {
+    fn reactive_autoscaler_scales_only_beyond_thresholds_and_within_pool_limits() {
         for (target, utilization, expected, cause) in [
             (4, Some(80.1), 5, Cause::Demand),
             (4, Some(80.0), 4, Cause::Steady),
@@ -114,9 +115,10 @@ mod tests {
         }
     }
 
-    /// Otherwise a cloud without capacity would drive the target to the maximum, one step per pass.
+    /// If the autoscaler did not wait for each added node, a cloud without capacity would drive the
+    /// target to the maximum, one node per autoscaler run.
     #[test]
-    fn reactive_step_waits_until_previous_step_completes() {
+    fn reactive_autoscaler_waits_until_the_previous_scaling_step_completes() {
         for (size, utilization, expected) in
             [(3, 90.0, 4), (4, 90.0, 5), (5, 90.0, 5), (5, 10.0, 4), (4, 10.0, 3), (3, 10.0, 3)]
         {
@@ -127,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn repair_adds_a_node_only_if_none_is_booting_or_being_replaced() {
+    fn autoscaler_adds_a_node_for_unhealthy_nodes_only_if_no_node_is_booting_or_being_replaced() {
         for (healthy, booting, replacing, size, expected, cause) in [
             (1, 0, 0, 4, 5, Cause::Repair),
             (0, 0, 0, 4, 5, Cause::Repair),
@@ -153,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn reactive_reason_includes_utilization_and_its_source() {
+    fn reactive_scaling_reason_includes_utilization_and_its_data_source() {
         let reason = decide(&REACTIVE, &view(4, Some(91.26))).reason;
         assert_eq!(reason, "utilization 91.3 % is above 80 %: 4 to 5");
         let mut view = view(4, Some(91.26));

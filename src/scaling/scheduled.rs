@@ -16,7 +16,7 @@ use super::{
 /// on which it starts.
 pub(super) fn decide(scheduled: &Scheduled, view: &PoolView) -> Decision {
     let Some(now) = local_time(scheduled, view.now_ms) else {
-        let missing = format!("time zone `{}` is unknown here", scheduled.time_zone);
+        let missing = format!("time zone `{}` is not known to this replica", scheduled.time_zone);
         return Decision::no_data(view, &missing);
     };
     let window = scheduled.schedule.iter().find(|window| matches(window, &now));
@@ -37,7 +37,7 @@ pub(super) fn decide(scheduled: &Scheduled, view: &PoolView) -> Decision {
             "window {} to {} h {zone} ({} to {} nodes): {}",
             window.start_hour, window.end_hour, window.min_nodes, window.max_nodes, decision.reason
         ),
-        None => format!("outside all windows: {}", decision.reason),
+        None => format!("outside all schedule windows: {}", decision.reason),
     };
     decision
 }
@@ -46,7 +46,11 @@ fn minimum(view: &PoolView) -> Decision {
     let held = Decision::within_limits(view);
     match held.cause {
         Cause::Limits => held,
-        _ => Decision::demand(view, view.limits.min, "the minimum, since there is no fallback"),
+        _ => Decision::demand(
+            view,
+            view.limits.min,
+            "using the pool's minimum size, because no fallback strategy is configured",
+        ),
     }
 }
 
@@ -176,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn fallback_is_clamped_to_the_window_limits() {
+    fn scheduled_autoscaler_clamps_its_fallback_pool_size_to_the_active_time_windows_limits() {
         let mut scheduled = schedule();
         scheduled.fallback = Some(Box::new(Autoscaling {
             strategy: Some(Strategy::Queue(Queue { jobs_per_node: 1 })),

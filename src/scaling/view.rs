@@ -25,7 +25,7 @@ pub struct PoolView {
     pub origins: Origins,
     /// The time from a launch request until the machine is ready, in milliseconds.
     pub provisioning_delay_ms: u64,
-    /// The current log time, in milliseconds since the Unix epoch.
+    /// The current time on the replicated clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
@@ -33,11 +33,11 @@ pub struct PoolView {
 /// empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origins {
-    /// The source of the utilization.
+    /// Where the utilization value came from.
     pub utilization: String,
-    /// The source of the pending job count.
+    /// Where the pending job count came from.
     pub pending_jobs: String,
-    /// The source of the queue depth.
+    /// Where the queue depth came from.
     pub queue_depth: String,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn with_origin(metric: &str, origin: &str) -> String {
 /// A pool's utilization at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Sample {
-    /// The log time of the sample, in milliseconds since the Unix epoch.
+    /// The time of the sample on the replicated clock, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The utilization in percent.
     pub utilization: f64,

@@ -96,7 +96,8 @@ pub struct SchedulerNode {
     pub partitions: Vec<String>,
     /// The node's labels.
     pub labels: BTreeMap<String, String>,
-    /// Whether a machine backs the node. If false, the node is a placeholder for a future machine.
+    /// Whether a machine exists for this node. If false, the node is a placeholder for a future
+    /// machine.
     pub is_there: bool,
     /// Whether the scheduler's daemon on the machine (kubelet or slurmd) responds, which shows that
     /// the machine is alive.

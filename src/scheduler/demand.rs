@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_work_is_bin_packed_into_node_demand() {
+    fn pending_jobs_are_bin_packed_to_compute_the_required_node_count() {
         let labels = BTreeMap::new();
         let pool = pool("train", &labels);
         for (work, expected) in [
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn demand_excludes_blocked_oversized_and_other_pools_work() {
+    fn node_demand_excludes_blocked_jobs_oversized_jobs_and_jobs_of_other_pools() {
         let labels = BTreeMap::from([("gpu".to_owned(), "h100".to_owned())]);
         let pool = pool("train", &labels);
         let held = "it is held by an operator";
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn work_matching_two_pools_is_counted_once() {
+    fn pending_job_that_matches_two_pools_is_counted_once() {
         let labels =
             ["a100", "h100"].map(|gpu| BTreeMap::from([("gpu".to_owned(), gpu.to_owned())]));
         let pools = labels.each_ref().map(|labels| pool("", labels));

@@ -22,14 +22,16 @@ pub(super) fn booter(
     };
     let scheme = if own.public_tls.is_some() { "https" } else { "http" };
     let mut options = AgentOptions::new(vec![format!("{scheme}://{local}")]);
-    // The agents connect to their own process, at an address that the certificate may not cover.
+    // The simulated agents connect to the replica in the same process, at an address that its
+    // certificate may not cover.
     options.insecure = true;
     options.token = tokens().agent.or_else(|| tokens().operator);
     let (clock, spawner) = (clock.clone(), Arc::clone(spawner));
     match SimulatedAgents::start(options, Arc::default(), clock, spawner, stop.clone()) {
         Ok(agents) => Arc::new(agents),
         Err(error) => {
-            tracing::error!(%error, "the fake provider's machines run without agents");
+            tracing::error!(%error, "failed to start the simulated agents, so the fake provider's machines will run \
+                 without agents");
             Arc::new(NoAgents)
         }
     }

@@ -29,7 +29,8 @@ pub(super) fn add(
     prepare(&config, &name, host, &outcomes);
     let (replica, store, spawner) = (replica.clone(), store.clone(), Arc::clone(&host.spawner));
     Arc::new(move || {
-        // Controllers are built within a leader session, so the group id is known.
+        // Controllers are built only after this replica becomes the leader, so the group id is
+        // known.
         let group_id = replica.status().cluster_id.unwrap_or_default();
         let owner = Owner::new(&name, store.view().fleet.cluster_id(&group_id));
         let parts = BackupParts {
@@ -68,7 +69,7 @@ fn prepare(config: &BackupConfig, replica: &str, host: &Host, outcomes: &Outcome
     let prepare = move || {
         let _turn = turn;
         if let Err(error) = directory.prepare(&replica) {
-            tracing::warn!(%error, "this replica would not be able to save backups");
+            tracing::warn!(%error, "cannot prepare the backup directory, so this replica cannot save backups");
         }
         if let Some(program) = program
             && find_program(&program).is_none()

@@ -44,7 +44,7 @@ impl Certificates {
 
     fn note(&self, key: &'static str, reloaded: Result<bool, String>) {
         if reloaded == Ok(true) {
-            tracing::info!("{key}: the changed certificate is in use");
+            tracing::info!("{key}: the certificate files changed and were reloaded");
         }
         if let Some(message) = self.problems.set(key, reloaded.err()) {
             tracing::warn!("{message}");

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Options, agent_launcher::booter, host::Host, providers, voters};
 
-/// The replica's state that controllers share across leader sessions.
+/// The state that controllers keep from one leadership term of this replica to the next.
 pub(super) struct ControllerHandles {
     pub(super) liveness: Arc<Liveness>,
     pub(super) metrics: Arc<Sources>,
@@ -23,9 +23,9 @@ pub(super) struct ControllerHandles {
     pub(super) provider_calls: Arc<CallCounts>,
 }
 
-/// Returns the factory for each leader session's controllers. Providers are built in the first
-/// session, because they tag machines with the cluster id, which is not known until the group is
-/// formed or restored.
+/// Returns the factory that builds the controllers each time this replica becomes the leader.
+/// Providers are built on the first such occasion, because they tag machines with the cluster id,
+/// which is not known until the group is formed or restored.
 pub(super) fn make(
     options: &Options,
     host: &Host,
@@ -61,7 +61,8 @@ pub(super) fn make(
                 environment: Arc::clone(&environment),
                 own: plugins.providers.clone(),
             };
-            // Controllers are built within a leader session, so the group id is known.
+            // Controllers are built only after this replica becomes the leader, so the group id is
+            // known.
             let group_id = replica.status().cluster_id.unwrap_or_default();
             let cluster_id = store.view().fleet.cluster_id(&group_id).to_owned();
             let build = providers::build(context, rules.clone());

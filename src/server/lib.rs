@@ -81,13 +81,13 @@ pub enum ServerError {
     #[error("{0}")]
     Stopped(StopReason),
     /// The method table could not be built from the built-in protobuf descriptors.
-    #[error("service descriptors: {0}")]
+    #[error("cannot load the gRPC service descriptors: {0}")]
     Methods(#[from] MethodTableError),
     /// The event stream could not be set up from the built-in protobuf descriptors.
     #[error("{0}")]
     Events(#[from] tonic::Status),
     /// The reflection service could not be built from the built-in protobuf descriptors.
-    #[error("reflection: {0}")]
+    #[error("cannot set up gRPC reflection: {0}")]
     Reflection(#[from] tonic_reflection::server::Error),
 }
 

@@ -43,8 +43,9 @@ fn sources(
     Arc::new(own.iter().fold(built_in, |all, source| all.with(Arc::clone(source))))
 }
 
-/// Samples pool utilization from the log's liveness digests while this replica is a follower. After
-/// an election, a predictive autoscaler then already has the last minutes of history.
+/// Samples pool utilization from the replicated heartbeat summaries while this replica is a
+/// follower. If it is then elected, a predictive autoscaler already has the last minutes of
+/// history.
 async fn follow(
     store: FleetStore,
     heartbeats: Arc<Heartbeats>,

@@ -99,13 +99,13 @@ impl Plugins {
         self
     }
 
-    /// Uses `clock` for fleet logic: log time, controller intervals, and the timeouts of nodes,
-    /// instances and calls. Raft and sockets keep using system time, so moving this clock does not
-    /// affect leadership or disk I/O.
+    /// Uses `clock` for fleet logic: the replicated clock, controller intervals, and the timeouts
+    /// of nodes, instances and calls. Raft and sockets keep using system time, so moving this clock
+    /// does not affect leadership or disk I/O.
     ///
     /// Advance a fake clock in steps shorter than the heartbeat timeouts, and make a call between
     /// steps. The log and disk take real time, so the effects of one step may appear only after a
-    /// later one.
+    /// later step.
     #[must_use]
     pub fn clock(mut self, clock: Clock) -> Self {
         self.clock = Some(clock);

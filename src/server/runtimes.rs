@@ -3,8 +3,8 @@ use std::{io, num::NonZero, sync::Arc, thread};
 use navarch_cluster::StartError;
 use navarch_host::Spawner;
 
-/// The maximum number of threads for client connections. The Raft thread limits write throughput
-/// well before this does.
+/// The maximum number of threads for client connections. More would not help, because the single
+/// Raft thread is the bottleneck for writes.
 const MAX_CLIENT_RUNTIMES: usize = 8;
 
 /// Creates one runtime per CPU for client connections.
@@ -14,8 +14,8 @@ pub(super) fn for_clients(spawner: &dyn Spawner) -> Result<Vec<Arc<dyn Spawner>>
     runtimes.collect::<Result<_, _>>().map_err(none("a runtime for clients"))
 }
 
-/// Creates a dedicated runtime for the controllers, so that a long pass over a large fleet does not
-/// delay forwarded calls.
+/// Creates a dedicated runtime for the controllers, so that a slow reconciliation of a large fleet
+/// does not delay forwarded calls.
 pub(super) fn for_controllers(spawner: &dyn Spawner) -> Result<Arc<dyn Spawner>, StartError> {
     spawner.busy_runtime("controllers").map_err(none("a runtime for controllers"))
 }

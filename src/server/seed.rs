@@ -32,8 +32,9 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
                 tracing::warn!(
                     differences = changes.len(),
                     first = changes[0],
-                    "this replica's file differs from the fleet's configuration, which remains \
-                     in effect; run `navarch apply` to change it"
+                    "this replica's configuration file differs from the fleet's current \
+                     configuration, which remains in effect; run `navarch apply` to apply the \
+                     file"
                 );
             }
             return;

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn totals_bill_machine_lifetimes_and_detect_duplicate_launches() {
+    fn cost_report_bills_machine_lifetimes_and_detects_duplicate_launches() {
         let bills = CostReport::default();
         bills.record_launch("a", &machine("m-1", "i-1"), 0);
         bills.record_launch("a", &machine("m-1", "i-1"), 5);

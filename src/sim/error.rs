@@ -32,7 +32,7 @@ pub enum SimError {
     )]
     Ended,
     /// The group has machines that are not simulated.
-    #[error("the group already has a fleet, so nothing was changed: {found}")]
+    #[error("the replica group already manages a fleet, so the scenario was not run: {found}")]
     HasFleet {
         /// Description of the group's existing resources.
         found: String,
@@ -81,7 +81,7 @@ pub enum SimError {
         waited: Duration,
     },
     /// The user interrupted the run.
-    #[error("stopped before the end of the scenario")]
+    #[error("the simulation was interrupted before the end of the scenario")]
     Stopped,
     /// A report could not be written.
     #[error("cannot write {}: {source}", path.display())]

@@ -79,7 +79,7 @@ pub struct Run {
 /// 0.1.0 that constructs it.
 #[derive(Clone, Debug, Serialize)]
 pub struct FullRun {
-    /// The results that release 0.1.0 already reported.
+    /// The basic results of the run, which are the only ones that release 0.1.0 reports.
     #[serde(flatten)]
     pub run: Run,
     /// Total cost in dollars according to the group's accounting, as shown by `navarch cost`.

@@ -286,7 +286,7 @@ impl Scene {
         let verdict = verdict.proposal(&fleet, node, String::new());
         let actor = format!("agent:{}", report.node_id);
         if let Err(error) = self.propose_as(Kind::RecordVerdict(verdict), actor).await {
-            tracing::debug!(node = report.node_id, %error, "a report was refused");
+            tracing::debug!(node = report.node_id, %error, "a health report was rejected");
         }
         Ok(())
     }

@@ -58,7 +58,9 @@ impl SpareInvariants {
         } else if event.kind == EventKind::SpareActivated.as_str() {
             self.activated += 1;
             if !self.spares.remove(id) {
-                self.violations.entry(TWICE).or_insert_with(|| format!("{id} was activated again"));
+                self.violations
+                    .entry(TWICE)
+                    .or_insert_with(|| format!("spare node {id} was activated a second time"));
             }
             let Some(pool) =
                 fleet.node(id).and_then(|node| fleet.pool(node.pool.as_ref()?.as_str()))
@@ -70,9 +72,12 @@ impl SpareInvariants {
                 .filter(|node| self.active.contains(node.id.as_str()))
                 .count();
             if active > pool.target as usize {
-                self.violations
-                    .entry(EARLY)
-                    .or_insert_with(|| format!("with {id}, {active} nodes take jobs"));
+                self.violations.entry(EARLY).or_insert_with(|| {
+                    format!(
+                        "{active} nodes accept jobs, including spare {id}, which exceeds the \
+                         pool's target"
+                    )
+                });
             }
         }
     }

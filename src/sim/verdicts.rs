@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn assertions_are_evaluated_only_within_their_period() {
+    fn scenario_assertions_are_evaluated_only_within_their_time_period() {
         let launched = [0, 2, 3, 4];
         let table = [
             (When::At(1_000), true, "machines bought: 2 (at 1s)"),

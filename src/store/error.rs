@@ -12,7 +12,7 @@ pub enum ProposeError {
         rejection: Rejection,
     },
     /// The proposal never entered the log, so it is safe to retry on any replica.
-    #[error("not proposed: {reason}")]
+    #[error("the write was not proposed: {reason}")]
     NotProposed {
         /// Why the proposal could not be appended.
         reason: String,
@@ -57,7 +57,7 @@ impl From<navarch_cluster::ProposeError> for ProposeError {
 
 /// A linearizable read did not complete before its deadline.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("no up-to-date read: {reason}")]
+#[error("cannot read up-to-date state: {reason}")]
 pub struct ReadError {
     reason: String,
 }

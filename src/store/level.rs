@@ -31,11 +31,12 @@ impl NextLevel {
         let held_back = self.builds.iter().filter_map(|replica| match &replica.build {
             Ok(build) if build.highest_level >= next => None,
             Ok(build) => Some(format!(
-                "replica {} runs {build}, which supports no level above {}; upgrade it",
+                "replica {} runs {build}, which supports no feature level above {}; upgrade that \
+                 replica",
                 replica.name, build.highest_level
             )),
             Err(_) => Some(format!(
-                "replica {} does not answer; start it, or remove it from the group",
+                "replica {} does not respond; start it, or remove it from the group",
                 replica.name
             )),
         });
@@ -48,8 +49,8 @@ impl NextLevel {
         let since =
             self.builds.iter().filter_map(|replica| Some(replica.build.as_ref().ok()?.since_ms));
         let trial = u64::try_from(TRIAL.as_millis()).unwrap_or(u64::MAX);
-        // A data directory that no other build has opened has no version to roll back to, so no
-        // trial period applies.
+        // If only this build has ever opened the data directory, there is no earlier version to
+        // roll back to, so the feature level is raised without a waiting period.
         since.max().filter(|since| *since > 0).map_or(0, |since| since.saturating_add(trial))
     }
 
@@ -61,14 +62,14 @@ impl NextLevel {
             obstacles.join("; ")
         } else if self.hold.held {
             format!(
-                "an operator has put the level on hold ({}); run `navarch replica level \
+                "an operator has put the feature level on hold ({}); run `navarch replica level \
                  --release` to remove the hold",
                 self.hold.reason
             )
         } else {
-            "every replica supports the next level; run `navarch replica level --raise` to raise \
-             it"
-            .to_owned()
+            "every replica supports the next feature level; run `navarch replica level --raise` \
+             to raise it"
+                .to_owned()
         };
         format!(
             "this operation requires feature level {needed}, but the group is at level {}: {why}",

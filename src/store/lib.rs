@@ -12,7 +12,7 @@
 //! | `machine` | implements `cluster`'s state machine trait and publishes a view after each batch |
 //! | `snapshot_file` | reads and converts snapshot files for restores |
 //! | `throttled_views` | [`ThrottledViews`]: a rate-limited stream of views |
-//! | `session_clock` | the log time within a leader session |
+//! | `session_clock` | the replicated clock within a leader session |
 //! | `leadership_state` | [`LeadershipState`]: whether this replica may act as leader |
 //!
 //! `cluster` replicates opaque bytes and `fleet` defines the state transitions. Only this module
@@ -152,7 +152,9 @@ impl FleetStore {
             Some(outcome::Result::Rejection(rejection)) => {
                 Err(ProposeError::Rejected { index: applied.index, rejection })
             }
-            None => Err(ProposeError::Unknown { reason: "the outcome is empty".to_owned() }),
+            None => Err(ProposeError::Unknown {
+                reason: "the write was applied, but returned no result".to_owned(),
+            }),
         }
     }
 
@@ -197,8 +199,8 @@ impl FleetStore {
         &self.session_clock
     }
 
-    /// Returns the current log time, in milliseconds since the Unix epoch. The leader reads its
-    /// session clock; other replicas return the time of the last applied entry.
+    /// Returns the current time on the replicated clock, in milliseconds since the Unix epoch. The
+    /// leader reads its session clock; other replicas return the time of the last applied entry.
     pub fn log_time_ms(&self) -> u64 {
         let applied = self.views.borrow().fleet.log_time_ms();
         match self.leadership_state() {
@@ -225,9 +227,9 @@ impl View {
     }
 }
 
-/// Returns the log time from which an entry's deadline is measured. Opening a session advances log
-/// time to the majority wall clock, so after an idle period a deadline based on the old log time
-/// would already have passed.
+/// Returns the time on the replicated clock from which an entry's deadline is measured. Opening a
+/// leader session advances the replicated clock to the wall-clock time of a majority of replicas.
+/// After an idle period, a deadline based on the earlier time would already have passed.
 fn entry_log_time_ms(kind: &proposal::Kind, now_ms: u64) -> u64 {
     match kind {
         proposal::Kind::OpenSession(open) => open.wall_clock_ms.max(now_ms),

@@ -50,7 +50,8 @@ struct Memory {
 /// The last heartbeat received from a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LastHeartbeat {
-    /// Log time of the heartbeat in milliseconds, or 0 if none arrived in this session.
+    /// Time of the heartbeat in milliseconds on the replicated clock, or 0 if no heartbeat arrived
+    /// in this leader session.
     pub seen_ms: u64,
     /// The heartbeat interval last assigned to the node in milliseconds, or 0 if none was assigned.
     pub told_interval_ms: u32,
@@ -77,7 +78,7 @@ impl LastHeartbeat {
 pub struct DigestLine {
     /// The node's number.
     pub number: u32,
-    /// Log time of the last heartbeat, in milliseconds.
+    /// Time of the last heartbeat, in milliseconds on the replicated clock.
     pub seen_ms: u64,
     /// Mean GPU utilization in percent, or [`UTILIZATION_UNKNOWN`].
     pub utilization: u8,
@@ -251,17 +252,18 @@ impl Liveness {
                 .then_some(heartbeat.utilization),
         });
         let logged = fleet.last_seen(number);
-        // On equal timestamps the in-memory value wins, because below feature level 2 the log may
-        // pair that time with an older utilization.
+        // If the timestamps are equal, the in-memory heartbeat is preferred. Below feature level 2,
+        // the Raft log may store that timestamp with an older utilization value.
         logged.into_iter().chain(in_memory).max_by_key(|seen| seen.at)
     }
 
-    /// Returns the log time of a node's last heartbeat in milliseconds, or 0 if there was none.
+    /// Returns the time of a node's last heartbeat in milliseconds on the replicated clock, or 0 if
+    /// there was none.
     pub fn last_seen_ms(&self, fleet: &FleetState, number: NodeNumber) -> u64 {
         self.last_seen(fleet, number).map_or(0, |seen| seen.at.as_ms())
     }
 
-    /// Returns the log time at which the session opened, in milliseconds.
+    /// Returns when the leader session opened, in milliseconds on the replicated clock.
     pub fn session_opened_ms(&self) -> u64 {
         self.lock().session_opened_ms
     }
@@ -307,7 +309,8 @@ pub fn timeout_ms(settings: &Settings, assigned_interval_ms: u32) -> u64 {
     settings.heartbeat_timeout_ms.max(u64::from(assigned_interval_ms).saturating_mul(3))
 }
 
-/// One unknown GPU makes the node's utilization unknown, because that GPU may be the busy one.
+/// If one GPU's utilization is unknown, the node's utilization is unknown too, because that GPU may
+/// be busy.
 fn mean_utilization(metrics: &NodeMetrics) -> u8 {
     let gpus = &metrics.gpu_metrics;
     match gpus.iter().map(GpuMetrics::known_utilization).sum::<Option<f64>>() {

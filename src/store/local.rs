@@ -218,7 +218,7 @@ impl Core {
 }
 
 fn unknown() -> ProposeError {
-    ProposeError::Unknown { reason: "the answer was lost".to_owned() }
+    ProposeError::Unknown { reason: "the response to the write was lost".to_owned() }
 }
 
 /// One replica of a [`LocalGroup`].
@@ -250,7 +250,7 @@ impl Consensus for LocalReplica {
             Some(index) => Ok(index),
             None => {
                 self.group.clock.sleep_until(deadline).await;
-                Err(ReadError::NoLeader { reason: "no leader answers".to_owned() })
+                Err(ReadError::NoLeader { reason: "no leader is responding".to_owned() })
             }
         }
     }

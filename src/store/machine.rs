@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn view_contains_exactly_the_entries_up_to_its_index() {
+    fn published_fleet_view_reflects_exactly_the_log_entries_up_to_its_index() {
         let (mut machine, views) = FleetMachine::new();
         let mut held = Vec::new();
         for index in 1..=40_u64 {

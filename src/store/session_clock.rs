@@ -5,12 +5,12 @@ use std::{
 
 use navarch_host::{Clock, Instant};
 
-/// Limits how fast log time is slewed toward the wall clock: by at most 1% of the elapsed time. A
-/// wall-clock jump therefore does not make deadlines expire immediately.
+/// Limits how fast the replicated clock is adjusted toward the wall clock: by at most 1% of the
+/// elapsed time. A wall-clock jump therefore does not make deadlines expire immediately.
 const SLEW_DIVISOR: u32 = 100;
 
-/// The log time within a leader session: the opening time plus the monotonic time elapsed since,
-/// slewed toward the wall clock.
+/// The replicated clock within a leader session: the time at which the session opened plus the
+/// monotonic time elapsed since, gradually adjusted toward the wall clock.
 #[derive(Debug)]
 pub struct SessionClock {
     clock: Clock,
@@ -30,15 +30,16 @@ impl SessionClock {
         Self { clock, reading: Mutex::new(reading) }
     }
 
-    /// Sets the clock to `log_time_ms`, the log time of the entry that opened the session.
+    /// Sets the clock to `log_time_ms`, the timestamp of the Raft log entry that opened the
+    /// session.
     pub fn open(&self, log_time_ms: u64) {
         let reading =
             Reading { log_time: Duration::from_millis(log_time_ms), at: self.clock.now() };
         *self.reading.lock().unwrap_or_else(PoisonError::into_inner) = reading;
     }
 
-    /// Returns the current log time, in milliseconds since the Unix epoch. The value never
-    /// decreases within a session.
+    /// Returns the current time on the replicated clock, in milliseconds since the Unix epoch. The
+    /// value never decreases within a leader session.
     pub fn now_ms(&self) -> u64 {
         let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         let now = self.clock.now();
@@ -61,7 +62,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3_600);
 
     #[tokio::test]
-    async fn wall_clock_jump_changes_log_time_rate_by_at_most_one_percent() {
+    async fn wall_clock_jump_changes_replicated_clock_rate_by_at_most_one_percent() {
         let fake = FakeClock::new(1_000_000);
         let session = SessionClock::new(Clock::fake(fake.clone()));
         session.open(1_000_000);
@@ -75,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn log_time_converges_to_wall_clock() {
+    async fn replicated_clock_converges_to_wall_clock() {
         let fake = FakeClock::new(10_000_000);
         let session = SessionClock::new(Clock::fake(fake.clone()));
         session.open(10_030_000);

@@ -11,7 +11,7 @@ fn open_session() -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn propose_errors_distinguish_rejected_unknown_and_not_proposed() {
+async fn proposal_errors_distinguish_rejected_from_unknown_outcome_from_never_submitted() {
     let fixture = TestGroup::new();
     let (store, session) = fixture.leading(1);
     let author = Author::caller("operator");
@@ -41,7 +41,7 @@ async fn committed_proposal_is_immediately_visible_to_reads() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_fences_proposals_from_older_session() {
+async fn new_leader_rejects_proposals_from_an_earlier_leadership_period() {
     let fixture = TestGroup::new();
     let (_, old) = fixture.leading(1);
     let (store, new) = fixture.leading(2);
@@ -69,14 +69,14 @@ async fn proposal_fails_once_its_deadline_has_passed() {
     fixture.advance(1).await;
     fixture.advance(2).await;
     assert!(matches!(delayed.await.unwrap(), Err(ProposeError::Unknown { .. })));
-    // The delayed proposal enters the log just before the next one. By its timestamp, it has not
-    // expired.
+    // The delayed proposal enters the Raft log just before the next proposal. According to its
+    // timestamp, the delayed proposal has not expired.
     propose(&store, open_session(), &author).unwrap();
     assert_ne!(store.view().fleet.session().id, session);
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn log_time_advances_between_entries_only_on_leader() {
+async fn replicated_clock_advances_between_log_entries_only_on_the_leader() {
     let fixture = TestGroup::new();
     let (store, _) = fixture.leading(1);
     fixture.advance(7).await;

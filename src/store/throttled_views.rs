@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn first_view_is_immediate_and_burst_yields_only_the_latest() {
+    async fn throttle_delivers_first_state_update_immediately_and_only_the_last_of_a_burst() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let (sender, views) = watch::channel(View::default());

@@ -98,7 +98,7 @@ async fn pool_scales_up_replaces_and_scales_down_on_lambda_aws_and_gcp() {
 }
 
 #[tokio::test]
-async fn spare_covers_for_host_repair_across_leader_failover() {
+async fn spare_node_replaces_a_host_under_repair_across_leader_failover() {
     let turn = Turn::take().await;
     let folder = tempfile::tempdir().unwrap();
     for cloud in [CloudApi::Http, CloudApi::Gcp] {

@@ -62,8 +62,8 @@ async fn cli_reports_typos_tls_mismatch_and_lost_quorum_with_exit_codes() {
         "{code}: {cli_output}"
     );
     warned_of_agents_that_know_one_replica(&group, &servers).await;
-    // A replica that has not joined the group must not answer for the fleet, even if it is listed
-    // first.
+    // A replica that has not joined the group must not serve fleet requests, even if it is first in
+    // the client's server list.
     let another = group.start_another().unwrap();
     let alone = group.address(another).to_owned();
     let both = format!("{alone},{}", group.address(0));
@@ -105,7 +105,7 @@ async fn warned_of_agents_that_know_one_replica(group: &Group, servers: &str) {
     }
     report(&group.client().unwrap(), "safe", api::HealthStatus::Unhealthy).await;
     let (_, cli_output) = run(servers, "uncordon safe");
-    assert!(cli_output.contains("its unhealthy verdict is cleared"), "{cli_output}");
+    assert!(cli_output.contains("the node's unhealthy status is cleared"), "{cli_output}");
     let (_, cli_output) = run(servers, "status");
     assert!(
         cli_output
@@ -115,7 +115,7 @@ async fn warned_of_agents_that_know_one_replica(group: &Group, servers: &str) {
 }
 
 #[tokio::test]
-async fn cli_scales_cordons_uncordons_and_terminates_machines() {
+async fn cli_can_scale_a_pool_and_cordon_uncordon_and_terminate_its_machines() {
     let turn = Turn::take().await;
     let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned).into();
     let fleet = FleetFile { server, sections: POOL_WITH_AGENTS.to_owned() };
@@ -140,9 +140,9 @@ async fn cli_scales_cordons_uncordons_and_terminates_machines() {
     expect_output("replica level --raise", "level 2");
     expect_output("pool scale batch --nodes 3 --reason exam", "its autoscaler is suspended until");
     running(3).await;
-    expect_output("events --subject pool/batch", "operator scaled it: exam");
+    expect_output("events --subject pool/batch", "scaled by operator: exam");
     let planned =
-        expect_output("pool scale batch --nodes 2 --dry-run", "1 machines would be drained");
+        expect_output("pool scale batch --nodes 2 --dry-run", "1 machine would be drained");
     assert!(planned.contains("size 3"), "{planned}");
     let (code, cli_output) = run(&servers, "pool scale batch --nodes 6 --dry-run");
     assert!(
@@ -151,7 +151,7 @@ async fn cli_scales_cordons_uncordons_and_terminates_machines() {
     );
     let cli_output = expect_output("cordon --pool batch --reason tidy", "is cordoned");
     assert_eq!(cli_output.lines().count(), 3, "{cli_output}");
-    expect_output("uncordon --pool batch", "takes work again");
+    expect_output("uncordon --pool batch", "is schedulable again");
     running(3).await;
     let instance = expect_output("instance list --state running -o name", "i-");
     let instance = instance.lines().next().unwrap();

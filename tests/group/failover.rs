@@ -52,14 +52,14 @@ async fn rolling_restart_transfers_leadership_without_failed_calls() {
     let report =
         runs::availability(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert!(report.violations.is_empty(), "{:#?}", report.violations);
-    // An election takes at least 0.9 s, so this bound shows a leadership transfer while allowing
-    // for a busy machine.
+    // An election takes at least 0.9 s, so a shorter gap in writes proves that leadership was
+    // transferred. The bound leaves a margin for a busy machine.
     let gap = report.measured[0].first_write;
     assert!(gap.p50_ms < 500.0, "{gap:?}");
 }
 
 #[tokio::test]
-async fn availability_run_measures_each_phase_of_a_failover() {
+async fn availability_benchmark_measures_each_phase_of_a_leader_failover() {
     let turn = Turn::take().await;
     let records = tempfile::tempdir().unwrap();
     let options = measured(MeasuredFault::Kill, Loads::Loaded, records.path());

@@ -23,7 +23,7 @@ use crate::group::{
 const ODD: &str = "okapi";
 
 #[tokio::test]
-async fn credentials_of_another_group_are_rejected_with_a_reason() {
+async fn credentials_from_another_cluster_are_rejected_with_a_reason() {
     let turn = Turn::take().await;
     let home = start_with_tokens(&turn).await;
     let running = agent(&home, "node-a", AGENTS);
@@ -76,8 +76,8 @@ async fn credentials_of_another_group_are_rejected_with_a_reason() {
     assert_eq!(report_fatal_xid(&posing, "node-a").await, Some(Code::Unauthenticated));
 }
 
-/// The delay slows down token guessing, including on plain HTTP routes and on a replica without a
-/// quorum.
+/// The delay after failed authentication slows down token guessing. It also applies on plain HTTP
+/// routes and on a replica without a quorum.
 #[tokio::test]
 async fn repeated_authentication_failures_are_delayed() {
     const SHORTEST_DELAY: Duration = Duration::from_millis(500);

@@ -152,7 +152,7 @@ async fn join_token_admits_nodes_to_its_pool_until_its_uses_run_out() {
     let second = agent(&group, "rack-a-2", &token);
     until(&turn.host, "a refusal", LIMIT, || async {
         let log = second.log_tail();
-        if log.contains("used up") { Ok(()) } else { Err(log) }
+        if log.contains("no uses left") { Ok(()) } else { Err(log) }
     })
     .await
     .unwrap();
@@ -268,7 +268,7 @@ async fn with_another_secret(
 
 /// Secrets that were created or rotated after the backup are unknown to the restored group.
 #[tokio::test]
-async fn nodes_with_newer_secrets_rejoin_a_restored_group_automatically() {
+async fn nodes_whose_secrets_are_newer_than_the_backup_rejoin_automatically_after_a_restore() {
     let turn = Turn::take().await;
     let mut group = start_with_tokens(&turn).await;
     let operator = client(&turn, &group, OPERATORS);

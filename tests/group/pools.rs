@@ -83,7 +83,8 @@ async fn wait_for_replacement(host: &Host, client: &Client, gone: &api::Instance
     wait_for_minima(host, client).await;
 }
 
-/// Kills a machine's agent. `machine` is `stays`, `terminates` or `vanishes`.
+/// Kills a machine's agent. `machine` selects what happens to the machine itself: `stays`,
+/// `terminates` or `vanishes`.
 pub(crate) async fn kill(host: &Host, group: &Group, instance: &api::InstanceInfo, machine: &str) {
     let path = format!("/v1/admin/instances/{}/kill", instance.provider_ref);
     let body = format!("{{\"machine\": \"{machine}\"}}");

@@ -31,7 +31,8 @@ async fn pool(client: &Client) -> Result<api::PoolInfo, String> {
     answer.map_err(|error| error.to_string())?.message.pool.ok_or("no pool".to_owned())
 }
 
-/// Waits until the pool has `running` machines and its reason starts with `reason`.
+/// Waits until the pool has `running` machines and the explanation of its target size starts with
+/// `reason`.
 async fn wait_for(host: &Host, client: &Client, running: u32, reason: &str) {
     until(host, reason, LIMIT, || async {
         let pool = pool(client).await?;
@@ -70,7 +71,13 @@ async fn pool_scales_with_reported_queue_depth_across_failover() {
     let cloud = Some(vec!["--boot-delay".to_owned(), "200ms".to_owned()]);
     let mut group = Group::start(host, GroupOptions { fleet, cloud, ..group() }).await.unwrap();
     let client = group.client().unwrap();
-    wait_for(host, &client, 0, "no fresh queue depth (pushed: no unexpired report)").await;
+    wait_for(
+        host,
+        &client,
+        0,
+        "no recent queue depth data (pushed: no value was pushed for this metric, or the last pushed value has expired)",
+    )
+    .await;
 
     let output = report(&group, &["--pending-jobs", "15", "--queue-depth", "25", "--ttl", "10m"]);
     assert!(output.starts_with("0 the metrics of pool batch are valid until "), "{output}");
@@ -86,7 +93,7 @@ async fn pool_scales_with_reported_queue_depth_across_failover() {
     wait_for(host, &client, 5, "queue depth 1000 (pushed ").await;
 
     for (arguments, expected) in [
-        (["--utilization", "101"], "utilization is 101; give percent from 0 to 100"),
+        (["--utilization", "101"], "utilization is 101; use a percentage from 0 to 100"),
         (["--utilization", "-1"], "utilization is -1;"),
         (["--utilization", "NaN"], "utilization is NaN;"),
         (["--queue-depth", "0"], ""),

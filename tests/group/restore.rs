@@ -196,8 +196,8 @@ pub(crate) async fn restore_as(client: &Client, group: &mut Group, host: &Host, 
     }
 }
 
-/// Waits until every fleet-changing controller has finished a pass after `at` and reported that it
-/// is paused in adopt mode.
+/// Waits until every controller that changes the fleet has run after `at` and reported that it is
+/// paused in adopt mode, which follows a restore.
 async fn wait_for_paused_controllers(host: &Host, client: &Client, at: prost_types::Timestamp) {
     const MOVERS: [&str; 8] = [
         "autoscaler",
@@ -228,7 +228,7 @@ async fn wait_for_paused_controllers(host: &Host, client: &Client, at: prost_typ
 }
 
 #[tokio::test]
-async fn restored_fleet_adopts_machines_launched_after_the_snapshot() {
+async fn cluster_restored_from_a_snapshot_imports_machines_launched_after_the_snapshot() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let cloud = Some(vec!["--boot-delay".to_owned(), "200ms".to_owned()]);

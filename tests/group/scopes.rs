@@ -153,7 +153,7 @@ async fn pool_scoped_token_cannot_distinguish_other_pools_from_missing_ones() {
 }
 
 #[tokio::test]
-async fn revoking_a_token_ends_its_watch_and_metrics_can_require_a_token() {
+async fn revoking_a_token_closes_its_event_stream_and_metrics_endpoint_can_require_a_token() {
     let turn = Turn::take().await;
     let mut options = group();
     options.fleet.server.extend(["metrics: token", "require_token: true"].map(str::to_owned));
@@ -201,7 +201,7 @@ async fn revoking_a_token_ends_its_watch_and_metrics_can_require_a_token() {
 
 /// The `Host` check protects against DNS rebinding.
 #[tokio::test]
-async fn unauthenticated_browser_call_with_unknown_host_is_forbidden() {
+async fn unauthenticated_browser_request_with_an_unknown_host_header_is_forbidden() {
     let turn = Turn::take().await;
     let group = Group::start(&turn.host, group()).await.unwrap();
     let address = group.address(0);

@@ -62,7 +62,7 @@ async fn start(turn: &Turn) -> (Group, Client, String) {
 }
 
 #[tokio::test]
-async fn form_without_an_action_changes_nothing() {
+async fn web_ui_form_without_an_action_changes_nothing() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     let (code, page) = post(&follower, "do=cordon").await;
@@ -72,7 +72,7 @@ async fn form_without_an_action_changes_nothing() {
         assert!(code == 400 && page.contains("names no action"), "{fields}: {code}: {page}");
         assert_eq!(status(&client).await, api::NodeStatus::Cordoned);
     }
-    // The first button of a form is the one that Enter clicks.
+    // Pressing Enter in a form activates its first button.
     let forms: Vec<_> = page.split("<form class=\"stack\"").skip(1).collect();
     assert_eq!(forms.len(), 2, "{page}");
     for form in forms {
@@ -85,7 +85,7 @@ async fn form_without_an_action_changes_nothing() {
 }
 
 #[tokio::test]
-async fn uncordon_needs_a_confirmation_of_every_active_fault() {
+async fn web_ui_uncordon_requires_confirmation_of_every_active_fault() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     // The fault appears after the page with the uncordon button was rendered.
@@ -111,7 +111,7 @@ async fn uncordon_needs_a_confirmation_of_every_active_fault() {
 }
 
 #[tokio::test]
-async fn degraded_node_needs_a_confirmation_and_keeps_its_reason() {
+async fn web_ui_uncordon_of_degraded_node_requires_confirmation_and_keeps_health_reason() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     assert_eq!(post(&follower, "do=cordon").await.0, 200);
@@ -124,7 +124,7 @@ async fn degraded_node_needs_a_confirmation_and_keeps_its_reason() {
 }
 
 #[tokio::test]
-async fn cli_uncordon_names_the_fault_of_a_draining_node_without_a_prompt() {
+async fn cli_uncordon_of_a_draining_node_prints_the_cleared_gpu_fault_and_does_not_prompt() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     for command in ["uncordon n", "uncordon n -o name"] {
@@ -132,7 +132,7 @@ async fn cli_uncordon_names_the_fault_of_a_draining_node_without_a_prompt() {
         assert_eq!(post(&follower, "do=drain").await.0, 200);
         report(&client, "n", api::HealthStatus::Healthy).await;
         let (code, text) = run(&follower, command);
-        assert!(code == 0 && text.contains("verdict is cleared: XID 79, rule fatal-xid"), "{text}");
+        assert!(code == 0 && text.contains("status is cleared: XID 79, rule fatal-xid"), "{text}");
         assert_eq!(status(&client).await, api::NodeStatus::Active);
     }
 }

@@ -64,7 +64,7 @@ async fn send(http: &Client, address: &str, case: &Case) -> Response {
     request.body(case.body.to_string()).timeout(LIMIT).send().await.unwrap()
 }
 
-/// Posts JSON with a Connect deadline: status, body, and how long it took.
+/// Posts JSON with a Connect deadline, and returns the HTTP status, the body and the elapsed time.
 async fn within(
     (http, clock): (&Client, &Clock),
     address: &str,
@@ -134,15 +134,15 @@ async fn every_replica_returns_documented_errors_and_honors_deadlines() {
         let (status, error, took) =
             within((&http, &turn.host.clock), address, register, timeout).await;
         if error["code"] == "deadline_exceeded" {
-            // The replica still assumed that the old leader was alive, so the call may have reached
-            // it.
+            // The replica still assumed that the old leader was alive, so the call may have been
+            // forwarded to that leader.
             assert_eq!(status, 504, "{error}");
             continue;
         }
         assert_eq!((status, &error["code"]), (503, &json!("unavailable")), "{error}");
         assert!(took >= timeout / 2, "failed too early, after {took:?}: {error}");
         let message = error["message"].as_str().unwrap();
-        assert!(message.contains("it had no effect: retry"), "{error}");
+        assert!(message.contains("the request had no effect: retry"), "{error}");
         break;
     }
 }

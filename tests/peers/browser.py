@@ -358,7 +358,7 @@ def ui_survives_leader_loss(browser: Browser, group: Group) -> None:
     node = group.nodes()[3]
     browser.go(group.url(1, "/ui/"))
     group.kill("r1")
-    wait_for("another leader", lambda: "leads" in browser.text("#head") and "r1 leads" not in browser.text("#head"))
+    wait_for("another leader", lambda: "is the leader of" in browser.text("#head") and "r1 is the leader" not in browser.text("#head"))
     line = "r1 is unreachable; no further replica may fail"
     for name, path in (("fleet", "/ui/"), ("replicas", "/ui/replicas")):
         for replica in (2, 1):

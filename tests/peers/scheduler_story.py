@@ -200,7 +200,7 @@ class Story:
         self.machines.agents[machine].kill()
         # Sleep first, because the heartbeat timeout would use up most of the wait's time limit.
         time.sleep(60)
-        self.wait("the alert", lambda: "reports it as alive" in group.run("events", "--kind", "alert-firing", "--since", "0"))
+        self.wait("the alert", lambda: "reports the node as alive" in group.run("events", "--kind", "alert-firing", "--since", "0"))
         self.wait("the cordon in the scheduler", lambda: self.scheduler.drains()[machine])
         group.kill_leader()
         self.watch()

@@ -21,13 +21,13 @@ pub fn workspace_path(relative: impl AsRef<Path>) -> PathBuf {
 
 /// Reports that the current test cannot run its check on this machine.
 ///
-/// The line goes to the file that `NAVARCH_SKIP_LOG` names, because nextest hides the output of
-/// tests that pass. Without that variable, it goes to standard error, past the capture of
-/// `cargo test`.
+/// The message is appended to the file named by `NAVARCH_SKIP_LOG`, because nextest hides the
+/// output of passing tests. If that variable is unset, the message goes to standard error,
+/// bypassing the output capture of `cargo test`.
 ///
 /// # Panics
 ///
-/// If the line cannot be written, so that no skip goes unnoticed.
+/// Panics if the message cannot be written, so that no skip goes unnoticed.
 #[allow(clippy::expect_used, reason = "a test fails by panicking")]
 pub fn skip(reason: &str) {
     let test = thread::current().name().unwrap_or("unnamed test").to_owned();

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn only_write_with_unknown_outcome_may_take_effect_later() {
+    fn only_a_write_with_unknown_outcome_may_take_effect_after_its_call_returns() {
         let begun = |end: fn(crate::history::OpenCall), reads: &[u64]| {
             let recorder = sequential_history(&[(write(0), None)]);
             end(recorder.invoke(1, 1, write(1)));
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn violation_is_reported_only_for_the_affected_register() {
+    fn linearizability_violation_is_reported_only_for_the_affected_register() {
         let recorder = sequential_history(&[(write(1), None), (read(), shown(1))]);
         let other = |value| Operation::Write { key: "other".to_owned(), value };
         recorder.invoke(0, 0, other(5)).ok(0, None, None);
@@ -163,8 +163,8 @@ mod tests {
     #[test]
     fn linearizability_search_timeout_yields_unknown_verdict() {
         let recorder = sequential_history(&[(write(0), None)]);
-        // Forty writes with unknown outcomes and reads that they cannot explain force the search to
-        // try every subset.
+        // The history has 40 writes with unknown outcomes, and reads that no order of those writes
+        // can explain. The search must therefore try every subset of the writes.
         for value in 1..=40 {
             recorder.invoke(1, 1, write(value)).info(1, "silence".to_owned());
         }
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn long_history_is_split_without_missing_violations() {
+    fn linearizability_check_splits_a_long_history_without_missing_violations() {
         let long = |stale_at: Option<u64>| {
             let recorder = Recorder::default();
             recorder.invoke(0, 9, write(1_000_000)).info(0, "silence".to_owned());

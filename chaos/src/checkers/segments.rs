@@ -1,7 +1,7 @@
-//! Splits a register's history into segments at reads that overlap no other call, where the value
-//! is known. This keeps each search short in long runs. A write with an unknown outcome may take
-//! effect in any later segment, so it is added to all of them. That is lenient, but never reports a
-//! false violation.
+//! Splits a register's history into segments, to keep each linearizability search short. The split
+//! points are reads that overlap no other call, because the register's value is known there. A
+//! write with an unknown outcome may take effect in any later segment, so it is added to all later
+//! segments. This can miss a violation, but never reports a false one.
 
 use porcupine_rs::Operation as Searched;
 
@@ -18,7 +18,7 @@ pub(super) type Call = Searched<RegisterModel>;
 pub(super) fn of(calls: &[&PastCall<'_>]) -> Vec<Vec<Call>> {
     let mut stretches = Vec::new();
     let (mut present, mut open): (Vec<Call>, Vec<Call>) = (Vec::new(), Vec::new());
-    // This is the latest return time of any completed call so far.
+    // `latest` is the latest return time of any completed call so far.
     let mut latest = -1;
     for (index, past) in calls.iter().enumerate() {
         let Some(call) = searched(past) else { continue };

@@ -9,8 +9,8 @@ use crate::history::{End, Event, Operation, PastCall, Value};
 /// Finds responses with a lower index than an earlier response to the same client.
 pub fn check_forward(history: &[Event]) -> Findings {
     let mut findings = Findings::default();
-    // For each client, this holds each response's position in the history and the highest index
-    // seen by then.
+    // For each client, this map stores each response's position in the history and the highest
+    // index that the client had seen by then.
     let mut shown: BTreeMap<u32, Vec<(usize, u64)>> = BTreeMap::new();
     for call in PastCall::all(history) {
         let End::Ok { at, index: Some(index), .. } = call.end else { continue };
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn decreasing_index_for_one_client_is_a_violation() {
+    fn client_seeing_a_lower_log_index_than_in_its_previous_response_is_a_violation() {
         let recorder = Recorder::default();
         assert_eq!(check_forward(&recorder.events()).verdict(), Unknown);
         for (client, index) in [(1, 5), (2, 3), (1, 5), (2, 4)] {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn event_page_must_start_at_requested_index() {
+    fn event_log_page_that_skips_the_first_requested_event_is_a_violation() {
         for (indices, expected) in [(vec![4, 5], Held), (vec![5, 6], Violated), (vec![], Unknown)] {
             let recorder = Recorder::default();
             let page = recorder.invoke(0, 0, Operation::ReadJournal { since: 3 });

@@ -108,14 +108,14 @@ mod tests {
         let elements = elements.iter().map(|&(element, times)| (element.to_owned(), times));
         let scan = Operation::Scan { set: "s".to_owned(), replica: "r1".to_owned() };
         let scan = recorder.invoke(2, 0, scan);
-        // This addition is acknowledged after the scan started, so the scan may omit it.
+        // This element is acknowledged after the scan started, so the scan may omit it.
         recorder.invoke(2, 1, add("late")).ok(3, None, None);
         scan.ok(4, Some(Value::Elements(elements.collect())), None);
         recorder.events()
     }
 
     #[test]
-    fn each_set_violation_is_detected_only_by_its_check() {
+    fn set_checker_reports_lost_never_added_and_duplicate_elements_separately() {
         type Row<'a> = (&'a [(&'a str, u64)], [Verdict; 3]);
         let table: [Row<'_>; 7] = [
             (&[("kept", 1)], [Held, Held, Held]),
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn set_verdict_is_unknown_without_a_scan() {
+    fn set_checker_result_is_unknown_if_the_set_was_never_read() {
         let recorder = Recorder::default();
         let add = Operation::Add { set: "s".to_owned(), element: "a".to_owned() };
         recorder.invoke(0, 0, add).ok(1, None, None);

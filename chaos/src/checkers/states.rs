@@ -46,7 +46,7 @@ mod tests {
     use crate::record::Verdict::{Held, Unknown, Violated};
 
     #[test]
-    fn state_hashes_are_compared_only_at_equal_indices() {
+    fn replica_state_hashes_are_compared_only_at_the_same_log_index() {
         let state = |index, hash: &str| AppliedState {
             replica: "r".to_owned(),
             index,

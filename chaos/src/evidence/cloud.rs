@@ -24,8 +24,9 @@ pub async fn ledger(host: &Host, cloud: &str) -> Result<Vec<AuditLogEntry>, Stri
     lines(&http::get(host, cloud, "/v1/ledger", LIMIT).await?.body)
 }
 
-/// Returns whether Navarch, rather than the test run, terminated an instance. Navarch either uses
-/// `DELETE` or, on other cloud APIs, sends a leader session number, which is never 0.
+/// Returns whether Navarch, rather than the test run, terminated an instance. A request from
+/// Navarch is recognized by its `DELETE` method or, on other cloud APIs, by a nonzero leader
+/// session number.
 pub(crate) fn is_terminated_by_navarch(entry: &AuditLogEntry) -> bool {
     let by_leader = entry.session.is_some_and(|session| session > 0);
     entry.effect == Effect::Terminated && (entry.method == "DELETE" || by_leader)
@@ -69,11 +70,7 @@ fn parse_heartbeats(text: &str) -> Result<Vec<HeartbeatWindow>, String> {
 }
 
 /// Returns the IDs of the fake cloud's live instances. Cloud faults must be cleared first, because
-/// one of them returns stale lists.
-///
-/// # Errors
-///
-/// Returns a message if the instances cannot be listed.
+/// one kind of fault makes the cloud return stale lists.
 pub async fn machines(host: &Host, cloud: &str) -> Result<BTreeSet<String>, String> {
     let answer = http::get(host, cloud, "/v1/instances?page_size=1000", LIMIT).await?;
     let listed: serde_json::Value =

@@ -5,8 +5,9 @@ use async_trait::async_trait;
 use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::error::ChaosError;
 
-/// Crashes the leader at the next crash point that it reaches, out of those reached earlier in the
-/// run. Crash points lie between the intent, cloud call, result and response steps.
+/// A fault that crashes the leader at the next crash point that it reaches. Only crash points
+/// already seen in this run are used. A crash point is a hook between two controller steps:
+/// recording the intent, calling the cloud, recording the result and responding.
 #[derive(Default)]
 pub(super) struct CrashPoint {
     armed: BTreeSet<String>,

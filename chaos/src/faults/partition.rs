@@ -16,9 +16,9 @@ pub(super) enum PartitionScope {
     /// Links between a minority that includes the leader and the other replicas. Clients, nodes and
     /// the cloud reach both sides.
     LeaderInMinority,
-    /// Links between replicas, chosen so that each replica still reaches a majority. With fewer
-    /// than five replicas, each reaches only one random bridge replica. With five or more, each
-    /// reaches its neighbors in a ring.
+    /// Links between replicas, cut so that each replica still reaches a majority. With fewer than
+    /// five replicas, each replica reaches only one randomly chosen replica, the bridge. With five
+    /// or more, each replica reaches its neighbors in a ring.
     Bridge,
     /// Links from the leader to the followers, in that direction only.
     LeaderOutbound,
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_cuts_exactly_its_links() {
+    fn each_network_partition_fault_cuts_only_the_expected_links_between_replicas() {
         assert_eq!(
             cut(PartitionScope::LeaderInMinority, 1, &[2, 0]),
             ["r1>r2", "r2>r1", "r2>r3", "r3>r2"]

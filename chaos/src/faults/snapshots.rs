@@ -56,8 +56,8 @@ impl Fault for FrequentSnapshots {
     }
 }
 
-/// Waits for a snapshot past index `before` and returns its index. That snapshot is due
-/// immediately, so it does not show that the new interval works.
+/// Waits for a snapshot past index `before` and returns its index. This first snapshot is due
+/// immediately after the restart, so it does not prove that the shorter snapshot interval works.
 async fn first_after(cluster: &TestCluster, index: usize, before: u64) -> Result<u64, ChaosError> {
     until(&cluster.host, "a snapshot", LIMIT, || async {
         let last = last_in_snapshot(cluster, index).await.map_err(|error| error.to_string())?;

@@ -30,7 +30,8 @@ pub struct TestCluster {
     pub has_cloud: bool,
     /// Violations that the faults detected directly.
     pub violations: Vec<String>,
-    /// The reason why the shim is unavailable, or empty if it is available.
+    /// The reason why the preloaded fault injection library (the shim) is unavailable, or empty if
+    /// it is available.
     pub no_shim: String,
 }
 

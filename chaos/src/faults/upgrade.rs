@@ -16,7 +16,7 @@ use crate::{checkers::states, error::ChaosError, evidence::group, record::Verdic
 
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);
-/// Duration of the timed pool pause, which exercises a feature of level 1.
+/// Duration of the timed pool pause, an operation that requires feature level 1.
 const PAUSE_MS: u64 = 500;
 
 /// Performs a rolling upgrade or downgrade, and compares replica states while the builds are mixed.
@@ -155,8 +155,8 @@ async fn pause(stage: &TestCluster) -> Result<(), CallError> {
     Ok(())
 }
 
-/// Applies the group's configuration with a boot timeout, a feature of level 2, through the first
-/// replica. Returns the result of the call.
+/// Sends the first replica the group's configuration with a boot timeout added, which requires
+/// feature level 2. Returns the result of the call.
 async fn set_boot_timeout(stage: &TestCluster) -> Result<Result<(), CallError>, ChaosError> {
     let path = stage.group.directory().join(format!("{}.yaml", stage.group.name(0)));
     let text = fs::read_to_string(&path);

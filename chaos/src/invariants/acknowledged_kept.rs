@@ -31,7 +31,7 @@ mod tests {
     };
 
     #[test]
-    fn lost_acknowledged_element_is_a_violation() {
+    fn losing_an_acknowledged_set_element_is_a_violation() {
         let table: [(&[(&str, u64)], Verdict); 2] = [(&[("a", 1)], Held), (&[("b", 1)], Violated)];
         for (elements, expected) in table {
             assert_eq!(AcknowledgedKept.check(&set_evidence(elements)).verdict(), expected);

@@ -31,7 +31,7 @@ mod tests {
     };
 
     #[test]
-    fn element_applied_twice_is_a_violation() {
+    fn set_element_added_twice_is_a_violation() {
         let table: [(&[(&str, u64)], Verdict); 2] = [(&[("a", 1)], Held), (&[("a", 2)], Violated)];
         for (elements, expected) in table {
             assert_eq!(AppliedOnce.check(&set_evidence(elements)).verdict(), expected);

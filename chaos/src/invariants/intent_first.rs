@@ -61,7 +61,7 @@ mod tests {
     };
 
     #[test]
-    fn launch_without_recorded_decision_is_a_violation() {
+    fn instance_launch_without_a_recorded_decision_to_launch_is_a_violation() {
         let decision = |at| event(at, "instance/i1", "instance-requested", "too few");
         let table = [
             (vec![decision(1)], "i1", Held),

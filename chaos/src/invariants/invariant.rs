@@ -28,8 +28,8 @@ pub fn violation_messages(records: &[InvariantRecord]) -> Vec<String> {
     broken.map(|record| format!("{}: {}", record.invariant, record.evidence)).collect()
 }
 
-/// Returns a message for each violated or inconclusive invariant, prefixed with its name. For runs
-/// that must supply evidence for every invariant in `records`.
+/// Returns a message for each violated or inconclusive invariant, prefixed with the invariant's
+/// name. Use this function when a run must supply evidence for every invariant in `records`.
 pub fn unmet(records: &[InvariantRecord]) -> Vec<String> {
     let unmet = records.iter().filter(|record| record.verdict != Verdict::Held);
     let description = unmet.map(|record| match record.verdict {

@@ -5,8 +5,8 @@ use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// Checks that a pool launches nothing during the backoff that follows instances that never became
-/// ready. The backoff limits the cost of a repeated misconfiguration. Applies only to pools with a
+/// Checks that a pool launches no instances while it is in backoff because earlier instances never
+/// became ready. The backoff limits the cost of a misconfiguration. Applies only to pools with a
 /// single location.
 #[derive(Clone, Copy, Debug)]
 pub struct LaunchesPaused;

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn replacement_over_limit_or_with_open_breaker_is_a_violation() {
+    fn replacing_nodes_over_the_limit_or_while_the_circuit_breaker_is_open_is_a_violation() {
         let opened = |at, subject| event(at, subject, "breaker-opened", "many are silent");
         let closed = |at, subject| event(at, subject, "breaker-closed", "calm");
         let table = [

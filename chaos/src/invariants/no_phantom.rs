@@ -31,7 +31,7 @@ mod tests {
     };
 
     #[test]
-    fn element_that_was_never_sent_is_a_violation() {
+    fn set_element_that_no_client_sent_is_a_violation() {
         let table: [(&[(&str, u64)], Verdict); 2] =
             [(&[("a", 1)], Held), (&[("a", 1), ("b", 1)], Violated)];
         for (elements, expected) in table {

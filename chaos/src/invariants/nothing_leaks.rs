@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn mismatch_of_instances_records_or_target_is_a_violation() {
+    fn cloud_instances_differing_from_instance_records_or_pool_target_size_is_a_violation() {
         let table: [(&[&str], &[&str], u32, Verdict); 5] = [
             (&["m1", "m2", "theirs"], &["m1", "m2"], 2, Held),
             (&["m1", "m2", "theirs"], &["m1"], 1, Violated),

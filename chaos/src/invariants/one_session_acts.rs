@@ -101,7 +101,7 @@ mod tests {
     };
 
     #[test]
-    fn deposed_session_acting_on_later_decision_is_a_violation() {
+    fn deposed_leader_acting_on_a_newer_leaders_decision_is_a_violation() {
         let journal = vec![
             opening(1, 10),
             event(2, "instance/i1", "instance-requested", "too few"),
@@ -112,7 +112,8 @@ mod tests {
         let table = [
             (vec![], Unknown),
             (vec![launched(1, 10, "i1"), launched(2, 20, "i2")], Held),
-            // The older session acts late, but on a decision that it made itself.
+            // The older leader session launches its instance late, which is allowed because that
+            // session decided on the launch.
             (vec![launched(1, 20, "i2"), launched(2, 10, "i1")], Held),
             // The newer session completes a launch that the older session decided on.
             (vec![launched(1, 20, "i1")], Held),

@@ -5,7 +5,7 @@ use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// Grace period in which launches may still follow a previous, higher target, because the
+/// How long after a pool's target is lowered launches may still be based on the old target. The
 /// controller may have read slightly stale state.
 const LATE_MS: u64 = 10_000;
 

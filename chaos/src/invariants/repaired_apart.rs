@@ -37,8 +37,8 @@ impl Invariant for RepairsDoNotOverlap {
             }
             repairs += 1;
             let before = under_way.insert(&event.subject, command);
-            // A provider restart may follow an unfinished repair, because the progress of a silent
-            // node is unknown.
+            // A restart through the provider may start before the previous repair has finished,
+            // because a node that sends no heartbeats cannot report the repair's progress.
             let silent = command.starts_with(RESTART);
             let may_follow = |before: &str| silent && !before.starts_with(RESTART);
             findings.expect(before.is_none_or(may_follow), || {

@@ -56,8 +56,8 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// Returns the violations in `history` that the invariant records do not cover. The caller must
-    /// report both.
+    /// Returns the violations in `history` that are missing from the invariant results. The caller
+    /// must report these violations in addition to those results.
     pub fn beside(&self, history: &History) -> Vec<String> {
         let mut violations = history.violations();
         let is_covered = |violation: &String| {
@@ -137,7 +137,8 @@ fn registers(recorder: &Recorder) -> (u64, BTreeSet<String>) {
     let events = recorder.events();
     let calls = PastCall::all(&events);
     let node = |call: &PastCall<'_>| match call.operation {
-        // Registers that are not nodes have a space in their names.
+        // A key that contains a space names a register that is not stored in a node, so it is
+        // skipped.
         Operation::Write { key, .. } if !key.contains(' ') => Some(key.clone()),
         _ => None,
     };
@@ -155,7 +156,8 @@ async fn scan_commands(client: &Client, history: &History) -> Result<usize, Chao
         let answer = client.call::<ListCommands>(request, &CallOptions::default()).await;
         let commands = match answer {
             Ok(answer) => answer.message.commands,
-            // If the node is missing, its commands are too. The scans report both as lost.
+            // A missing node has no commands. The scans report both the node and its commands as
+            // lost.
             Err(CallError::Refused { code: Code::NotFound, .. }) => Vec::new(),
             Err(error) => return Err(ChaosError::call("list the commands of a node")(error)),
         };
@@ -203,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_counted_by_request_id() {
+    fn load_checker_counts_how_many_node_commands_each_request_id_created() {
         let command = |command_id: &str, request: &str| api::CommandInfo {
             command_id: command_id.to_owned(),
             parameters: [(REQUEST_PARAMETER.to_owned(), request.to_owned())].into(),

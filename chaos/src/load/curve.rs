@@ -71,8 +71,8 @@ impl Curve {
         let after = self.slices.range(at + 1..).map(|(number, slice)| (*number, count(slice)));
         let after: Vec<_> = after.collect();
         let lowest = after.iter().map(|(_, count)| *count).min().unwrap_or(0);
-        // Recovery is averaged over three consecutive slices, so that a single burst does not
-        // count.
+        // Throughput is averaged over three consecutive time slices, so that a single burst does
+        // not count as recovery.
         let back = after.windows(3).find(|next| {
             next.iter().map(|(_, count)| count).sum::<u64>() * 10 >= 3 * usual * RECOVERED_TENTHS
         });
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn slice_without_responses_has_zero_throughput() {
+    async fn time_slice_without_responses_has_zero_throughput() {
         let start = Host::system().clock.now();
         let mut curve = Curve::new(start);
         let mut results = results(start, &[3, 0, 1]);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn throughput_recovery_requires_three_consecutive_slices() {
+    async fn throughput_counts_as_recovered_only_after_three_consecutive_intervals_near_normal() {
         let start = Host::system().clock.now();
         let mut curve = Curve::new(start);
         let counts = [10, 10, 10, 10, 10, 5, 0, 0, 12, 0, 4, 9, 9, 10];

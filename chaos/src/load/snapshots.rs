@@ -73,7 +73,7 @@ async fn follow(
     spans: Arc<Mutex<Vec<Span>>>,
     finished: Arc<AtomicUsize>,
 ) {
-    // This is the index in `spans` of the snapshot that the replica is currently writing.
+    // `present` is the index in `spans` of the snapshot that the replica is currently writing.
     let mut present = None;
     loop {
         let before = present;

@@ -11,7 +11,8 @@ use crate::record::{FaultRecord, Injection, LoadPoint, RunRecord};
 const BEFORE_MS: u64 = 500;
 const AFTER_MS: u64 = 3_000;
 
-/// Minimum number of faults for this chart. With fewer, the timeline is clear enough.
+/// Minimum number of faults that a run needs for the chart of throughput around faults. With fewer
+/// faults, the timeline is clear enough.
 const MIN_FAULTS: usize = 3;
 
 const PLOT: (f64, f64) = (170.0, 990.0);
@@ -67,7 +68,8 @@ fn distances(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<Distance> {
     let length_ms = load.first().map_or(0, |point| point.length_ms).max(1);
     let slices = (BEFORE_MS + AFTER_MS) / length_ms;
     let at = |number: u64| {
-        // For each fault, this finds the slice that contains the offset, if it was measured.
+        // For each fault, the throughput comes from the time slice at this offset from the fault,
+        // if that slice was measured.
         let rates = faults.iter().filter_map(|fault| {
             let moment_ms = (fault.from_ms + number * length_ms).checked_sub(BEFORE_MS)?;
             let later = load.partition_point(|point| point.at_ms <= moment_ms);
@@ -92,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn throughput_is_aligned_on_each_fault_start() {
+    fn throughput_chart_aligns_samples_on_the_start_of_each_fault() {
         let quiet = |ms: u64| (1_000..1_600).contains(&ms) || (5_000..5_600).contains(&ms);
         let load: Vec<_> = (0..90)
             .map(|slice| LoadPoint {

@@ -1,7 +1,7 @@
 /// A chart axis, which maps values to coordinates.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Axis {
-    /// The coordinate of the smallest value. `to` is that of the largest.
+    /// The coordinate of the smallest value. `to` is the coordinate of the largest value.
     pub(super) from: f64,
     pub(super) to: f64,
     least: f64,

@@ -67,9 +67,9 @@ impl Finding {
     }
 }
 
-/// Returns whether a verdict is still current. A simulation verdict is superseded when newer runs
-/// cover all of its seeds, or all of its failed seeds. The seeds section reports those older
-/// failures.
+/// Returns whether a run's verdict still counts in the report. A simulation verdict no longer
+/// counts once newer runs have repeated all of its seeds, or all of its failed seeds. The report
+/// lists such superseded failures in its section on seeds.
 fn counts(run: &RunRecord, newest: &Newest, record: &InvariantRecord) -> bool {
     let Some(seeds) = &run.seeds else { return true };
     let superseded = seeds.failed.iter().all(|failed| !newest.has(failed.seed));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn violation_is_superseded_when_newer_runs_pass_its_seeds() {
+    fn report_drops_a_violation_once_newer_runs_pass_every_seed_that_triggered_it() {
         let seeds = |first, run, failed: &[u64]| {
             let failed = failed.iter().map(|&seed| FailedSeed {
                 seed,

@@ -2,8 +2,8 @@ use std::iter;
 
 use crate::record::{RunRecord, SeedsRecord};
 
-/// The seeds for which a given run is the newest. Only the newest run of each seed counts in the
-/// report.
+/// The simulation seeds of one run that no later run repeated. Only the newest run of each seed
+/// counts in the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Newest {
     /// Disjoint half-open ranges of seeds.
@@ -11,8 +11,8 @@ pub(super) struct Newest {
 }
 
 impl Newest {
-    /// Computes the seeds of each run in `runs`, which must be sorted oldest first. Runs without
-    /// simulation have none.
+    /// Returns, for each run in `runs`, the seeds that no later run repeated. `runs` must be sorted
+    /// oldest first. The set is empty for runs without simulation.
     pub(super) fn of(runs: &[RunRecord]) -> Vec<Self> {
         let mut covered = Vec::new();
         let newest_first = runs.iter().rev().map(|run| {
@@ -63,14 +63,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn uncovered_subtracts_overlapping_seed_ranges() {
+    fn subtracting_seed_ranges_leaves_only_the_seeds_outside_those_ranges() {
         assert_eq!(uncovered(&[(3, 5), (8, 20)], (1, 10)), [(1, 3), (5, 8)]);
         assert_eq!(uncovered(&[(0, 20)], (1, 10)), []);
         assert_eq!(uncovered(&[], (1, 10)), [(1, 10)]);
     }
 
     #[test]
-    fn seed_shared_by_two_runs_counts_for_the_newer_run() {
+    fn chaos_report_counts_a_seed_used_by_two_runs_only_for_the_newer_run() {
         let run = |first, run, known: &[u64]| {
             let seeds = SeedsRecord { first, run, known: known.into(), ..SeedsRecord::default() };
             RunRecord { seeds: Some(seeds), ..RunRecord::default() }

@@ -224,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeline_column_keeps_its_lowest_throughput_slice() {
+    fn timeline_chart_column_keeps_the_lowest_throughput_of_its_time_slices() {
         let point = |at_ms, acknowledged| LoadPoint {
             at_ms,
             length_ms: 100,

@@ -28,7 +28,8 @@ pub struct Group {
     pub(super) host: Host,
     pub(super) options: GroupOptions,
     directory: Directory,
-    /// Two ports per possible replica and one for the fake cloud, then the same for proxies.
+    /// Two ports for each possible replica and one for the fake cloud, followed by the same number
+    /// of ports for their proxies.
     pub(super) ports: Vec<u16>,
     pub(super) members: Vec<Member>,
     cloud: Option<Process>,
@@ -208,7 +209,8 @@ impl Group {
         self.members[index].process.run_from(program);
     }
 
-    /// Sets environment variables for the next start of replica `index`. Empty values unset.
+    /// Sets environment variables for the next start of replica `index`. An empty value unsets the
+    /// variable.
     pub fn set_environment(&mut self, index: usize, variables: &[(String, String)]) {
         self.members[index].process.set_environment(variables);
     }
@@ -354,7 +356,8 @@ impl Drop for Group {
     fn drop(&mut self) {
         if thread::panicking() {
             let kept = self.keep_files();
-            // The logs are needed to debug a failed test, so their path goes next to the panic.
+            // Debugging a failed test requires the logs, so their path is printed next to the panic
+            // message.
             eprintln!("the group's files are kept in {}", kept.display());
         }
     }

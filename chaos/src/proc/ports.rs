@@ -19,7 +19,8 @@ const RANGE: Range<u16> = 20_000..32_000;
 /// Maximum number of ports to try.
 const TRIES: usize = 1_000;
 
-/// How many of the most recently chosen ports stay reserved. Each takes a file descriptor.
+/// Number of most recently chosen ports that stay reserved. Each reservation uses a file
+/// descriptor.
 const MAX_RESERVATIONS: usize = 128;
 
 static RESERVATIONS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());

@@ -19,7 +19,8 @@ pub struct AvailabilityRecord {
     /// The client's downtime: the time from the fault until a new write was acknowledged. For a
     /// graceful leadership transfer, the longest gap between acknowledgments around the fault.
     pub first_write: Spread,
-    /// The time from the fault until a controller on the new leader completed its first pass.
+    /// The time from the fault until a controller on the new leader completed its first
+    /// reconciliation.
     pub first_act: Option<Spread>,
     /// The time from the fault until throughput returned to 90% of the baseline. Its count is the
     /// number of faults after which recovery was observed.

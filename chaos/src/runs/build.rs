@@ -5,7 +5,7 @@ use tokio::process::Command;
 
 use crate::record::RunRecord;
 
-/// Number of hex digits kept from a binary's hash, as in Git's long-lived abbreviated hashes.
+/// Number of hex digits kept from a binary's hash.
 const DIGITS: usize = 12;
 
 /// Identifies the build that a run tested.

@@ -29,8 +29,8 @@ const HEARTBEAT: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for an API call or an election.
 const LIMIT: Duration = Duration::from_secs(25);
-/// ID of a control node that never sends heartbeats. It must be declared lost, which proves that
-/// loss detection is active.
+/// ID of a node that serves as the experimental control and never sends heartbeats. The node must
+/// be declared lost, which proves that loss detection is active.
 const SILENT_NODE: &str = "mute";
 
 const INVARIANTS: [&dyn Invariant; 4] = [
@@ -131,7 +131,7 @@ async fn register(client: &Client, node_id: &str) -> Result<(), ChaosError> {
 }
 
 /// Sends heartbeats until `stop` is canceled. Returns the period since the last failed heartbeat,
-/// and the number acknowledged.
+/// and the number of acknowledged heartbeats.
 async fn send_heartbeats(
     host: Host,
     client: Client,

@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn sync_counts_only_if_it_falls_entirely_within_the_write() {
+    async fn fsync_counts_for_a_write_only_if_it_runs_entirely_between_request_and_response() {
         let start = Host::system().clock.now();
         let wall = WallClock { at: start, at_us: 1_000_000 };
         let at = |us| start + Duration::from_micros(us);

@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missed_fleet_targets_are_violations_only_with_judge_flag() {
+    fn missed_fleet_benchmark_targets_are_violations_only_if_enforcement_is_enabled() {
         let spread = |p99_ms| Spread { count: 1, p50_ms: 1.0, p99_ms, max_ms: p99_ms };
         let report = |p99_ms, bytes_a_node, restart_s, during, snapshots| FleetReport {
             nodes: 1,

@@ -21,8 +21,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// started.
 const KILLS_PER_GROUP: usize = 10;
 
-/// Maximum delay between kills, in milliseconds. Startup takes tens of milliseconds and formation
-/// hundreds, so kills hit every step.
+/// Maximum delay between kills, in milliseconds. A replica starts in tens of milliseconds and a
+/// group forms in hundreds, so kills occur at every step of group formation.
 const LONGEST_PAUSE_MS: u64 = 250;
 
 /// Options for `navarch-chaos formation`.

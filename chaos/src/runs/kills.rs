@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn victim_selection_returns_expected_replica_indices() {
+    fn kill_target_selects_the_leader_a_follower_a_majority_or_all_replicas() {
         let table = [
             (Victims::Leader, vec![2]),
             (Victims::Follower, vec![0]),

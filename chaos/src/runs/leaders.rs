@@ -25,9 +25,9 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(60);
 /// How long a killed replica stays down.
 const DOWNTIME: Duration = Duration::from_secs(3);
-/// Number of live nodes per control node. Control nodes register at the end and never send
-/// heartbeats, which proves that loss detection works. They stay below the per-minute limit on lost
-/// nodes.
+/// Number of live nodes per control node. A control node registers at the end of the run and never
+/// sends heartbeats, to prove that loss detection works. This ratio keeps their number below the
+/// limit on nodes declared lost per minute.
 const NODES_PER_CONTROL_NODE: usize = 20;
 /// Duration passed to the heartbeat generator. The run stops it much earlier.
 const LOAD_DURATION: &str = "24h";
@@ -65,11 +65,12 @@ pub struct LeadersReport {
     pub sessions: usize,
     /// The number of nodes declared lost although they sent heartbeats.
     pub lost: usize,
-    /// The number of control nodes, which never sent heartbeats.
+    /// The number of nodes that deliberately sent no heartbeats, as an experimental control.
     pub mute: usize,
-    /// The number of control nodes that were declared lost.
+    /// The number of deliberately silent nodes that were declared lost.
     pub mute_lost: usize,
-    /// Violations, such as a live node declared lost or a control node not declared lost.
+    /// Violations, such as a live node that was declared lost or a deliberately silent node that
+    /// was not.
     pub violations: Vec<String>,
 }
 

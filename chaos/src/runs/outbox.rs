@@ -156,8 +156,8 @@ fn write_xid(
     Ok(())
 }
 
-/// Writes the initial events and waits for their delivery. It first waits for each agent to open
-/// its kernel log, because an agent starts reading a new log at the end.
+/// Writes the initial events and waits for their delivery. Each agent must open its kernel log
+/// before the events are written, because an agent starts reading a new log at the end.
 async fn begin(
     host: &Host,
     agents: &Agents,
@@ -296,7 +296,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_xid_must_be_acknowledged_with_one_unique_event_id() {
+    fn each_gpu_xid_error_must_be_acknowledged_under_exactly_one_unique_event_id() {
         let key = |mark: &str| ("n".to_owned(), mark.to_owned());
         let written: BTreeSet<_> = ["pid=1", "pid=2", "pid=3", "pid=4"].map(key).into();
         let ids = |ids: &[&str]| ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();

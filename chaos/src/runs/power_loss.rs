@@ -236,8 +236,8 @@ impl Run<'_> {
             match back {
                 Ok(()) => match conclude(self.host, &self.cluster.group, history, follower).await {
                     Ok(checked) => {
-                        // Invariant results go first, so that stale read messages do not push out
-                        // reports of lost writes.
+                        // Invariant violations are listed first, so that reports of lost writes are
+                        // not hidden behind many messages about stale reads.
                         self.report.violations.extend(invariants::unmet(&checked.invariants));
                         self.report.checked = Some(checked);
                     }

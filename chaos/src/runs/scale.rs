@@ -53,7 +53,7 @@ struct Costs {
     /// The median latency of one page when listing all nodes.
     page_ms: f64,
     listed: usize,
-    /// The CPU time for one pass of all controllers.
+    /// The CPU time needed to run every controller once.
     controllers_ms: f64,
     /// The resident memory of the largest replica.
     resident_bytes: u64,
@@ -86,7 +86,8 @@ pub async fn scale(
         let server = [
             "max_registered_nodes: 2000000".to_owned(),
             format!("max_heartbeats_per_second: {HEARTBEATS_PER_SECOND}"),
-            // Nodes send no heartbeats while the others register, and must not be declared lost.
+            // The timeout is long because registered nodes send no heartbeats until all nodes have
+            // registered, and must not be declared lost in the meantime.
             "heartbeat_timeout: 1h".to_owned(),
         ];
         let directory = group.directory.as_ref().map(|all| all.join(format!("nodes-{nodes}")));

@@ -61,8 +61,8 @@ pub async fn upgrade(
     Ok(report)
 }
 
-/// Derives the scenario with client writes. It omits `raise-level`, which would resume the paused
-/// pools that serve as registers.
+/// Derives the upgrade scenario with client writes from the scenario with instances. The
+/// `raise-level` step is omitted, because it would resume the paused pools that serve as registers.
 fn clients(machines: &Scenario) -> Scenario {
     let mut scenario = machines.clone();
     scenario.name = "upgrade-under-writes".to_owned();

@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missed_watcher_targets_are_violations_only_with_judge_flag() {
+    fn missed_event_watch_benchmark_targets_are_violations_only_if_enforcement_is_enabled() {
         let options = |watching, judge| WatchersOptions {
             watchers: 1,
             watching,

@@ -15,8 +15,8 @@ use crate::{
     wait::until,
 };
 
-/// Timeout for the fleet to converge. An instance missing from a listing is doubted for over a
-/// minute, and backoffs after failures last about as long.
+/// Timeout for the fleet to converge. Navarch waits over a minute before it treats an instance
+/// missing from the cloud's list as terminated, and backoffs after failures last about as long.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -37,7 +37,8 @@ pub(super) const INVARIANTS: [&dyn Invariant; 12] = [
     &invariants::HealthyKept,
 ];
 
-/// The actor that terminates instances above a pool's target, even healthy ones.
+/// The actor name in the event log for the scale-down controller, which terminates instances above
+/// a pool's target, even healthy ones.
 const SCALES_DOWN: &str = "controller:scale-down";
 
 /// Waits until instances, records and targets match, then collects the evidence for the invariants.

@@ -23,8 +23,8 @@ pub struct Coverage {
     pub violations: Vec<String>,
 }
 
-/// Computes the coverage of all records in `directory`. The set fails unless some run put the
-/// leader in a minority.
+/// Computes the coverage of all run records in `directory`. A violation is reported unless at least
+/// one run put the leader in a minority partition.
 ///
 /// # Errors
 ///
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn coverage_fails_without_leader_in_minority_fault() {
+    fn fault_coverage_check_fails_if_no_run_partitioned_the_leader_into_a_minority() {
         let main = catalog::LEADER_IN_MINORITY;
         let tried = Coverage::of(&[run(main, Injection::Indeterminate, Verdict::Held)]);
         assert_eq!(tried.violations.len(), 1, "{:?}", tried.violations);

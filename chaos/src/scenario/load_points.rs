@@ -54,7 +54,7 @@ mod tests {
     use crate::history::Recorder;
 
     #[test]
-    fn load_points_include_empty_seconds_and_use_completion_time() {
+    fn throughput_samples_include_idle_seconds_and_count_calls_at_completion_time() {
         let recorder = Recorder::default();
         let add = |element: &str| {
             let (set, element) = ("s".to_owned(), element.to_owned());

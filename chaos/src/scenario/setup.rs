@@ -72,8 +72,9 @@ pub(super) async fn set(
 }
 
 /// Returns the configuration for one fake cloud pool, with timeouts short enough to expire during
-/// the run. Terminated records are retained until the final check. Launch backoff keys are set only
-/// if `alone`, because the first release does not know them.
+/// the run. Records of terminated instances are retained until the final check. Launch backoff keys
+/// are set only if `alone` (the group runs a single build), because the first release does not
+/// support them.
 fn fleet_file(machines: &Machines, alone: bool) -> FleetFile {
     let launches = if alone { ", min_ready_time: 1s, launch_backoff: 100ms" } else { "" };
     let budget = if alone { "\n    max_repurchases_per_hour: 100000" } else { "" };
@@ -82,8 +83,8 @@ fn fleet_file(machines: &Machines, alone: bool) -> FleetFile {
         "heartbeat_interval: 500ms",
         "heartbeat_timeout: 5s",
         "autoscale_interval: 500ms",
-        // A fault may open a breaker, which keeps the pool below its target. The short window lets
-        // it close before the run times out.
+        // A fault may open a breaker, which keeps the pool below its target. A short breaker window
+        // lets the breaker close before the run times out.
         "breaker: {window: 30s}",
     ];
     let sections = format!(

@@ -39,8 +39,8 @@ impl Journal {
     /// its file or directory that preceded its start.
     pub fn with_durability(&self) -> Vec<(&JournalEntry, bool)> {
         let mut begun = HashMap::new();
-        // For each inode, this holds the number of records that precede the start of its last
-        // successful sync.
+        // For each inode, this map stores the number of journal records that precede the start of
+        // the inode's last successful sync.
         let mut covered: BTreeMap<u64, usize> = BTreeMap::new();
         for (at, entry) in self.entries.iter().enumerate() {
             match entry.operation {

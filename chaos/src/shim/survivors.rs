@@ -51,8 +51,8 @@ impl UnsyncedWrites {
         parts
     }
 
-    /// Returns how many of a directory's `count` entry changes survive. They are always the oldest,
-    /// because file systems preserve their order.
+    /// Returns how many of a directory's `count` entry changes survive. The oldest changes survive,
+    /// because file systems persist such changes in order.
     pub(super) fn names(self, rng: &SharedRng, count: usize) -> usize {
         match self {
             Self::None => 0,

@@ -158,7 +158,8 @@ impl<'a> SimCluster<'a> {
             FaultKind::RollingRestart => self.restart_in_turn(fault.from),
             FaultKind::SyncFailure => {
                 self.apply(Action::RefuseSyncs(leader, true));
-                // The fault needs clearing because a replica with nothing to sync survives it.
+                // The sync failure must be cleared explicitly, because a replica with nothing to
+                // sync does not crash and restart with a working disk.
                 self.plan(fault.until, Action::RefuseSyncs(leader, false));
                 vec![self.name(leader)]
             }

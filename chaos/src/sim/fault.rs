@@ -100,7 +100,8 @@ impl FaultKind {
         Self::OddListing,
     ];
 
-    /// The launch faults. Half of all plans include one in addition to their other faults.
+    /// The faults that affect instance launches. Half of all fault plans include one launch fault
+    /// in addition to their other faults.
     pub(super) const LAUNCH_FAULTS: [Self; 5] =
         [Self::SoldDead, Self::NeverBoots, Self::CloudRefuses, Self::ReusedIds, Self::OddListing];
 

@@ -70,7 +70,8 @@ pub(super) struct CheckResults {
 const WORKLOAD: WorkloadOptions = WorkloadOptions {
     writers: 3,
     write_pause: Duration::from_millis(250),
-    // Nodes without heartbeats would use up the rate limit on losses and delay the pools' nodes.
+    // The workload registers no new nodes. Such nodes send no heartbeats, so they would use up the
+    // rate limit on declaring nodes lost and delay the replacement of dead pool nodes.
     new_nodes: 0,
     read_pause: Duration::from_millis(150),
 };
@@ -109,7 +110,7 @@ impl Judge {
         let revocation = RevocationCheck { judge: &self, client: &client, seen: &seen };
         let mut healed = self.healed.clone();
         tokio::select! {
-            // This cannot fail, because the sender lives as long as the simulation.
+            // The wait cannot fail, because the channel's sender lives as long as the simulation.
             _ = healed.wait_for(|healed| *healed) => {}
             () = churn.run() => {}
             () = self.raise_levels(&client) => {}
@@ -136,8 +137,8 @@ impl Judge {
         let seen: RevocationResults = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
         fleet_results.push(seen.into_record());
         let mut violations = checked.beside(&history);
-        // Client invariants always have evidence, so unknown counts as a failure. Fleet invariants
-        // may legitimately have none.
+        // Client invariants always have evidence, so an "unknown" verdict counts as a failure.
+        // Fleet invariants may legitimately have no evidence.
         violations.extend(invariants::unmet(&checked.invariants));
         violations.extend(invariants::violation_messages(&fleet_results));
         violations.extend(settled.err().map(|error| error.to_string()));

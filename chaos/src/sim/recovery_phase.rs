@@ -6,8 +6,8 @@ use navarch_proto::api::{ListPoolsRequest, PoolInfo};
 use super::{cloud::CloudModel, replica::MAXIMA, trace::Trace};
 use crate::{error::ChaosError, host::Host, operator::Operator, wait::until};
 
-/// Timeout for the fleet to converge. Backoffs after capacity errors last minutes, and an instance
-/// missing from a listing is doubted for over a minute.
+/// Timeout for the fleet to converge. Backoffs after capacity errors last minutes, and Navarch
+/// waits over a minute before it treats an instance missing from the cloud's list as terminated.
 const LIMIT: Duration = Duration::from_secs(400);
 /// How long to wait for breakers to close automatically, slightly longer than their window.
 const BREAKER_TIMEOUT: Duration = Duration::from_secs(25);
@@ -24,8 +24,9 @@ pub(super) struct RecoveryPhase<'a> {
 }
 
 impl RecoveryPhase<'_> {
-    /// Waits until every pool has its target number of running instances and the cloud agrees.
-    /// Every instance must also have a live agent, since a silent one is about to be replaced.
+    /// Waits until every pool has its target number of running instances, both in Navarch's records
+    /// and in the cloud. Every instance must also have a live agent, because an instance without
+    /// one is about to be replaced.
     pub(super) async fn settle(&self) -> Result<(), ChaosError> {
         let begun = self.host.clock.now();
         let last_logged = RefCell::new(String::new());

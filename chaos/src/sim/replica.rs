@@ -32,8 +32,8 @@ const SNAPSHOT_EVERY: u64 = 80;
 pub(super) const SYNC_TIME: Duration = Duration::from_millis(2);
 
 /// Server settings for a fleet of about 20 nodes, with timeouts short enough to expire during a
-/// run. Records are retained for longer, because the clients' nodes send no heartbeats and would be
-/// removed before the final check.
+/// run. Node records are retained for longer, because nodes registered by the test clients send no
+/// heartbeats and would otherwise be removed before the final check.
 const FLEET: &str = "
   heartbeat_interval: 2s
   heartbeat_timeout: 10s

@@ -18,7 +18,8 @@ const CALLS: [&str; 2] = ["fdatasync", "fsync"];
 /// Parses the successful syncs from the output of `strace -f -ttt -T -y`.
 pub fn syncs(trace: &str) -> Vec<Sync> {
     let mut found = Vec::new();
-    // This holds each thread's call whose line was interrupted by another thread's output.
+    // For each thread, this map stores the call whose trace line was interrupted by another
+    // thread's output.
     let mut unfinished: HashMap<&str, (PathBuf, u64)> = HashMap::new();
     for line in trace.lines() {
         let Some((thread, at_us, rest)) = head(line) else { continue };

@@ -92,7 +92,7 @@ fn generate(directory: &Path, path: &Path) -> Result<Identity, StoreError> {
         if directory.join(remnant).exists() {
             return Err(StoreError::damaged(
                 path,
-                format!("it is missing although '{remnant}' exists"),
+                format!("the identity file is missing although '{remnant}' exists"),
             ));
         }
     }
@@ -141,15 +141,16 @@ pub(super) fn decode(
     bytes: &[u8],
 ) -> Result<(Identity, u32), StoreError> {
     let damaged = |what: &str| StoreError::damaged(path, what);
-    let (content, crc) =
-        bytes.split_last_chunk::<CRC_BYTES>().ok_or_else(|| damaged("it is truncated"))?;
+    let (content, crc) = bytes
+        .split_last_chunk::<CRC_BYTES>()
+        .ok_or_else(|| damaged("the identity file is truncated"))?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
-        return Err(damaged("its checksum does not match"));
+        return Err(damaged("the identity file's checksum does not match its contents"));
     }
     let encoded =
-        content.strip_prefix(MAGIC).ok_or_else(|| damaged("it is not an identity file"))?;
+        content.strip_prefix(MAGIC).ok_or_else(|| damaged("the file is not an identity file"))?;
     let message = peer::StoreIdentity::decode(encoded)
-        .map_err(|error| damaged(&format!("it cannot be decoded: {error}")))?;
+        .map_err(|error| damaged(&format!("the identity file cannot be decoded: {error}")))?;
     if message.format_version > FORMAT_VERSION {
         return Err(StoreError::NewerFormat {
             directory: directory.to_owned(),

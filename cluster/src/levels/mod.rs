@@ -82,15 +82,16 @@ impl Levels {
         self.hold.get()
     }
 
-    /// Adopts a hold reported by a peer if it is newer. The hold applies even if it cannot be
-    /// saved.
+    /// Adopts the feature level hold that a peer reported, if it is newer than the local one. The
+    /// hold applies even if it cannot be saved to disk.
     pub(crate) fn learn_hold(&self, reported: Option<&peer::LevelHold>) {
         if let Some(Err(error)) = reported.map(|reported| self.hold.learn(reported)) {
             tracing::warn!(%error, "could not save the feature level hold to disk");
         }
     }
 
-    /// Sets a new revision of the hold for all replicas to adopt, and syncs it to disk.
+    /// Sets a new revision of the feature level hold for all replicas to adopt, and syncs it to
+    /// disk.
     fn set_hold(&self, hold: LevelHold) -> Result<(), StoreError> {
         let LevelHold { held, reason, changed_ms } = hold;
         let revision = self.hold.get().revision + 1;
@@ -104,8 +105,8 @@ impl Levels {
         let known = build.lowest_level..=build.highest_level;
         (!known.contains(&level)).then(|| {
             format!(
-                "it runs {build}, which supports feature levels {} to {}, but the group is at \
-                 level {level}; start it with the build that the other replicas run",
+                "the replica runs {build}, which supports feature levels {} to {}, but the group \
+                 is at level {level}; start it with the build that the other replicas run",
                 build.lowest_level, build.highest_level
             )
         })
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn build_below_group_feature_level_is_rejected() {
+    fn binary_that_does_not_support_the_feature_level_of_the_raft_group_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let levels = Levels::open(directory.path(), Build::default());
         let silent = decode_build(None);

@@ -12,8 +12,8 @@ use crate::{
 /// The interval between queries of the other replicas' builds.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Polls the other replicas for their builds. This keeps a cached copy for status and metrics, and
-/// propagates a hold to replicas that were offline.
+/// Polls the other replicas for their builds. Polling keeps a cached copy for status and metrics,
+/// and propagates the feature level hold to replicas that were offline.
 pub(crate) async fn watch_builds(context: Arc<Context>) {
     let stop = context.stop.clone();
     let polling = async {

@@ -21,9 +21,10 @@ use crate::{
 const SLOT_BYTES: usize = 512;
 const SLOT_HEADER_BYTES: usize = 4 + 4;
 
-/// A checkpoint of the log's metadata. It is the last write of each sled batch, and the `mark` file
-/// holds a copy of the last synced one. If sled's checkpoint is older than the file's, sled has
-/// lost acknowledged data, because it silently truncates its log at the first bad byte.
+/// A checkpoint of the log's metadata, used to detect data loss in sled, which silently truncates
+/// its log at the first bad byte. Each sled batch ends with a checkpoint, and the `mark` file holds
+/// a copy of the last synced checkpoint. If the checkpoint in sled is older than that copy, sled
+/// has lost acknowledged data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct SyncCheckpoint {
     /// The checkpoint's sequence number, which increases with each write.
@@ -110,8 +111,12 @@ impl CheckpointFile {
             .filter_map(|(slot, bytes)| Some((slot, read_slot(bytes)?)))
             .max_by_key(|(_, mark)| (mark.sequence, mark.closed));
         if newest.is_none() && slots[..length].iter().any(|&byte| byte != 0) {
-            // A torn write cannot corrupt both slots, so the acknowledged state is unknown.
-            return Err(StoreError::damaged(path, "neither of its two checksums matches"));
+            // A torn write can corrupt only one slot. With both slots invalid, the file is damaged
+            // and the last acknowledged state is unknown.
+            return Err(StoreError::damaged(
+                path,
+                "both copies of the checkpoint have an invalid checksum",
+            ));
         }
         let next_slot = newest.as_ref().map_or(0, |(slot, _)| 1 - slot);
         let file = Self { path, file, next_slot };

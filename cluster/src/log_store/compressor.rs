@@ -11,7 +11,8 @@ const LEVEL: i32 = 1;
 /// The base-2 logarithm of the zstd window, which is 32 KiB. A window for a whole 85 KiB record
 /// would double the context size without improving compression.
 const WINDOW_LOG: u32 = 15;
-/// Compression must save at least 1/N of a body. Smaller savings do not justify decompression.
+/// Compression must save at least 1/N of a record body, where N is this value. Smaller savings do
+/// not justify the cost of decompression.
 const MIN_SAVING_DIVISOR: usize = 8;
 
 /// Compresses record bodies on the storage thread. One zstd context of about 190 KiB is reused for
@@ -38,7 +39,8 @@ impl RecordCompressor {
         }
         let start = value.len();
         value.resize(start + body.len() - body.len() / MIN_SAVING_DIVISOR, 0);
-        // Compression fails only if the buffer is too small, which means that it saves too little.
+        // Compression fails only if the output buffer is too small, which means that the compressed
+        // body would not be small enough to be worthwhile.
         let written = self.compressor.compress_to_buffer(body, &mut value[start..]);
         value.truncate(start + written.as_ref().map_or(0, |bytes| *bytes));
         written.is_ok()

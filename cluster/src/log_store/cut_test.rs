@@ -306,7 +306,7 @@ proptest! {
 
 /// This guards the property tests against exercising only one kind of record.
 #[test]
-fn random_operations_produce_compressed_plain_and_multipart_records() {
+fn random_log_operations_produce_compressed_uncompressed_and_multipart_records() {
     let mut runner = TestRunner::deterministic();
     let mut seen = [[0; 2]; 2];
     for _ in 0..24 {
@@ -322,7 +322,8 @@ fn random_operations_produce_compressed_plain_and_multipart_records() {
     assert!(seen.as_flattened().iter().all(|&groups| groups > 10), "{seen:?}");
 }
 
-/// sled silently truncates its log at the first bad byte, which must not pass for a healthy log.
+/// sled silently truncates its log at the first bad byte, and the truncated log must not be
+/// mistaken for a healthy one.
 #[test]
 fn log_truncated_before_last_sync_fails_to_open() {
     let operations = [

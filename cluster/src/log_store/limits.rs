@@ -1,3 +1,3 @@
-/// The maximum uncompressed size of a record body. It exceeds the record limit that sled's largest
-/// segment size, 16 MiB, allows.
+/// The maximum uncompressed size of a record body. The value is above the largest record that sled
+/// can store even with its maximum segment size of 16 MiB.
 pub(super) const BODY_BYTES_MAX: usize = 256 * 1024;

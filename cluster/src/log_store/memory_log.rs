@@ -14,8 +14,8 @@ use crate::{
     types::{Entry, LogId, Vote},
 };
 
-/// An in-memory disk for simulating crashes. It outlives the log on it and keeps only synced data.
-/// Clones share the same disk.
+/// An in-memory disk for simulating crashes. The disk outlives any log that is opened on it, and
+/// keeps only synced data. Clones share the same disk.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
     contents: Arc<Mutex<Contents>>,

@@ -21,8 +21,8 @@ const READ_ATTEMPTS_MAX: u32 = 16;
 enum ReadAttempt {
     /// All requested entries, or as many as fit the byte limit.
     Whole(Vec<Entry>),
-    /// Only the entries from disk, because the following ones were evicted from the cache
-    /// meanwhile.
+    /// Only the entries read from disk, because the entries after them were evicted from the cache
+    /// during the read.
     Part(Vec<Entry>),
     /// The log was truncated or purged during the read.
     Invalidated,

@@ -159,7 +159,7 @@ pub(super) fn open<'a>(
     }
     let length = u32::from_le_bytes(length);
     if usize::try_from(length & !COMPRESSED) != Ok(stored.len()) {
-        return Err("a record's length does not match".to_owned());
+        return Err("a log record's length does not match its header".to_owned());
     }
     let body = if length & COMPRESSED == 0 {
         Cow::Borrowed(stored)

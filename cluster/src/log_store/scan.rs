@@ -82,7 +82,8 @@ fn join(values: &[(u16, IVec)], decompressor: &mut RecordDecompressor) -> Result
         parts = Some(part.parts);
         encoded.extend_from_slice(&part.body);
     }
-    // The decoded entries keep this buffer alive, so spare capacity would be wasted.
+    // The decoded entries keep this buffer alive, so its unused capacity is released to save
+    // memory.
     encoded.shrink_to_fit();
     match parts {
         Some(parts) if usize::from(parts) == values.len() => Ok(Bytes::from(encoded)),

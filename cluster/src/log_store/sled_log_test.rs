@@ -55,8 +55,8 @@ fn reopened_log_matches_synced_state() {
     }
 }
 
-/// Otherwise a replica that stops during a leader change could apply uncommitted entries or fail to
-/// restart.
+/// If the commit index were kept, a replica that stops during a leader change could apply
+/// uncommitted entries or fail to restart.
 #[test]
 fn commit_index_beyond_end_of_log_is_ignored() {
     let directory = tempfile::tempdir().unwrap();
@@ -101,7 +101,7 @@ fn log_can_be_truncated_around_a_large_membership_entry() {
 }
 
 #[test]
-fn entry_group_can_be_truncated_anywhere_and_appended_to() {
+fn log_can_be_truncated_anywhere_in_an_entry_batch_and_then_appended_to() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(1, 0..20, 10)).unwrap();
@@ -258,9 +258,10 @@ fn purge_deletes_a_bounded_number_of_keys_per_step() {
     assert_eq!(log.state().purged, Some(log_id(1, 549)));
 }
 
-/// This happens when a replica installs a snapshot that is ahead of its log.
+/// A purge past the end of the log happens when a replica installs a snapshot that is ahead of its
+/// log.
 #[test]
-fn purge_past_end_empties_log_and_appends_resume_there() {
+fn purge_beyond_last_entry_empties_the_log_and_appends_resume_after_the_purged_index() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(1, 0..5, 10)).unwrap();

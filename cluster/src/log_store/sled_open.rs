@@ -69,7 +69,7 @@ impl UnverifiedLog {
         let stored = stored
             .map(|bytes| {
                 SyncCheckpoint::decode(&bytes).ok_or_else(|| {
-                    StoreError::damaged(directory, "its checkpoint cannot be decoded")
+                    StoreError::damaged(directory, "the log's checkpoint cannot be decoded")
                 })
             })
             .transpose()?;
@@ -89,13 +89,13 @@ impl UnverifiedLog {
             Some(found) => {
                 let found = String::from_utf8_lossy(&found);
                 let what = format!(
-                    "it belongs to another store, {found}, but the data directory belongs to \
-                         store {store_id}"
+                    "the log belongs to another store, {found}, but the data directory belongs \
+                     to store {store_id}"
                 );
                 Err(StoreError::damaged(&self.directory, what))
             }
             None if self.checkpoint.sequence > 0 => {
-                Err(StoreError::damaged(&self.directory, "it has no store id"))
+                Err(StoreError::damaged(&self.directory, "the log has no store id"))
             }
             None => {
                 let inserted = self.marks.insert(STORE_KEY, store_id);
@@ -114,7 +114,7 @@ impl UnverifiedLog {
             found.take(group, next)?;
         }
         if found.last < found.unverified.checkpoint.durable {
-            return Err(found.damaged("the log ends early"));
+            return Err(found.damaged("the log ends before the last synced entry"));
         }
         Ok(found)
     }
@@ -133,7 +133,8 @@ fn reconcile(
         return Err(StoreError::damaged(
             directory,
             format!(
-                "it ends at write {stored_sequence}, but write {file_sequence} was synced and acknowledged"
+                "the log ends at write {stored_sequence}, but write {file_sequence} was synced \
+                 and acknowledged"
             ),
         ));
     }
@@ -141,8 +142,8 @@ fn reconcile(
     if let Some(from_file) = from_file
         && from_file.sequence == checkpoint.sequence
     {
-        // sled's copy was written before its batch was synced, so the file has the newer durable
-        // index.
+        // The checkpoint in sled was written before its batch was synced, so the checkpoint file
+        // has the newer index of the last durable entry.
         checkpoint.durable = from_file.durable;
     }
     Ok(checkpoint)
@@ -226,8 +227,8 @@ impl RecoveryScan {
     }
 
     /// Removes the entries of `group` that a later checkpoint marks as truncated, and returns
-    /// whether there were any. They remain in a record after a power loss or corruption during
-    /// truncation.
+    /// whether there were any. Such entries remain on disk if power loss or corruption interrupted
+    /// the truncation.
     fn drop_truncated(&self, group: &mut Group) -> bool {
         let checkpoint = &self.unverified.checkpoint;
         if group.origin.mark_sequence >= checkpoint.sequence {
@@ -239,8 +240,8 @@ impl RecoveryScan {
         group.entries.len() < before
     }
 
-    /// Checks that the group starts where the previous one ended and was written after the same
-    /// entry.
+    /// Checks that an entry group starts where the previous group ended, and that it was written
+    /// directly after that group's last entry.
     fn check_chain(&self, first: u64, group: &Group) -> Result<(), String> {
         let purged = self.unverified.checkpoint.state.purged;
         let expected = next_index(self.last);

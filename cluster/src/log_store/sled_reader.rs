@@ -59,7 +59,7 @@ impl SledReader {
             ScanError::Engine(error) => engine_error("read", &self.directory)(error),
             ScanError::ForeignKey => StoreError::damaged(
                 &self.directory,
-                "it contains a key that does not belong to the log",
+                "the database contains a key that does not belong to the log",
             ),
         }
     }

@@ -52,7 +52,7 @@ impl RelayClient {
         if body.len() > BODY_BYTES_MAX {
             return Err(RelayError::NotSent {
                 reason: format!(
-                    "its size of {} bytes exceeds the limit of {BODY_BYTES_MAX} bytes",
+                    "the call's size of {} bytes exceeds the limit of {BODY_BYTES_MAX} bytes",
                     body.len()
                 ),
             });
@@ -213,9 +213,8 @@ impl LeaderStream {
     }
 
     /// Collects the former leader's outstanding responses in the background, so that new calls need
-    /// not wait. A leader that transferred leadership still responds. For an unreachable leader the
-    /// wait is short, and covers only responses that were in transit while this replica was
-    /// stalled.
+    /// not wait. A leader that transferred leadership still responds. If the former leader is
+    /// unreachable, the wait is short, because only responses already in transit can still arrive.
     fn drain_in_background(self, context: &Arc<Context>, mut pending: Pending) {
         let timings = &context.config.timings;
         let reachable = context.leader_contact().is_some_and(|contact| contact <= context.lease());

@@ -68,8 +68,8 @@ impl Follower {
     }
 
     /// Waits until a newly elected leader has its first quorum acknowledgment. Followers learn of
-    /// the leader earlier, and a call rejected in that window would wait for a full backoff,
-    /// because the follower sees no further leader change.
+    /// the leader, and relay calls to it, before then. A call rejected that early would wait for a
+    /// full retry backoff, because no further leader change would wake the follower.
     async fn wait_for_first_quorum(&self) {
         let mut leadership = self.context.leadership.subscribe();
         if leadership.borrow().just_elected {

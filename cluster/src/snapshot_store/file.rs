@@ -88,7 +88,7 @@ impl SnapshotFile {
         self.name().path.clone()
     }
 
-    /// Returns whether the file has not yet been adopted into the snapshot store.
+    /// Returns whether the file is still temporary, that is, not yet added to the snapshot store.
     pub(crate) fn is_temporary(&self) -> bool {
         self.name().temporary
     }
@@ -148,7 +148,7 @@ impl SnapshotFile {
         let damaged = |what: &str| StoreError::damaged(path, what);
         let length = self.0.file.metadata().map_err(StoreError::io("read", path))?.len();
         if self.0.body_offset.checked_add(self.0.header.body_bytes) != Some(length) {
-            return Err(damaged("its size does not match its header"));
+            return Err(damaged("the file's size does not match its header"));
         }
         let mut hasher = blake3::Hasher::new();
         let mut section = Section { snapshot: self.clone(), offset: self.0.body_offset };
@@ -162,7 +162,7 @@ impl SnapshotFile {
         if *hasher.finalize().as_bytes() == self.0.header.body_hash {
             Ok(())
         } else {
-            Err(damaged("its body does not match its BLAKE3 hash"))
+            Err(damaged("the snapshot's body does not match its BLAKE3 hash"))
         }
     }
 }
@@ -209,7 +209,7 @@ pub(crate) fn begins_as_snapshot(bytes: &[u8]) -> bool {
 
 fn read_header(path: &Path, file: &File) -> Result<Header, StoreError> {
     let cut = |error: io::Error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => StoreError::damaged(path, "it is truncated"),
+        io::ErrorKind::UnexpectedEof => StoreError::damaged(path, "the file is truncated"),
         _ => StoreError::io("read", path)(error),
     };
     let mut prefix = [0; PREFIX_BYTES];

@@ -77,28 +77,29 @@ impl Header {
     pub(super) fn length(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, HeaderFault> {
         let (magic, rest) = prefix.split_at(MAGIC.len());
         if magic != MAGIC {
-            return Err(damaged("it has no snapshot header"));
+            return Err(damaged("the file has no snapshot header"));
         }
         let length = rest.first_chunk::<4>().copied().unwrap_or_default();
         usize::try_from(u32::from_le_bytes(length))
             .ok()
             .filter(|&length| length <= HEADER_BYTES_MAX)
-            .ok_or_else(|| damaged("its header exceeds the maximum size"))
+            .ok_or_else(|| damaged("the snapshot's header exceeds the maximum size"))
     }
 
     /// Verifies the header against the hash in `prefix` and decodes it.
     pub(super) fn decode(prefix: &[u8; PREFIX_BYTES], bytes: &[u8]) -> Result<Self, HeaderFault> {
         if prefix[PREFIX_BYTES - HASH_BYTES..] != *blake3::hash(bytes).as_bytes() {
-            return Err(damaged("its header does not match its hash"));
+            return Err(damaged("the snapshot's header does not match its hash"));
         }
-        let undecodable =
-            |error: String| HeaderFault::Damaged(format!("its header is invalid: {error}"));
+        let undecodable = |error: String| {
+            HeaderFault::Damaged(format!("the snapshot's header is invalid: {error}"))
+        };
         let header =
             peer::SnapshotHeader::decode(bytes).map_err(|error| undecodable(error.to_string()))?;
         if header.minimum_reader_version > FORMAT_VERSION {
             return Err(HeaderFault::Newer(header.minimum_reader_version));
         }
-        let meta = header.meta.ok_or_else(|| damaged("its header has no snapshot metadata"))?;
+        let meta = header.meta.ok_or_else(|| damaged("the header has no snapshot metadata"))?;
         let meta = decode_snapshot_meta(meta).map_err(|error| undecodable(error.to_string()))?;
         let body_hash = header.body_blake3.as_ref().try_into();
         Ok(Self {
@@ -107,7 +108,9 @@ impl Header {
             cluster_id: header.cluster_id,
             feature_level: header.feature_level,
             body_bytes: header.body_bytes,
-            body_hash: body_hash.map_err(|_| damaged("its hash has the wrong length"))?,
+            body_hash: body_hash.map_err(|_| {
+                damaged("the body hash in the snapshot's header has the wrong length")
+            })?,
         })
     }
 

@@ -98,7 +98,9 @@ async fn receive(
     match cluster_id {
         Some(cluster_id) if cluster_id != snapshot.cluster_id() => {
             let theirs = snapshot.cluster_id();
-            let what = format!("it belongs to cluster {theirs}, this is cluster {cluster_id}");
+            let what = format!(
+                "the snapshot belongs to cluster {theirs}, but this is cluster {cluster_id}"
+            );
             Err(refused(what))
         }
         Some(_) | None => Ok(snapshot),
@@ -139,7 +141,7 @@ impl<'a> Incoming<'a> {
         }
         self.bytes += chunk.len() as u64;
         if self.size.is_some_and(|size| self.bytes > size) {
-            return Err(refused("it exceeds the size declared in its header"));
+            return Err(refused("the snapshot exceeds the size declared in its header"));
         }
         let mut file = &self.file;
         file.write_all(chunk).map_err(StoreError::io("write", self.path))?;

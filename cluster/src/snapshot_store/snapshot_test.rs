@@ -151,7 +151,7 @@ async fn deliver(chunks: &[Bytes], to: &SnapshotStore) -> Result<SnapshotFile, S
 }
 
 #[tokio::test]
-async fn transferred_snapshot_is_intact_and_persists_once_adopted() {
+async fn snapshot_transferred_to_a_follower_is_intact_and_persists_once_installed() {
     let (leader, follower) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let from = open(leader.path()).unwrap();
     from.build(meta(12), &image()).unwrap();

@@ -30,8 +30,8 @@ pub(crate) struct SnapshotStore {
     directory: PathBuf,
     identity: Arc<IdentityFile>,
     newest: Mutex<Option<SnapshotFile>>,
-    /// Serializes adoptions. It is separate from the lock on `newest`, so that readers never wait
-    /// for the disk.
+    /// Ensures that snapshots are added to the store one at a time. This lock is separate from the
+    /// lock on `newest`, so that readers never wait for the disk.
     adopting: Mutex<()>,
     /// A counter that makes temporary file names unique.
     temporaries: AtomicU64,

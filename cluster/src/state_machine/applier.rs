@@ -108,7 +108,9 @@ impl Applier {
         let highest = self.highest_level;
         let machine = self.machine().map_err(StoreError::into_io)?;
         let outcome = catch_unwind(AssertUnwindSafe(|| machine.apply(index, payload)));
-        let outcome = outcome.unwrap_or_else(|_| Err(ApplyFault::new("apply panicked")));
+        let outcome = outcome.unwrap_or_else(|_| {
+            Err(ApplyFault::new("the state machine panicked while applying the entry"))
+        });
         let outcome = outcome.and_then(|answer| match machine.feature_level() {
             level if level > highest => Err(ApplyFault::new(format!(
                 "the group is moving to feature level {level}, but this build supports up to \
@@ -179,7 +181,9 @@ fn replace_state(
     let mut image = snapshot.read_image().map_err(StoreError::io("read", snapshot.path()))?;
     let outcome = catch_unwind(AssertUnwindSafe(|| machine.install(last_index, &mut image)));
     outcome
-        .unwrap_or_else(|_| Err(InstallError::new("install panicked")))
+        .unwrap_or_else(|_| {
+            Err(InstallError::new("the state machine panicked while installing the snapshot"))
+        })
         .map_err(|error| StoreError::damaged(snapshot.path(), error.message))
 }
 
@@ -225,7 +229,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
         snapshot: SnapshotFile,
     ) -> Result<(), io::Error> {
         if snapshot.meta() != meta {
-            let what = format!("it covers {}, not {meta}", snapshot.meta());
+            let what =
+                format!("the snapshot's metadata is {}, but {meta} was expected", snapshot.meta());
             return Err(StoreError::SnapshotRefused { what }.into_io());
         }
         // During startup the error is returned to the caller, so the fatal hook is not needed.

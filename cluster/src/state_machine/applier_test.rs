@@ -117,6 +117,6 @@ async fn snapshot_is_point_in_time_and_install_replaces_all_state() {
     let mut wrong = snapshot.meta.clone();
     wrong.last_log_id = Some(log_id(2));
     let refused = target.applier.install_snapshot(&wrong, snapshot.snapshot);
-    assert!(refused.await.unwrap_err().to_string().contains("it covers"));
+    assert!(refused.await.unwrap_err().to_string().contains("the snapshot's metadata is"));
     assert_eq!(target.published.get(), (1, shown));
 }

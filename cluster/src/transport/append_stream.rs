@@ -26,9 +26,9 @@ use crate::types::TypeConfig;
 /// in flight, so a stalled peer would otherwise make the log fill the memory.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Opens a replication stream to `peer`. The envelope is sent in a separate opening message,
-/// because the stream may be idle for a long time after `first`. HTTP/2 flow control and the peer's
-/// intake limit the appends in flight.
+/// Opens a replication stream to `peer`. The envelope, which identifies the sender, goes in a
+/// separate opening message, because the stream may be idle for a long time after `first`. The
+/// number of appends in flight is limited by HTTP/2 flow control and by how fast the peer reads.
 pub(crate) async fn open<'s, S>(
     mut client: PeerServiceClient<Channel>,
     envelope: peer::Envelope,
@@ -40,8 +40,9 @@ pub(crate) async fn open<'s, S>(
 where
     S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
 {
-    // Dropping the results must end the request. The connection holds the input until then, and
-    // openraft starts no new stream before the input is released.
+    // Dropping the response stream must also end the request stream. Otherwise the connection would
+    // keep openraft's input stream, and openraft starts no new replication stream until that input
+    // is released.
     let (alive, ended) = oneshot::channel::<()>();
     let opening = peer::AppendCall { envelope: Some(envelope), ..peer::AppendCall::default() };
     let sent = Arc::new(AtomicU64::new(0));
@@ -80,7 +81,8 @@ impl Stream for Results {
             }
             self.failed = true;
             let silent = Status::unavailable(format!(
-                "the peer acknowledged no append within {STALL_CHECK_INTERVAL:?}"
+                "the peer replica acknowledged no AppendEntries request within \
+                 {STALL_CHECK_INTERVAL:?}"
             ));
             return Poll::Ready(Some(Err(rpc_error(&self.peer, &silent))));
         };
@@ -99,7 +101,8 @@ impl Stream for Results {
 struct PendingResponses {
     sent: Arc<AtomicU64>,
     answered: u64,
-    /// The answered count at the last check, or `None` if no response was pending then.
+    /// The number of responses received as of the last check, or `None` if no response was pending
+    /// then.
     since: Option<u64>,
     check_timer: BoxFuture<'static, ()>,
     clock: Clock,

@@ -27,8 +27,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The HTTP/2 flow control windows, which fit several full append messages.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
-/// The maximum number of cached connections. A group has few replicas, so only stale addresses
-/// reach it.
+/// The maximum number of cached connections. A group has few replicas, so the limit is reached only
+/// if connections to stale addresses accumulate.
 const MAX_CHANNELS: usize = 128;
 
 /// The type of traffic on a connection. Each type has a separate connection to avoid head-of-line
@@ -117,7 +117,7 @@ impl Channels {
     }
 
     fn endpoint(&self, address: &str) -> Result<Endpoint, String> {
-        host_of(address).ok_or("it is not HOST:PORT")?;
+        host_of(address).ok_or("the address is not in the form HOST:PORT")?;
         // The scheme is `http`, because the connector adds TLS itself.
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| crate::tls::describe(&error))?

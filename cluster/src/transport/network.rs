@@ -100,10 +100,10 @@ impl PeerNetwork {
         rpc_error(&self.peer, status)
     }
 
-    /// Answers one of openraft's log probes locally if the peer's vote showed that it has the
-    /// preceding entry. The response confirms only that entry, so it does not count as contact with
-    /// the peer. The entry is from an earlier leader, so it cannot advance the commit index. A
-    /// repeated probe is sent to the peer.
+    /// Answers one of openraft's log probes without sending it, if the peer's vote showed that the
+    /// peer has the preceding entry. The response confirms only that entry, and does not count as
+    /// contact with the peer. An earlier leader wrote the entry, so confirming it cannot advance
+    /// the commit index. If openraft repeats the probe, the repeat is sent to the peer.
     fn answer_locally(&mut self, request: &AppendRequest) -> Option<LogId> {
         let known = self.context.voter_log_ids.known(self.peer.id, request);
         let unanswered = known.filter(|known| self.last_answered != Some(*known));
@@ -154,9 +154,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft applies its backoff when it yields a request, so one is taken before
-            // connecting. Otherwise a peer that refuses connections would be retried in a tight
-            // loop.
+            // openraft applies its retry backoff when it yields a request, so the first request is
+            // read before connecting. Otherwise a peer that refuses connections would be retried in
+            // a tight loop.
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };
@@ -246,7 +246,8 @@ pub(crate) fn rpc_error(peer: &Peer, status: &Status) -> RpcError {
     let message =
         format!("replica {} at {}: {}", peer.id, peer.info.address, crate::tls::describe(status));
     match status.code() {
-        // A failed precondition persists until an identity changes, so it needs backoff too.
+        // A failed precondition (an identity mismatch) persists until a replica's identity changes,
+        // so it is also retried with backoff.
         Code::Unavailable | Code::FailedPrecondition | Code::Unknown => {
             Unreachable::from_string(message).into()
         }

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn log_probe_is_answered_locally_only_for_voter_with_matching_log() {
+    fn leader_skips_log_probe_only_for_a_voter_whose_log_is_known_to_match() {
         let logs = VoterLogIds::default();
         voted(&logs, 1, Some(log_id(100)));
         voted(&logs, 3, Some(log_id(99)));

@@ -79,8 +79,8 @@ pub(super) async fn run(shared: &Shared) {
                 }
             }
         }
-        // A repair restarts the wait, so that the next poll sees fresh samples and links that have
-        // finished training.
+        // A repair restarts the polling interval, so that the next poll sees fresh samples and
+        // NVLinks that have finished initializing.
         loop {
             tokio::select! {
                 biased;
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn health_report_yields_the_incidents_of_gpus() {
+    fn gpu_incidents_are_extracted_from_dcgm_health_report() {
         let text = r#"{
             "body": {
                 "GPU": {"children": {"3": {"value": "Failure", "children": {"Errors": {"children": {
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn link_status_yields_the_gpu_links_that_are_up() {
+    fn active_nvlinks_are_extracted_from_dcgm_link_status() {
         let text = "GPUs:\n    gpuId 0:\n        D U X _\n    gpuId 1:\n        U D _ _\n\
                     NvSwitches:\n    physicalId 8:\n        U U U U\n";
         let expected = [(0, 1), (1, 0)].map(|(gpu, number)| GpuItem { gpu, number });

@@ -92,8 +92,8 @@ impl Monitor {
         }
     }
 
-    /// Converts NVLinks that went down into a failure. Ignores links that were never up, as on a
-    /// PCIe card without a bridge.
+    /// Turns an incident about NVLinks that were up and went down into a failure. Ignores links
+    /// that were never up, as on a PCIe card without a bridge.
     fn with_evidence(&self, incident: Incident) -> Option<Incident> {
         let Problem::LinksDown(down) = &incident.problem else { return Some(incident) };
         let was_up = |&number: &u32| self.was_up(GpuItem { gpu: incident.gpu, number });
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn nvlink_down_is_a_failure_only_if_it_was_up_in_this_boot() {
+    fn down_nvlink_is_a_failure_only_if_the_link_was_up_since_the_last_boot() {
         let mut monitor = monitor();
         assert_eq!(monitor.poll(up(&[2, 3]), down([0, 1])), []);
         let lost = restart(&monitor, "boot-1").poll(up(&[2]), down([0, 1, 3]));
@@ -140,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn disabled_link_that_is_later_down_is_not_a_failure() {
+    fn nvlink_that_was_never_up_is_not_a_failure_when_reported_down() {
         let mut monitor = monitor();
         assert_eq!(monitor.poll(up(&[]), Vec::new()), []);
         assert_eq!(monitor.poll(None, down([0, 1])), []);
     }
 
     #[test]
-    fn earlier_reports_show_lost_links_when_link_states_are_unavailable() {
+    fn nvlink_loss_is_detected_from_health_reports_if_link_status_is_unavailable() {
         let mut monitor = monitor();
         assert_eq!(monitor.poll(None, down([0, 1])), []);
         assert_eq!(monitor.poll(None, down([0])), []);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_is_reported_again_after_a_repair_and_an_xid_is_not() {
+    fn after_node_repair_dcgm_monitor_reports_ongoing_failures_again_but_not_old_xids() {
         let text =
             "Detected 1 volatile double-bit ECC error(s) in GPU 0., Detected XID 95 for GPU 0";
         let both = || Incident::parse(0, "Memory system", "failure", text);
@@ -168,7 +168,8 @@ mod tests {
         monitor.repaired();
         assert_eq!(problems(monitor.poll(None, both())), [Problem::Failure]);
         assert_eq!(problems(restart(&monitor, "boot-1").poll(None, both())), [Problem::Failure]);
-        // DCGM restarted and forgot the XID, so the next one that it lists is new.
+        // DCGM restarted and no longer lists the XID, so the next XID that DCGM lists counts as
+        // new.
         assert_eq!(monitor.poll(None, Vec::new()), []);
         assert_eq!(monitor.poll(None, both()).len(), 2);
     }

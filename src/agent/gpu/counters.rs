@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn counters_of_removed_gpus_are_discarded_above_the_limit() {
+    fn ecc_counters_of_removed_gpus_are_discarded_when_too_many_are_saved() {
         let gone = (0..MAX_REMEMBERED).map(|number| GpuCounters {
             uuid: format!("gone-{number}"),
             corrected: Some(1),

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn detected_source_is_consistent_with_or_without_nvml() {
+    async fn detected_gpu_backend_reports_either_gpus_or_a_driver_fault() {
         let source = detect(&Clock::system(), &*SystemSpawner::current());
         let described = source.describe().unwrap_or_default();
         assert_eq!(source.sample().unwrap_or_default().len(), described.len());

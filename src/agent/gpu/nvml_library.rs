@@ -62,7 +62,7 @@ impl NvmlLibrary {
         match loaded {
             Ok(nvml) => {
                 if state.fault.take().is_some() {
-                    tracing::info!("the GPU driver is running now");
+                    tracing::info!("the GPU driver has become available");
                 }
                 state.nvml = Some(Arc::new(nvml));
             }

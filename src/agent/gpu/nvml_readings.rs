@@ -5,8 +5,8 @@
 use navarch_proto::api::GpuMetrics;
 use nvml_wrapper::{Nvml, enum_wrappers::device::TemperatureSensor, error::NvmlError};
 
-/// Reads the metrics of a GPU. A reading that fails is unknown; an error means that the GPU does
-/// not respond.
+/// Reads the metrics of a GPU. A metric that cannot be read is reported as unknown. Returns an
+/// error only if the GPU does not respond.
 pub(super) fn sample(nvml: &Nvml, index: u32) -> Result<GpuMetrics, NvmlError> {
     let device = nvml.device_by_index(index)?;
     // A failed temperature query means that the GPU is unresponsive, unless the query is

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn probe_times_out_on_hung_driver_and_recovers_later() {
+    async fn gpu_probe_times_out_while_the_driver_hangs_and_succeeds_after_the_driver_recovers() {
         let (held, released) = std_mpsc::channel();
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));

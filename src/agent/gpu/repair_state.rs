@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn repair_field_is_reported_when_it_changes_to_a_nonzero_value() {
+    fn gpu_repair_state_field_is_reported_when_it_changes_to_a_nonzero_value() {
         let mut states = RepairStates::default();
         let mut names = |uuid: &str, now| -> Vec<(&str, u64)> {
             let changes = states.changes(uuid, now);

@@ -36,7 +36,8 @@ pub(super) enum Novelty {
     Duplicate,
 }
 
-/// Groups the lines that the driver logs for one fault.
+/// Groups the kernel log lines that the driver writes for a single fault. Such a group is called a
+/// burst.
 #[derive(Debug, Default)]
 pub(super) struct Bursts {
     /// Tracked bursts, ordered from least to most recently active.

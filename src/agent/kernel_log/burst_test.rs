@@ -33,8 +33,9 @@ fn read_together(lines: impl IntoIterator<Item = String>) -> String {
 }
 
 #[test]
-fn lines_are_grouped_by_timestamp_in_every_log_format() {
-    // The second line belongs to the first, and the third is a later crash.
+fn kernel_log_lines_are_grouped_by_timestamp_in_every_log_format() {
+    // The second line is part of the same fault as the first line, and the third line is a later
+    // crash.
     let formats = [
         ("4,1,{},-;", ["5999900", "6000100", "7000100"]),
         ("[ {}] ", ["5.999900", "6.000100", "7.000100"]),
@@ -65,7 +66,7 @@ fn lines_without_timestamp_are_grouped_by_read_time() {
 }
 
 #[test]
-fn other_gpus_xids_and_processes_are_separate_faults() {
+fn xid_lines_that_differ_in_gpu_code_or_process_are_separate_faults() {
     let lines = [
         (3, 13, UNKNOWN),
         (4, 13, UNKNOWN),
@@ -96,7 +97,7 @@ fn ongoing_xid_storm_is_reevaluated_every_minute() {
 }
 
 #[test]
-fn later_line_with_another_severity_updates_the_fault() {
+fn later_kernel_log_line_with_different_severity_updates_the_fault() {
     let wants = |action: &str| format!("GPU recovery action changed from 0x0 (None) to {action}");
     let lines = [
         (154, wants("0x1 (GPU Reset Required)")),
@@ -112,7 +113,7 @@ fn later_line_with_another_severity_updates_the_fault() {
 }
 
 #[test]
-fn fell_off_bus_message_and_xid_79_are_one_fault_in_either_order() {
+fn gpu_fell_off_the_bus_message_and_xid_79_count_as_one_fault_in_either_order() {
     let lost = format!("{}NVRM: GPU 0000:03:00.0: GPU has fallen off the bus.", at(1));
     let numbered = xid(&at(2), 3, 79, "pid=7, GPU has fallen off the bus.");
     assert_eq!(read_together([lost.clone(), numbered.clone()]), "N-");

@@ -85,7 +85,9 @@ impl KernelLog {
         clock: &Clock,
         spawner: &dyn Spawner,
     ) -> Result<Self, AgentError> {
-        let watch = Arc::new(Mutex::new(LogWatch::Blind("it has not been opened yet".to_owned())));
+        let watch = Arc::new(Mutex::new(LogWatch::Blind(
+            "the log file has not been opened yet".to_owned(),
+        )));
         let (stop, stopped) = sync_channel(0);
         let follower = Follower {
             path,
@@ -379,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn missing_kernel_log_is_reported_as_unwatched() {
+    async fn agent_reports_that_it_cannot_watch_a_missing_kernel_log() {
         let node = Node { directory: tempfile::tempdir().unwrap() };
         let (_outbox, log) = node.start("state").await;
         until("the failure", || match log.watch() {

@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn reader_resumes_from_saved_position() {
+    fn kernel_log_reader_resumes_from_saved_position() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("kmsg");
         append(&path, "before\n");

@@ -8,8 +8,8 @@ use navarch_reports::REPEAT_OF;
 
 use super::event_batch::EventSource;
 
-/// A burst ends when its XID is not seen for this long. A process needs longer than this to start
-/// and crash again.
+/// A burst (the repeated reports of a single fault) ends when its XID is not seen for this long. A
+/// process needs longer than this to restart and crash again.
 pub(crate) const BURST_GAP_MS: u64 = 1_000;
 /// An ongoing burst is reported again at this interval, so that an ineffective repair is noticed.
 pub(crate) const REPEAT_AFTER_MS: u64 = 60_000;
@@ -120,9 +120,10 @@ impl Occurrences {
         Some(event.clone())
     }
 
-    /// Returns the occurrences that a report duplicates: the closest in time on the same GPU or,
-    /// for DCGM, all of them, because DCGM lists a repeated XID only once. If a GPU is
-    /// unidentified, only a sole candidate matches, because a guess could lose another GPU's XID.
+    /// Returns the recorded XID occurrences that a report duplicates. Normally this is the closest
+    /// one in time on the same GPU. A DCGM report matches all occurrences, because DCGM lists a
+    /// repeated XID only once. If the GPU is unknown, the report matches only if there is exactly
+    /// one candidate, because a wrong guess would hide another GPU's XID.
     fn matches(&self, report: &Report) -> Vec<usize> {
         let (mut same, mut candidates) = (Vec::new(), Vec::new());
         for (index, known) in self.0.iter().enumerate().filter(|(_, known)| known.awaits(report)) {

@@ -36,7 +36,8 @@ fn xid_from_nvml_and_kernel_log_is_one_event() {
     assert_deduplication(&[
         (KernelLog, "79", 3, 1_000, false),
         (Driver, "79", 3, 1_100, true),
-        // Both sources have reported the first occurrence, so this is a new one.
+        // Both NVML and the kernel log have already reported the first XID, so this report is a new
+        // occurrence.
         (Driver, "79", 3, 2_200, false),
         (Driver, "79", 3, 3_300, false),
         (KernelLog, "79", 3, 3_400, true),
@@ -75,7 +76,7 @@ fn xids_are_matched_by_event_time_not_read_time() {
 }
 
 #[test]
-fn xid_on_unknown_gpu_is_merged_only_with_a_sole_candidate() {
+fn xid_without_a_gpu_id_is_deduplicated_only_if_exactly_one_gpu_matches() {
     assert_deduplication(&[
         (KernelLog, "94", -1, 1_000, false),
         (Driver, "94", 5, 1_100, true),
@@ -83,7 +84,7 @@ fn xid_on_unknown_gpu_is_merged_only_with_a_sole_candidate() {
         (Driver, "94", 1, 20_000, false),
         (Driver, "94", 2, 20_000, false),
         (KernelLog, "94", -1, 20_100, false),
-        // Two reports have unknown GPUs, so neither is merged with the third.
+        // Two earlier reports have an unknown GPU, so the third report is merged with neither.
         (KernelLog, "63", -1, 40_000, false),
         (KernelLog, "63", -1, 40_000, false),
         (Driver, "63", 7, 40_000, false),
@@ -105,7 +106,7 @@ fn xid_on_unknown_gpu_is_merged_only_with_a_sole_candidate() {
 
 /// An event is ingested twice when the outbox writer retries after a panic.
 #[test]
-fn reingested_event_creates_only_one_occurrence() {
+fn xid_event_ingested_twice_counts_once_for_deduplication() {
     let event = HealthEvent { event_id: "e".to_owned(), ..xid("79", 0, 0) };
     let mut occurrences = Occurrences::default();
     assert!(!occurrences.is_second(&event, Driver, 0) && !occurrences.is_second(&event, Driver, 0));
@@ -135,7 +136,7 @@ fn burst_of_nvml_events_is_one_event() {
 }
 
 #[test]
-fn xid_from_all_three_sources_is_one_event() {
+fn same_xid_from_nvml_kernel_log_and_dcgm_is_reported_as_one_event() {
     assert_deduplication(&[
         (KernelLog, "94", 2, 1_000, false),
         (Driver, "94", 2, 1_100, true),
@@ -153,7 +154,7 @@ fn xid_from_all_three_sources_is_one_event() {
 }
 
 #[test]
-fn log_line_with_a_recovery_action_is_kept_after_the_bare_xid() {
+fn duplicate_xid_from_kernel_log_is_kept_if_it_adds_a_recovery_action() {
     let event = |id: &str, message: &str| HealthEvent {
         event_id: id.to_owned(),
         message: message.to_owned(),

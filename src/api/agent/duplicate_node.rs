@@ -38,8 +38,9 @@ fn difference(node: &Node, request: &RegisterNodeRequest) -> Option<String> {
     let known = identifiers.iter().filter(|(_, before, now)| !before.is_empty() && !now.is_empty());
     let (same, other): (Vec<_>, Vec<_>) = known.partition(|(_, before, now)| before == now);
     (same.is_empty() && other.len() > 1).then(|| {
-        let differences =
-            other.iter().map(|(sign, before, now)| format!("{sign} {before}, here {now}"));
+        let differences = other.iter().map(|(sign, before, now)| {
+            format!("{sign} {before} on the registered machine, {now} on this one")
+        });
         differences.collect::<Vec<_>>().join("; ")
     })
 }

@@ -18,9 +18,9 @@ pub(crate) async fn get_node_commands(
     require_node_id(&request.node_id)?;
     let view = call.api.store.view();
     let key = call.request_key("GetNodeCommands", &request);
-    // A retry with a stored outcome must go through the log even if no command is open, so that it
-    // returns the same commands. Other empty polls skip the log, so that agents cannot fill the
-    // idempotency table, which operator calls also need.
+    // A retried poll must be proposed to the Raft log even if no command is pending, so that it
+    // returns the same commands as before. Other empty polls are not proposed, so that agents
+    // cannot fill the idempotency table, which operator calls also use.
     let none_open = view.fleet.commands_for_agent(&request.node_id).next().is_none();
     if none_open && !view.fleet.remembers(&key) {
         let message = GetNodeCommandsResponse { commands: Vec::new() };

@@ -1,6 +1,6 @@
-//! Evaluates the state of a node's GPU driver. A node that should have GPUs takes no work while the
-//! driver is down, and returns to service when the driver runs. The evaluation happens before
-//! proposing, so it works at every feature level.
+//! Evaluates the state of a node's GPU driver. A node that should have GPUs accepts no workloads
+//! while its driver is down, and returns to service when the driver recovers. The evaluation
+//! happens before the health report is proposed, so it works at every feature level.
 
 use navarch_fleet::{
     Drain, EARLIER_GPUS_LABEL, FleetState, GPU_DRIVER_CHECK, InstanceState, LogTime, Node,
@@ -34,8 +34,8 @@ pub(super) fn evaluate(
     now: LogTime,
 ) {
     let Some(DriverReport::Down(down)) = results.iter().find_map(DriverReport::of) else { return };
-    // The provider's count does not apply without the library: a container may have been given no
-    // GPUs.
+    // If the driver library is not installed, the provider's GPU count is ignored, because the
+    // agent may run in a container that was given no GPUs.
     let by_group =
         if down.is_installed { fleet.expected_gpus(node) } else { node.last_known_gpus() };
     let expected = if down.expected_gpus > 0 { down.expected_gpus } else { by_group as usize };
@@ -44,7 +44,8 @@ pub(super) fn evaluate(
     }
     results.retain(|result| DriverReport::of(result).is_none());
     if grace_ends(node).is_some_and(|end| now < end) {
-        // A report without results neither counts toward a repair nor resets the count.
+        // During the grace period, only failed checks are kept. An empty report neither triggers a
+        // repair nor resets the count of consecutive failures.
         results.retain(|result| result.status() == HealthStatus::Unhealthy);
         return;
     }
@@ -58,14 +59,14 @@ pub(super) fn evaluate(
     results.insert(0, result);
 }
 
-/// Returns the time from which further reports of a failed driver count, or `None` unless the
-/// driver is the node's only fault.
+/// Returns the end of the grace period during which repeated reports of a failed GPU driver are
+/// ignored. Returns `None` unless the driver is the node's only fault.
 pub(crate) fn grace_ends(node: &Node) -> Option<LogTime> {
     let since = node.health.latched_at.filter(|_| node.health.is_only_gpu_driver())?;
     Some(since.plus_ms(DRIVER_GRACE.as_secs() * 1_000))
 }
 
-/// Returns the proposal that clears the verdict of a node whose driver runs again.
+/// Returns a proposal that clears a node's unhealthy status if its GPU driver has recovered.
 pub(super) fn recovery(
     fleet: &FleetState,
     node_id: &str,

@@ -20,8 +20,8 @@ pub(crate) async fn heartbeat(
     require_node_id(&request.node_id)?;
     let view = call.api.store.view();
     let Some(node) = view.fleet.node(&request.node_id) else {
-        // Current agents register in response to this error. Older agents never do, so adopt mode
-        // tracks them for the status.
+        // Current agents register again when they receive the "unknown node" error. Older agents
+        // never do, so in adopt mode (after a restore) they are recorded and shown in the status.
         if view.fleet.adoption().is_some() {
             call.api.liveness.record_unregistered(&request.node_id);
         }

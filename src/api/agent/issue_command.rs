@@ -90,8 +90,8 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
     })
 }
 
-/// Converts the `deadline` parameter, a duration such as `1h`, to a log time. `0` means no
-/// deadline.
+/// Converts the `deadline` parameter, a duration such as `1h`, to a time on the replicated clock.
+/// `0` means no deadline.
 fn deadline_ms(parameters: &BTreeMap<String, String>, now_ms: u64) -> Result<Option<u64>, Status> {
     let Some(text) = parameters.get("deadline") else { return Ok(None) };
     let limit = navarch_config::parse_duration(text)
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_clears_the_verdict_unless_keep_verdict_is_set() {
+    fn uncordon_clears_the_unhealthy_status_unless_the_caller_chooses_to_keep_it() {
         let keeps = |request| match proposal(request, String::new(), 0).unwrap() {
             Kind::UncordonNode(uncordon) => uncordon.keep_verdict,
             kind => panic!("{kind:?}"),

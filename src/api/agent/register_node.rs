@@ -55,7 +55,8 @@ pub(crate) async fn register_node(
         request: Some(request),
         request_id: call.context.request_id.to_string(),
     };
-    // Holding a view during the proposal would force the state machine to copy the data it changes.
+    // The state snapshot is released before proposing. Otherwise the state machine would have to
+    // copy the data that it changes.
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agent_intervals_round_up_to_at_least_one_second() {
+    fn heartbeat_and_health_check_intervals_round_up_to_whole_seconds() {
         for (ms, seconds) in [(0, 1), (1, 1), (1_000, 1), (1_001, 2), (60_000, 60)] {
             let settings = Settings {
                 health_check_interval_ms: ms,

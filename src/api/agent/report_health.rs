@@ -44,7 +44,7 @@ pub(crate) async fn report_health(
         }
     }
     Err(last.map_or_else(
-        || Status::internal("the health report was not evaluated"),
+        || Status::internal("internal error: the node's health report was not evaluated"),
         |error| errors::from_propose(&error),
     ))
 }

@@ -201,9 +201,10 @@ impl TokenAuthorizer {
                     principal.name(),
                     role_word(role)
                 ),
-                None => {
-                    format!("{} may not call {path}, which is not for agents", principal.name())
-                }
+                None => format!(
+                    "{} may not call {path}: an agent's credential does not allow this method",
+                    principal.name()
+                ),
             }));
         }
         self.context(headers, principal)
@@ -256,7 +257,8 @@ impl TokenAuthorizer {
                 return refusal;
             }
             Status::unavailable(format!(
-                "this replica may lack its group's latest state, so it cannot check the token; call another replica (here: {})",
+                "this replica may lack its group's latest state, so it cannot check the token; \
+                 call another replica (result of the local token check: {})",
                 refusal.message()
             ))
         })
@@ -275,8 +277,8 @@ impl TokenAuthorizer {
             return Ok(());
         }
         Err(Status::permission_denied(format!(
-            "a browser used the unknown host name {host:?} and no token is set; use the \
-             replica's IP address, set server.external_address, or set a token"
+            "request refused: a browser used the unknown host name {host:?} and no token is set; \
+             use the replica's IP address, set server.external_address, or set a token"
         )))
     }
 
@@ -306,7 +308,7 @@ impl TokenAuthorizer {
         match principal.role() {
             Some(_) if principal.scope().is_all() => Ok(()),
             _ => Err(Status::permission_denied(format!(
-                "{} may not read the whole fleet",
+                "{} is not authorized to read data of the whole fleet",
                 principal.name()
             ))),
         }

@@ -60,7 +60,7 @@ impl AuthFailures {
                 continue;
             }
             let reason = counts.summary();
-            tracing::warn!(reason, "calls failed authentication");
+            tracing::warn!(reason, "API calls failed authentication");
             if let Err(error) = report(store, replica, reason).await {
                 tracing::warn!(error, "failed to record authentication failures in the event log");
             }
@@ -75,7 +75,11 @@ impl Counts {
         let named = named.iter().take(MAX_NAMED);
         let named: Vec<_> = named.map(|(address, count)| format!("{address} ({count})")).collect();
         let of = if named.is_empty() { "" } else { ", most from " };
-        format!("{} calls in the last hour had no valid token{of}{}", self.total, named.join(", "))
+        format!(
+            "{} API calls in the last hour had no valid token{of}{}",
+            self.total,
+            named.join(", ")
+        )
     }
 }
 
@@ -106,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn report_lists_top_addresses_and_memory_is_bounded() {
+    fn auth_failure_summary_lists_top_addresses_and_tracks_a_bounded_number() {
         let failures = AuthFailures::default();
         for number in 0..5_000_u32 {
             failures.note(Some(IpAddr::from(number.to_be_bytes())));

@@ -26,7 +26,7 @@ pub(crate) fn check(
     let Some(instance) = fleet.instance(instance_id) else {
         // A restored group rediscovers the instance by its tags, so a retry can succeed.
         return Err(Status::failed_precondition(format!(
-            "instance {instance_id} is not known here yet; the agent will retry"
+            "instance {instance_id} is not known to this replica yet; the agent will retry"
         )));
     };
     match &instance.provider_ref {
@@ -40,8 +40,8 @@ pub(crate) fn check(
             let known = known.as_ref().map_or("none", |known| known.as_str());
             Err(Status::permission_denied(format!(
                 "instance {instance_id} has machine id {known}, but its agent registers as \
-                 {node_id}; start the agent with --node-id auto, or have the adapter return the \
-                 name of each launch request as the machine id"
+                 {node_id}; start the agent with --node-id auto, or have the provider adapter \
+                 return the name of each launch request as the machine id"
             )))
         }
     }

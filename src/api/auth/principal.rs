@@ -189,7 +189,7 @@ impl Principal {
                  start: select the token's replica with --server",
             )),
             _ => Err(Status::unauthenticated(format!(
-                "token {TOKEN_PREFIX}{} is not known here: it was revoked or rotated, or belongs \
+                "token {TOKEN_PREFIX}{} is not recognized: it was revoked or rotated, or belongs \
                  to another cluster",
                 id.escape_default()
             ))),

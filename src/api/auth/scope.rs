@@ -59,7 +59,7 @@ pub(crate) fn check_node(
     }
     let refused = match principal {
         Principal::Joiner(_) if !registers => {
-            format!("{} can only register new nodes", principal.name())
+            format!("{} is only authorized to register new nodes", principal.name())
         }
         Principal::Agent if fleet.settings().shared_agent_token_refused => {
             "this group no longer accepts the shared agent token: create a join token for new \

@@ -88,15 +88,15 @@ pub(crate) fn warnings(
     }
     if security.peers_in_the_clear {
         warnings.push(
-            "every user of this machine can act as a replica: set cluster.tls (`navarch tls \
-             init` creates certificates)"
+            "replicas do not authenticate each other, so every user of this machine can act as a \
+             replica: set cluster.tls (`navarch tls init` creates certificates)"
                 .to_owned(),
         );
     }
     if security.metrics_open && fleet.tokens().any(|token| !token.scope.is_all()) {
         warnings.push(
             "/metrics exposes all pools without a token, but some tokens are limited to specific \
-             pools: set server.metrics to token"
+             pools: set server.metrics to `token`"
                 .to_owned(),
         );
     }

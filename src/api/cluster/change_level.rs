@@ -35,21 +35,21 @@ pub(crate) async fn change_level(
 async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> {
     let next = call.api.store.next_level().await;
     let Some(level) = next.next else {
-        // The group is already at the highest level, possibly because of an earlier attempt of this
-        // call.
+        // The group is already at the highest feature level, possibly because of an earlier attempt
+        // of this call.
         return Ok(());
     };
     let mut obstacles = next.obstacles();
     if next.hold.held {
         obstacles.push(format!(
-            "an operator has put the level on hold ({}); release it with `navarch replica level \
-             --release`",
+            "an operator has put feature level upgrades on hold ({}); allow upgrades again with \
+             `navarch replica level --release`",
             next.hold.reason
         ));
     }
     if !obstacles.is_empty() {
         return Err(Status::failed_precondition(format!(
-            "the group stays at level {}: {}",
+            "the group stays at feature level {}: {}",
             next.level,
             obstacles.join("; ")
         )));
@@ -63,8 +63,9 @@ async fn hold(call: &Call, held: bool, reason: String) -> Result<Vec<String>, St
     let changed_ms = call.api.clock().wall_ms();
     let hold = LevelHold { held, reason, changed_ms };
     let unreached = call.api.replica().hold_level(hold).await;
-    let unreached = unreached
-        .map_err(|error| Status::internal(format!("cannot save the hold to disk: {error}")))?;
+    let unreached = unreached.map_err(|error| {
+        Status::internal(format!("cannot save the feature level hold to disk: {error}"))
+    })?;
     let action = match held {
         true => AdministrativeAction::LevelHeld,
         false => AdministrativeAction::LevelReleased,

@@ -207,7 +207,8 @@ impl Inner {
 
     fn finish(&self, outcome: Result<Response<Body>, Status>) -> Response<Body> {
         let mut response = outcome.unwrap_or_else(|mut status| {
-            // The effect marker is internal to forwarding and must not reach the client.
+            // The metadata that records whether the call took effect is only for forwarding, and
+            // must not reach the client.
             take_effect(&mut status);
             status.into_http()
         });

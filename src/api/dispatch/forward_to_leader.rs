@@ -226,7 +226,7 @@ fn unpack(answer: RelayedAnswer) -> Attempt {
 fn failed(effect: Effect, message: String) -> Attempt {
     match effect {
         Effect::None => Attempt::NoEffect(message),
-        // Without an effect marker, the call must be assumed to have possibly taken effect.
+        // If the error does not state whether the call took effect, assume that it may have.
         Effect::Unknown | Effect::Unspecified => Attempt::Unknown(message),
     }
 }
@@ -252,9 +252,12 @@ fn final_error(
     last: &str,
 ) -> Status {
     let effect = if may_have_taken_effect {
-        format!("it may have taken effect: retry only with the request id {}", context.request_id)
+        format!(
+            "the request may have taken effect: retry only with the request id {}",
+            context.request_id
+        )
     } else {
-        "it had no effect: retry on this or another replica".to_owned()
+        "the request had no effect: retry on this or another replica".to_owned()
     };
     let message = format!("the leader did not answer in time; {effect} ({last})");
     if inner.api.clock().now() >= context.deadline && may_have_taken_effect {

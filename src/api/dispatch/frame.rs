@@ -23,7 +23,7 @@ pub(crate) async fn read_request(body: Body) -> Result<Bytes, Status> {
     let frame = collected.map(http_body_util::Collected::to_bytes).map_err(|error| {
         if error.downcast_ref::<http_body_util::LengthLimitError>().is_some() {
             Status::resource_exhausted(format!(
-                "the message is over the limit of {MAX_REQUEST} bytes"
+                "the request message is over the limit of {MAX_REQUEST} bytes"
             ))
         } else {
             Status::cancelled(format!("the request was interrupted: {error}"))
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn stream_ends_with_first_error_or_ok_status() {
+    async fn grpc_stream_ends_with_its_first_error_or_with_ok_status() {
         let good = || Ok(Bytes::from_static(b"m"));
         let table = [
             (vec![good(), good()], 2, "0"),

@@ -9,14 +9,13 @@ use navarch_host::Instant;
 /// The maximum number of nodes whose registration slots are tracked, sized for a large fleet. Any
 /// further node gets a new slot on every request.
 const MAX_TRACKED: usize = 200_000;
-/// A node that has not registered this long after its slot gets a new slot. Older agents never
-/// register again.
+/// A node that has still not registered this long after its assigned time is assigned a new time.
 const MISSED: Duration = Duration::from_secs(60);
 /// The longest delay that is assigned. Nodes beyond it all get this delay.
 const HORIZON: Duration = Duration::from_secs(600);
 
-/// Assigns registration slots to unknown nodes, so that a group that lost its node records is not
-/// flooded with simultaneous registrations.
+/// Assigns each unknown node a time slot in which to register, so that a group that lost its node
+/// records is not flooded with simultaneous registrations.
 #[derive(Debug, Default)]
 pub(crate) struct RegistrationLimiter(Mutex<Slots>);
 
@@ -59,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn registration_slots_follow_the_rate_and_are_stable_per_node() {
+    fn registration_rate_limiter_spaces_out_nodes_and_keeps_their_queue_position_on_retry() {
         let now = Clock::fake(FakeClock::new(0)).now();
         let limiter = RegistrationLimiter::default();
         let wait = |node: usize, after_ms: u64| {

@@ -31,7 +31,8 @@ use crate::{
 /// forwarding replica, and run the same handlers as direct calls.
 #[derive(Default)]
 pub struct RelayedCalls {
-    /// Set late, because the API depends on the replica, which owns this handler.
+    /// The API is set after construction, because it depends on the replica, which owns this
+    /// handler.
     ready: OnceLock<Arc<Api>>,
 }
 
@@ -69,7 +70,7 @@ impl RelayedCalls {
         let checked = principal(api, &call).and_then(|principal| {
             if !route.admits(&principal) {
                 return Err(Status::permission_denied(format!(
-                    "{} may not call {} any more",
+                    "{} is no longer authorized to call {}",
                     principal.name(),
                     call.path
                 )));
@@ -108,7 +109,9 @@ async fn mark_delivered(api: &Api, frame: Bytes, timeout: Duration) -> RelayedAn
     let mark = match frame::decode(frame) {
         Ok(mark) => mark,
         Err(problem) => {
-            return failed(Status::internal(format!("cannot decode a delivery record: {problem}")));
+            return failed(Status::internal(format!(
+                "cannot decode a forwarded command delivery record: {problem}"
+            )));
         }
     };
     match deliveries::propose(&api.store, mark, timeout).await {
@@ -143,7 +146,7 @@ async fn record_administration(
         Ok(record) => record,
         Err(problem) => {
             return failed(Status::internal(format!(
-                "cannot decode an administration record: {problem}"
+                "cannot decode a forwarded record of an administrative action: {problem}"
             )));
         }
     };
@@ -180,12 +183,12 @@ fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duratio
     }
 }
 
-/// Returns whether this replica is the leader, after waiting for a leader session that is still
-/// opening.
+/// Returns whether this replica is the leader. If it was just elected, first waits until it is
+/// ready to serve.
 async fn leads(api: &Api, timeout: Duration) -> bool {
     let mut leadership_states = api.store.leadership_states();
     let leadership = api.replica().leadership();
-    // Raft reports the election slightly before the leader session starts to open.
+    // Raft reports the election slightly before the replica starts to initialize as leader.
     let opening = |leadership_state: &LeadershipState| match leadership_state {
         LeadershipState::Leading { .. } => false,
         LeadershipState::Opening => true,
@@ -197,7 +200,7 @@ async fn leads(api: &Api, timeout: Duration) -> bool {
 }
 
 fn not_relayed(call: &RelayedCall) -> RelayedAnswer {
-    failed(Status::internal(format!("{} cannot be forwarded", call.path)))
+    failed(Status::internal(format!("{} cannot be forwarded to the leader", call.path)))
 }
 
 fn no_effect(reason: &str) -> RelayedAnswer {

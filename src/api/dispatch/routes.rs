@@ -82,7 +82,8 @@ impl Route {
         Self { role: TokenRole::Viewer, scope_rule: ScopeRule::View, ..self }
     }
 
-    /// Marks a method that changes only the subject of its request `Q`.
+    /// Marks a method that changes only the object named in its request `Q`, so that pool-scoped
+    /// tokens may call it.
     const fn for_pools<Q: HasSubject>(self) -> Self {
         Self { scope_rule: ScopeRule::Subject(subject::<Q>), ..self }
     }
@@ -304,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn only_navarch_methods_have_a_name() {
+    fn method_name_is_resolved_only_for_navarch_rpc_paths() {
         assert_eq!(method_name("/navarch.ControlPlaneService/GetNode"), Some("GetNode"));
         assert_eq!((method_name("/a"), method_name("/b/GetNode")), (None, None));
     }

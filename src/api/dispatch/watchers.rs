@@ -72,8 +72,8 @@ impl Watchers {
         let cost = Duration::from_nanos(bytes as u64 * 1_000_000_000 / BYTES_PER_SECOND);
         let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
         let until = paid_until.map_or(now, |until| until.max(now)) + cost;
-        // The debt is capped so that watchers that have disconnected do not delay the remaining
-        // ones for long.
+        // The accumulated rate limit delay is capped, so that data sent to watchers that have since
+        // disconnected does not delay the remaining watchers for long.
         let until = until.min(now + LONGEST_WAIT);
         *paid_until = Some(until);
         now.max(until - BURST)
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn watchers_at_the_same_index_share_one_encoded_chunk() {
+    fn event_watchers_at_the_same_log_position_share_one_encoded_batch_of_events() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let watchers = Watchers::default();

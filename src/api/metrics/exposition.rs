@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn concurrent_scrapes_share_one_rendering() {
+    async fn concurrent_metrics_scrapes_share_one_rendered_response() {
         let (exposition, clock) = (Exposition::default(), Clock::system());
         let spawner = SystemSpawner::current();
         let (running, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));

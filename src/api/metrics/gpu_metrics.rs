@@ -20,7 +20,7 @@ struct PackedMetrics {
     memory_mib: u32,
 }
 
-/// The time of a heartbeat, in milliseconds of log time, and its GPU metrics.
+/// The time of a heartbeat, in milliseconds on the replicated clock, and its GPU metrics.
 type Last = (u64, Box<[PackedMetrics]>);
 
 /// The latest GPU metrics by node number. A hash map is avoided because resizing a large one would

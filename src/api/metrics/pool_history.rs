@@ -30,8 +30,8 @@ pub(crate) struct Sample {
 pub(crate) struct PoolHistory(Mutex<BTreeMap<String, VecDeque<Sample>>>);
 
 impl PoolHistory {
-    /// Returns a pool's last day, ending with a current sample. The result always has `SAMPLES`
-    /// slots and is padded with `None` at the start.
+    /// Returns a pool's samples of the last 24 hours, ending with a current sample. The result
+    /// always has `SAMPLES` slots and is padded with `None` at the start.
     pub(crate) fn of(
         &self,
         fleet: &FleetState,

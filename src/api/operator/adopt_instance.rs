@@ -47,12 +47,16 @@ pub(crate) async fn adopt_instance(
     // record.
     let fleet = call.api.store.view().fleet;
     let Some(instance) = fleet.instance_by_ref(name, id) else {
-        return Err(Status::aborted(format!("the record of {id} is gone; run the command again")));
+        return Err(Status::aborted(format!(
+            "the instance record of machine {id} no longer exists; run the command again"
+        )));
     };
     let tags = tags(cluster_id(&call.api, &fleet), &fleet, instance);
     within(&call, provider.set_labels(id, &tags)).await.map_err(|error| {
-        let outcome =
-            format!("it is in pool {pool}, but a restore would not find it; run the command again");
+        let outcome = format!(
+            "the machine was added to pool {pool}, but without tags a snapshot restore would \
+                 not find it; run the command again"
+        );
         not_tagged(&request, &error, &outcome)
     })?;
     let instance = Some(fleet.instance_info(instance));
@@ -85,13 +89,13 @@ async fn record(
     check_fit(fleet, request, &machine).map_err(Status::failed_precondition)?;
     let probe = BTreeMap::from([(labels::PROVIDER.to_owned(), name.clone())]);
     let tagged = within(call, provider.set_labels(id, &probe)).await;
-    tagged.map_err(|error| not_tagged(request, &error, "it was not adopted"))?;
+    tagged.map_err(|error| not_tagged(request, &error, "the machine was not added to the pool"))?;
     let Machine { region, zone, instance_type, price_per_hour, .. } = machine;
     let adopt = AdoptMachine { region, zone, instance_type, price_per_hour, ..adopt };
     let author = call.operator_once("AdoptInstance", request);
     let committed = call.propose(Kind::AdoptMachine(adopt), &author).await?;
-    // Below level 2, the target change needs a separate entry. That is safe only in adopt mode,
-    // where nothing is scaled down.
+    // Below feature level 2, the target change needs a separate log entry. That is safe only in
+    // adopt mode (after a restore), where nothing is scaled down.
     if level < LEVEL && fleet.pool(pool).is_some_and(|pool| pool.target != target) {
         let reason = format!("machine {id} was adopted");
         let scale = ScalePool { pool: pool.clone(), target, reason, ..ScalePool::default() };
@@ -121,7 +125,9 @@ async fn read_machine(
 fn check_machine(fleet: &FleetState, cluster_id: &str, machine: &Machine) -> Result<(), String> {
     let Machine { id, state, labels: tags, .. } = machine;
     if *state != MachineState::Running {
-        return Err(format!("machine {id} is {state}; only a running machine can be adopted"));
+        return Err(format!(
+            "machine {id} is {state}; only a running machine can be adopted into a pool"
+        ));
     }
     let owner = tags.get(labels::CLUSTER).filter(|owner| !owner.is_empty());
     if let Some(owner) = owner.filter(|owner| *owner != cluster_id) {
@@ -135,7 +141,8 @@ fn check_machine(fleet: &FleetState, cluster_id: &str, machine: &Machine) -> Res
     match launch.filter(|launch| launch.state == InstanceState::Provisioning) {
         None => Ok(()),
         Some(launch) => Err(format!(
-            "machine {id} was launched as instance {} of pool {}, and needs no adoption",
+            "machine {id} is already managed: it was launched as instance {} of pool {}, and \
+             needs no adoption",
             launch.id, launch.pool
         )),
     }
@@ -153,8 +160,8 @@ fn check_fit(
         return Err(format!("pool {name} is not configured"));
     };
     let fits = |what: &str, allowed: &[String], value: &str| {
-        // An empty value on the machine means unknown, and an empty value in the pool means any.
-        // Both match.
+        // An empty value on the machine means "unknown", and an empty value in the pool means
+        // "any". In either case the machine is accepted.
         let allows = |one: &String| one.is_empty() || one == value;
         if value.is_empty() || allowed.is_empty() || allowed.iter().any(allows) {
             return Ok(());
@@ -174,7 +181,9 @@ fn check_fit(
             fits("zone", &pool.zones, &machine.zone)
         });
     }
-    fit.map_err(|reason| format!("{reason}; choose another pool, or change this one"))
+    fit.map_err(|reason| {
+        format!("{reason}; choose another pool, or change this pool's configuration")
+    })
 }
 
 /// Returns the tags that the machine would have if the group had launched it.

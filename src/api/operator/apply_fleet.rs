@@ -40,8 +40,10 @@ pub(crate) async fn apply_fleet(
     let view = call.api.store.view();
     if view.fleet.level() == 0 {
         let refused = |reason| {
-            let message =
-                format!("health policy: {reason} while the group may have replicas of 0.1.0");
+            let message = format!(
+                "health policy: {reason} (this restriction applies while the group may have \
+                     replicas that run 0.1.0)"
+            );
             Status::invalid_argument(message)
         };
         policy.for_first_release().map_err(refused)?;
@@ -50,8 +52,8 @@ pub(crate) async fn apply_fleet(
     require_admin_for_new_destinations(&call, &present, &wanted)?;
     let left = |block: &str, name: &str| left(&view.fleet, block, name, request.force);
     let changes = navarch_config::diff_with_removal_notes(&present, &wanted, left);
-    // A retry goes through the log even without changes, because the first attempt may have applied
-    // them.
+    // A retried request is proposed even if nothing would change, because the first attempt may
+    // have applied the changes already.
     if request.dry_run || (changes.is_empty() && !call.context.may_be_retry) {
         let message = ApplyFleetResponse { changes, applied: false };
         return Ok(Answer { message, index: view.index });

@@ -24,11 +24,14 @@ pub(crate) async fn end_adoption(
     if request.dry_run {
         return match view.fleet.adoption() {
             Some(_) => Ok(Answer { message, index: view.index }),
-            None => Err(Status::failed_precondition("the fleet is not in adopt mode")),
+            None => Err(Status::failed_precondition(
+                "the fleet is not in adopt mode (the mode that follows a snapshot restore), so \
+                 there is nothing to end",
+            )),
         };
     }
-    // Objections apply only while adopt mode is active. A retry must reach the log, because the
-    // first attempt may have ended it.
+    // The safety checks apply only while adopt mode is active. A retried request must still be
+    // proposed, because the first attempt may have ended adopt mode.
     if view.fleet.adoption().is_some() && !message.objections.is_empty() && !request.force {
         return Err(Status::failed_precondition(format!(
             "adopt mode should not end yet: {}; resolve this, or end it anyway with --force",
@@ -54,8 +57,8 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
     message
 }
 
-/// Returns the reasons not to end adopt mode. Until every provider has been listed, unknown
-/// machines could keep running and incur cost.
+/// Returns the reasons not to end adopt mode. Until the machines of every provider have been
+/// listed, unknown machines could keep running and incur cost.
 fn objections(api: &Api) -> Vec<String> {
     let reports = (api.reports)();
     match reports.iter().find(|report| report.controller == ADOPTER) {

@@ -87,8 +87,8 @@ fn failing_rules(api: &Api, fleet: &FleetState) -> Vec<String> {
     let unusable = api.health_evaluator.problem(fleet).map(|problem| {
         let revision = fleet.policy_revision();
         format!(
-            "all of policy revision {revision}, which does not compile on this replica (events \
-             are treated as degraded): {problem}"
+            "every health rule fails, because policy revision {revision} does not compile on \
+             this replica (events are treated as degraded): {problem}"
         )
     });
     let failed = fleet.rule_remarks().filter(|(key, _)| {

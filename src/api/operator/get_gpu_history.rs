@@ -22,8 +22,8 @@ pub(crate) async fn get_gpu_history(
         .flat_map(|record| record.incidents())
         .filter(|incident| {
             let node = fleet.node(&incident.node_id);
-            // A quarantine outlives the node's record, so the incident that caused it stays visible
-            // too.
+            // A GPU stays quarantined after its node's record is deleted, so the incident that
+            // caused the quarantine stays visible too.
             let quarantines = quarantined.is_some_and(|gpu| gpu.at == Some(incident.at));
             let is_own = node.is_some_and(|node| incident.at >= node.pool_since);
             scope.is_all() || is_own || quarantines

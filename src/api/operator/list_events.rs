@@ -100,15 +100,15 @@ pub(super) fn check_kept(fleet: &FleetState, since: u64) -> Result<(), Status> {
     let first = fleet.first_event_index();
     if since.saturating_add(1) < first {
         return Err(Status::out_of_range(format!(
-            "events after {since} are no longer kept; the oldest is {first}: resume from there, \
-             accepting that some events are missed"
+            "events after {since} are no longer kept; the oldest is {first}: resume from that \
+             event, and the events in between will be missed"
         )));
     }
     Ok(())
 }
 
-/// Fails if `since` is beyond the newest event, which means that the caller saw it before a
-/// restore. Call this only with up-to-date state.
+/// Fails if event index `since` is beyond the newest event, which means that the caller obtained
+/// the index before a restore. Call this only with up-to-date state.
 pub(super) fn check_happened(fleet: &FleetState, since: u64) -> Result<(), Status> {
     let last = fleet.last_event_index();
     if since > last {

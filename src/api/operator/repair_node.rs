@@ -27,7 +27,7 @@ pub(crate) async fn repair_node(
     })?;
     check(&fleet, node, action).map_err(Status::failed_precondition)?;
     let reason = match request.reason.as_str() {
-        "" => format!("{} asked for {}", author.actor, action.name()),
+        "" => format!("{} requested {}", author.actor, action.name()),
         reason => reason.to_owned(),
     };
     let event = DecidingEvent {
@@ -88,7 +88,8 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
             ))
         }
         _ if !node.allows_repair(action) => Err(format!(
-            "the agent of node {id} may not {name}; start it with --diagnostic \"{name}=/PROGRAM\""
+            "the agent of node {id} is not configured to run {name}; start it with --diagnostic \
+             \"{name}=/PROGRAM\""
         )),
         RepairAction::ResetGpu | RepairAction::Reboot => Ok(()),
     }

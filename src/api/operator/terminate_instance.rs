@@ -25,7 +25,11 @@ pub(crate) async fn terminate_instance(
     let instance_id = instance.id.to_string();
     let terminate = TerminateInstance {
         instance_id: instance_id.clone(),
-        reason: if request.reason.is_empty() { "by hand".to_owned() } else { request.reason },
+        reason: if request.reason.is_empty() {
+            "requested by an operator".to_owned()
+        } else {
+            request.reason
+        },
         instance_revision: 0,
     };
     let committed = call.propose(Kind::TerminateInstance(terminate), &author).await?;

@@ -143,7 +143,8 @@ fn info(token: &Token) -> TokenInfo {
     }
 }
 
-/// Converts a lifetime to an expiry time in log time. 0 means that the token never expires.
+/// Converts a token lifetime to an expiry time on the replicated clock. 0 means that the token
+/// never expires.
 fn expiry(call: &Call, expires_in_ms: u64) -> u64 {
     if expires_in_ms == 0 { 0 } else { call.api.store.log_time_ms().saturating_add(expires_in_ms) }
 }

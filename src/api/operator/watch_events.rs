@@ -111,7 +111,7 @@ struct Watch {
     watchers: Arc<Watchers>,
     _guard: WatcherGuard,
     seen: u64,
-    /// The index of the last event in the most recently awaited state.
+    /// The index of the newest event that the watcher knows to exist.
     known: u64,
     wanted: EventFilter,
     principal: Principal,

@@ -71,8 +71,8 @@ pub(super) async fn of_node(
                     return Ok(Some(page));
                 }
                 if form.confirmed.is_empty() {
-                    // A new verdict could arrive between the fault check and the command, and must
-                    // not be cleared unconfirmed.
+                    // A new unhealthy verdict could arrive between the fault check and the command.
+                    // It must not be cleared without the operator's confirmation.
                     parameters.insert("keep_verdict".to_owned(), "true".to_owned());
                 }
                 NodeCommandType::Uncordon
@@ -208,7 +208,7 @@ fn check_role(principal: &Principal, path: &str) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::permission_denied(format!(
-        "{} may not do that; ask an admin for a different role",
+        "{} is not allowed to perform this action; ask an admin for a different role",
         principal.name()
     )))
 }

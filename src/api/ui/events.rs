@@ -140,18 +140,33 @@ fn row(event: &FleetEvent) -> Markup {
     let changes = event.changes.iter().take(4).map(|one| {
         let before =
             if one.before.is_empty() { String::new() } else { format!("{} → ", one.before) };
-        format!("{} {before}{}", one.field, one.after)
+        format!("{} {before}{}", field_label(&one.field), one.after)
     });
     let changes: Vec<_> = changes.collect();
     html! {
         tr {
             td { time datetime=(whole) { (time) } }
             td { (about(&event.subject)) }
-            td { b { (what(event)) } @if !event.reason.is_empty() { ": " (untrusted(&event.reason)) }
+            td { b { (what(event)) } @if !reason(event).is_empty() { ": " (untrusted(reason(event))) }
                 @if !changes.is_empty() { span class="soft" { " " (untrusted(&changes.join(", "))) } } }
             td { (untrusted(&event.actor)) }
         }
     }
+}
+
+/// Returns the label of a changed field. `health` is the result of the latest report only: a node
+/// stays unhealthy for as long as `latched` is true.
+fn field_label(field: &str) -> &str {
+    match field {
+        "health" => "latest health report",
+        "latched" => "marked unhealthy",
+        other => other,
+    }
+}
+
+/// Returns the event's reason, or an empty string if the reason only repeats the event kind.
+pub(super) fn reason(event: &FleetEvent) -> &str {
+    if event.reason == what(event) { "" } else { event.reason.as_str() }
 }
 
 fn date(event: &FleetEvent) -> String {

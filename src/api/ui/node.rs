@@ -72,7 +72,7 @@ fn condition(ctx: &PageContext, node: &Node, square: Square) -> Markup {
     html! {
         @if node.is_gone() { "The node accepts no work." }
         @else if square.is_trouble() { (why(node, ctx)) }
-        @else if square == Square::Spare { "The node is a spare, and accepts work when its pool is short of a node." }
+        @else if square == Square::Spare { "The node is a standby spare, and accepts work only when its pool needs another node." }
         @else {
             @if held.is_empty() { "The node accepts work." }
             @else { "The node accepts no new work, because it is cordoned in the scheduler: " (untrusted(held)) "." }
@@ -96,7 +96,7 @@ fn cleared_verdict(ctx: &PageContext, node: &Node) -> Markup {
     html! {
         @if let Some(rule) = event.changes.iter().find(|change| change.field == "rule") {
             " " span class="warn" {
-                "Its unhealthy verdict (" (untrusted(&rule.before)) ") was cleared by " (untrusted(&event.actor)) " " (since(at, ctx.now)) " ago."
+                "The node's unhealthy status (" (untrusted(&rule.before)) ") was cleared by " (untrusted(&event.actor)) " " (since(at, ctx.now)) " ago."
             }
         }
     }

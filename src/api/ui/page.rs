@@ -80,7 +80,7 @@ impl PageContext {
                 p class="banner" role="status" {
                     b { "No leader known" @if let Some(ago) = status.leader_contact { " for " (super::format::span(ago)) } "." }
                     " An election is under way, " (status.name) " is cut off from the other replicas, or the majority is lost."
-                    " This page shows what " (status.name) " last knew, and nothing can be changed here."
+                    " This page shows the last state known to " (status.name) ", and nothing can be changed here."
                 }
             }
             @if self.fleet.adoption().is_some() {
@@ -124,7 +124,7 @@ pub(super) fn page(ctx: &PageContext, title: &str, current: &str, main: &Markup)
                             placeholder="Find a node, pool or GPU \u{a0} /";
                     }
                     div class="who" {
-                        span class="live" id="live" { "from " (status.name) }
+                        span class="live" id="live" { "served by " (status.name) }
                         span class="name" { (untrusted(ctx.principal.name())) }
                         @if can_sign_out {
                             form action="/ui/sign-out" method="post" { button class="link" { "Sign out" } }
@@ -194,7 +194,7 @@ pub(super) fn recent_events(ctx: &PageContext, subject: &str, most: usize) -> Ma
                 @let (date, time, whole) = super::format::date_and_time(&event.time.unwrap_or_default());
                 li {
                     time datetime=(whole) title=(date) { (time.get(..5).unwrap_or(&time)) }
-                    div { (super::events::about(&event.subject)) " " (super::events::what(event)) p { (untrusted(&event.reason)) } }
+                    div { (super::events::about(&event.subject)) " " (super::events::what(event)) p { (untrusted(super::events::reason(event))) } }
                 }
             }
         }

@@ -17,12 +17,12 @@ pub(super) async fn list(ui: &Ui, ctx: &PageContext) -> ListReplicasResponse {
     listed.map_or_else(|_| ui.api.replica_list(), redundancy::with_states)
 }
 
-/// Returns a clause such as `r1 leads three replicas`.
+/// Returns a clause such as `r1 is the leader of three replicas`.
 pub(super) fn leadership(group: &ListReplicasResponse) -> String {
     match group.replicas.iter().find(|replica| replica.id == group.leader_id) {
         Some(leader) => {
             let replicas = counted(group.replicas.len(), "replica", "replicas");
-            format!("{} leads {}", leader.name, replicas.to_lowercase())
+            format!("{} is the leader of {}", leader.name, replicas.to_lowercase())
         }
         None => "no leader is known".to_owned(),
     }
@@ -38,12 +38,12 @@ pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
 
 fn title(redundancy: Redundancy<'_>) -> &'static str {
     match redundancy.outlook() {
-        _ if redundancy.is_complete() => "The group is healthy",
-        Outlook::Tolerates(0) => "The group has no redundancy left",
-        Outlook::Tolerates(_) => "The group has reduced redundancy",
+        _ if redundancy.is_complete() => "The replica group is healthy",
+        Outlook::Tolerates(0) => "The replica group has no redundancy left",
+        Outlook::Tolerates(_) => "The replica group has reduced redundancy",
         Outlook::NoMajority => "A majority of the voters is unreachable",
         Outlook::NoLeader => "No leader is known",
-        Outlook::Unknown => "The state of the group is unknown",
+        Outlook::Unknown => "The state of the replica group is unknown",
     }
 }
 

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_fleet_shares_squares_without_hiding_rare_states() {
+    fn ui_fleet_map_groups_nodes_of_a_large_fleet_but_still_shows_an_unhealthy_one() {
         assert_eq!([1, 4_000, 4_001, 130_000].map(unit), [1, 1, 10, 100]);
         let mut squares: Vec<_> =
             (0..999).map(|one| (format!("n{one}"), Square::Serving(Some(3)))).collect();

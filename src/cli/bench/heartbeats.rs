@@ -91,7 +91,7 @@ impl HeartbeatsArguments {
             })
             .await;
         let (answered, refused) = calls.measure().call_counts();
-        message(&format!("{refused} calls with a wrong token were refused, {answered} were not"));
+        message(&format!("calls with an invalid token: {refused} refused, {answered} accepted"));
     }
 }
 
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn registration_and_heartbeat_describe_eight_gpus() {
+    fn benchmark_registration_and_heartbeat_requests_describe_eight_gpus() {
         assert_eq!(registration(3).gpus.len(), 8);
         assert_eq!(registration(3).node_id, heartbeat(3, 1_000_003, 0).node_id);
         let metrics = heartbeat(3, 5, 1_234).metrics.unwrap();

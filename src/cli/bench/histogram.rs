@@ -11,7 +11,7 @@ const LARGEST_US: u64 = (1 << 36) - 1;
 #[derive(Clone)]
 pub(super) struct Histogram {
     buckets: hdrhistogram::Histogram<u64>,
-    /// The exact maximum. The buckets only have a rounded one.
+    /// The exact maximum latency. The buckets store only rounded values.
     max_us: u64,
 }
 
@@ -19,7 +19,10 @@ impl Histogram {
     #[allow(clippy::expect_used, reason = "the bounds are valid constants")]
     pub(super) fn new() -> Self {
         let buckets = hdrhistogram::Histogram::new_with_max(LARGEST_US, SIGNIFICANT_DIGITS);
-        Self { buckets: buckets.expect("the bounds are valid"), max_us: 0 }
+        Self {
+            buckets: buckets.expect("the histogram's constant bounds should be valid"),
+            max_us: 0,
+        }
     }
 
     /// Records one latency sample.
@@ -80,7 +83,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn percentile_is_at_most_slightly_above_the_sample(us in 0..=LARGEST_US) {
+        fn histogram_percentile_overestimates_by_at_most_one_part_in_64(us in 0..=LARGEST_US) {
             let mut histogram = Histogram::new();
             histogram.record(Duration::from_micros(us));
             histogram.record(Duration::from_micros(LARGEST_US));

@@ -273,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_are_spread_evenly_over_the_interval() {
+    fn benchmark_requests_are_spread_evenly_over_the_interval() {
         let spacing = Spacing { interval: Duration::from_secs(10), parts: 130_000 };
         assert_eq!(spacing.within(Duration::from_secs(60)), 780_000);
         assert_eq!(spacing.of(0), Duration::ZERO);

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn benchmark_report_is_evaluated_as_healthy() {
+    fn benchmark_health_report_is_evaluated_as_healthy() {
         let policy = Policy::compile("", 0).unwrap();
         let request = report(7, 1, 8);
         assert_eq!((request.results.len(), request.events.len()), (3, 8));

@@ -111,7 +111,8 @@ impl Group {
         let mut result = self.until_serving(&clock, &mut report).await;
         if result.is_ok() && !self.stop.is_cancelled() {
             let took = invocation.clock.now().since(started).as_secs_f64();
-            let line = format!("every replica serves after {took:.1} s; Ctrl-C stops all");
+            let line =
+                format!("all replicas are ready after {took:.1} s; press Ctrl-C to stop them");
             result = show(&view.add_message(line), invocation);
         }
         if result.is_ok() {
@@ -142,7 +143,7 @@ impl Group {
                 }
                 serving = serving(&self.each, &waited_for) => {
                     for name in serving {
-                        report(format!("{name} serves"))?;
+                        report(format!("{name} is ready"))?;
                         waited_for.remove(&name);
                     }
                     if !waited_for.is_empty() {

@@ -110,7 +110,7 @@ impl DevArguments {
     /// against.
     fn base(&self) -> Result<(Yaml, PathBuf), Failure> {
         let Some(path) = &self.config else {
-            let yaml = Yaml::read(&dev_file(self.nodes), "the default file");
+            let yaml = Yaml::read(&dev_file(self.nodes), "the default configuration");
             return Ok((yaml.map_err(Failure::invalid_file)?, PathBuf::new()));
         };
         // The user's file is validated first, so that errors point to it instead of a generated

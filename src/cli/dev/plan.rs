@@ -163,8 +163,7 @@ impl Plan {
         let server = yaml.map_mut("server");
         server.set("address", Yaml::text(replica.address()));
         server.set("external_address", Yaml::text(replica.address()));
-        // The certificates were issued for the host that the file was written for, so they are
-        // dropped.
+        // The configuration's TLS certificates were issued for another host, so they are not used.
         server.remove("tls");
         anchor(server, "health_policy", folder);
         if matches!(server.get("backup"), Some(Yaml::Map(_))) {
@@ -288,8 +287,8 @@ impl Plan {
              changed"
         ))
         .help(format!(
-            "start it with --replicas {replicas} --port {port}, choose another --data-dir, \
-                 or remove {directory} to start over"
+            "start the group with --replicas {replicas} --port {port}, choose another \
+             --data-dir, or remove {directory} to start over"
         ))
     }
 }

@@ -34,7 +34,8 @@ impl TemporaryGroup {
         let plan = free_plan(directory)?;
         plan.claim_directory()?;
         write_configurations(&plan, &Yaml::Null, Path::new(""))?;
-        // The group does not use `stop`, so that its clients can shut down first.
+        // The replicas are not tied to the `stop` token, so that their clients can shut down before
+        // them.
         let mut group = Group::start(&plan, RESTART_AFTER, &CancellationToken::new(), invocation)?;
         let mut quiet = |line: String| {
             tracing::debug!(line, "group");
@@ -94,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn temporary_group_uses_free_ports_below_ephemeral_range() {
+    fn temporary_raft_group_uses_free_ports_below_the_ephemeral_port_range() {
         let plan = free_plan(Path::new("/tmp/group")).unwrap();
         let ports: Vec<_> = plan.ports().into_iter().map(|(port, _)| port).collect();
         assert_eq!(ports.len(), 2 * usize::from(REPLICAS));

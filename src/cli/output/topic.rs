@@ -1,5 +1,5 @@
-/// The released topics of findings and provider checks that text output shows under a clearer
-/// label. JSON output keeps the topic, because programs match on it.
+/// Maps the topics of findings and provider checks to the clearer labels that text output shows.
+/// JSON output keeps the original topics, because scripts match on them.
 const LABELS: [(&str, &str); 8] = [
     ("buy machines", "launch machines"),
     ("is replaced by", "replaced by"),
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn topic_without_a_label_is_shown_unchanged() {
+    fn event_topic_is_shown_by_its_display_name_if_it_has_one_and_unchanged_otherwise() {
         assert_eq!(topic_label("purchases"), "launches");
         assert_eq!(topic_label("breaker"), "breaker");
     }

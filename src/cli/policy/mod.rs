@@ -101,7 +101,8 @@ fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<()
         count => format!(" ({count} in shadow mode)"),
     };
     let text = format!(
-        "{name} is valid: {rules} rules{shadow_note}, at most {max_cost_us} us for the worst event"
+        "{name} is valid: {rules} rules{shadow_note}, estimated worst-case evaluation time \
+         {max_cost_us} us per event"
     );
     let value = json!({
         "file": name,
@@ -132,7 +133,10 @@ fn test(arguments: &TestArguments, invocation: &mut Invocation) -> Result<(), Fa
         Format::Table | Format::Wide => {
             let table = outcome::table(&outcomes, printer.screen());
             printer.line(&table)?;
-            message(&format!("{name}: at most {} us for the worst event", policy.max_cost_us()));
+            message(&format!(
+                "{name}: estimated worst-case evaluation time {} us per event",
+                policy.max_cost_us()
+            ));
         }
     }
     for failure in outcomes.iter().flat_map(Outcome::failures) {

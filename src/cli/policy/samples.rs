@@ -4,16 +4,16 @@ use navarch_proto::api::{HealthEvent, HealthEventType as Type, HealthWatchSystem
 type Row = (&'static str, Type, System, &'static [(&'static str, &'static str)]);
 
 const ROWS: [Row; 16] = [
-    ("fallen off the bus", Type::Xid, System::Unknown, &[("xid_code", "79")]),
+    ("GPU fell off the bus", Type::Xid, System::Unknown, &[("xid_code", "79")]),
     ("page retirement recorded", Type::Xid, System::Unknown, &[("xid_code", "63")]),
-    ("a user program's fault", Type::Xid, System::Unknown, &[("xid_code", "8")]),
-    ("an XID without its number", Type::Xid, System::Unknown, &[]),
-    ("95 C and more", Type::Thermal, System::Thermal, &[("temperature", "97")]),
-    ("85 C and more", Type::Thermal, System::Thermal, &[("temperature", "88")]),
-    ("cool", Type::Thermal, System::Thermal, &[("temperature", "60")]),
-    ("a power brake", Type::Power, System::Power, &[]),
+    ("application fault", Type::Xid, System::Unknown, &[("xid_code", "8")]),
+    ("XID without a code", Type::Xid, System::Unknown, &[]),
+    ("temperature of 95 C or higher", Type::Thermal, System::Thermal, &[("temperature", "97")]),
+    ("temperature of 85 C or higher", Type::Thermal, System::Thermal, &[("temperature", "88")]),
+    ("normal temperature", Type::Thermal, System::Thermal, &[("temperature", "60")]),
+    ("power brake slowdown", Type::Power, System::Power, &[]),
     ("double-bit errors in memory", Type::Memory, System::Mem, &[("ecc_dbe_count", "1")]),
-    ("memory as it should be", Type::Memory, System::Mem, &[("ecc_dbe_count", "0")]),
+    ("no memory errors", Type::Memory, System::Mem, &[("ecc_dbe_count", "0")]),
     ("an NVLink error", Type::Nvlink, System::Nvlink, &[]),
     ("a PCIe replay", Type::Pcie, System::Pcie, &[]),
     ("a driver error", Type::DriverError, System::Driver, &[]),
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_cover_every_health_event_type() {
+    fn policy_sample_events_cover_every_health_event_type() {
         for number in 1..=9 {
             let kind = Type::try_from(number).unwrap();
             assert!(all().iter().any(|(_, event)| event.event_type() == kind), "{kind:?}");

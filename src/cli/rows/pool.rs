@@ -94,7 +94,10 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
         return Cell::styled(text, CellStyle::Warning);
     }
     if pool.drifted > 0 {
-        let text = format!("{}; {} drifted from the configuration", pool.reason, pool.drifted);
+        let text = format!(
+            "{}; {} machines differ from the pool's configuration",
+            pool.reason, pool.drifted
+        );
         return Cell::styled(text, CellStyle::Warning);
     }
     match pool.spares.filter(|spares| spares.wanted > 0) {
@@ -134,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_note_shows_removal_before_other_states() {
+    fn pool_table_shows_that_a_pool_is_being_removed_before_any_other_pool_state() {
         let pool = PoolInfo {
             retiring: true,
             paused: true,

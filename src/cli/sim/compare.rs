@@ -19,8 +19,10 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let variants = navarch_sim::variants(scenario);
     if variants.is_empty() {
-        let message =
-            format!("{} has no `jobs` and `failures` to compare strategies by", scenario.name);
+        let message = format!(
+            "scenario {} needs `jobs` and `failures` sections for a comparison of strategies",
+            scenario.name
+        );
         return Err(Failure::usage(message).help("run `navarch sim show a-month` for an example"));
     }
     let spawner = Arc::clone(&invocation.spawner);

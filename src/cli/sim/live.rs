@@ -49,7 +49,7 @@ impl LiveArguments {
     pub(super) fn check(&self, scenario: &Scenario) -> Result<(), Failure> {
         if scenario.has_jobs() {
             return Err(Failure::usage(format!(
-                "{} has `jobs`, which live mode does not support",
+                "scenario {} has a `jobs` section, which live mode does not support",
                 scenario.name
             ))
             .help("omit --live"));
@@ -61,10 +61,12 @@ impl LiveArguments {
         let (name, duration) = (&scenario.name, format_millis(scenario.duration_ms));
         let longest = format_millis(longest_ms);
         let message = format!(
-            "{name} takes {duration} in real time, and --longest allows {longest} of live mode"
+            "scenario {name} takes {duration} in live mode, which exceeds the --longest limit of \
+             {longest}"
         );
-        Err(Failure::usage(message)
-            .help(format!("omit --live to run it in simulated time, or pass --longest {duration}")))
+        Err(Failure::usage(message).help(format!(
+            "omit --live to run the scenario in simulated time, or pass --longest {duration}"
+        )))
     }
 
     /// Runs a scenario live, keeping its files in `folder` or in a temporary directory.
@@ -182,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn live_run_rejects_non_empty_data_dir() {
+    fn live_simulation_rejects_non_empty_data_dir() {
         let folder = tempfile::tempdir().unwrap();
         let inner = folder.path().join("new");
         let files = Files::claim(Some(inner.clone())).unwrap();

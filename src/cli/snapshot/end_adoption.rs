@@ -87,8 +87,8 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
         ("Will be terminated:", &forecast.terminations),
         ("Will be terminated unless their agents register in time:", &forecast.unregistered),
         (
-            "No heartbeat received by this leader yet; will be marked lost after the heartbeat \
-             timeout, and replaced if the pool is configured to:",
+            "Nodes that have sent no heartbeat to this leader yet (they will be marked lost \
+             after the heartbeat timeout, and replaced if their pool replaces lost nodes):",
             &forecast.silent_nodes,
         ),
         ("Sending heartbeats but not registered; restart these agents:", &unknown),
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forecast_lists_affected_resources_and_omits_empty_sections() {
+    fn preview_of_ending_machine_adoption_lists_affected_resources_and_omits_empty_sections() {
         let forecast = api::EndAdoptionResponse {
             pools: vec![api::PoolForecast {
                 name: "training".to_owned(),

@@ -28,8 +28,8 @@ use crate::{
 };
 
 const NAME: &str = "bootstrapper";
-/// How long one pass waits for responses. The next pass handles later responses and also picks up
-/// new machines.
+/// How long one run of the controller waits for SSH and provider calls to finish. The next run
+/// handles the calls that finish later, and also picks up new machines.
 const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent SSH sessions. An unresponsive machine holds a session for
 /// `ssh_connect_timeout` and then moves to the back of the queue.
@@ -153,8 +153,8 @@ impl Bootstrapper {
         }
     }
 
-    /// Returns the not yet started future for `step`, and the concurrency limit that it counts
-    /// against.
+    /// Returns a future that performs the setup `step` when polled, and the concurrency limit that
+    /// applies to the step.
     fn call(
         &self,
         leader: &LeaderSession,
@@ -196,7 +196,7 @@ impl Bootstrapper {
         match outcome {
             Outcome::InProgress(reason) if reason.is_empty() => {}
             Outcome::InProgress(reason) => {
-                tracing::debug!(instance = %id, reason, "waiting for the machine");
+                tracing::debug!(instance = %id, reason, "waiting for the machine to accept setup commands");
                 report.summary = format!("{id}: {reason}");
             }
             Outcome::Retry(problem) => {

@@ -68,7 +68,7 @@ fn command_is_killed_at_timeout_and_background_jobs_do_not_block() {
 }
 
 #[test]
-fn repeated_commands_get_distinct_stable_markers() {
+fn identical_setup_commands_get_distinct_and_stable_completion_markers() {
     let commands = ["a", "b", "a"].map(str::to_owned);
     let markers = [0, 1, 2].map(|index| marker(&commands, index));
     assert_eq!(&markers[0][..16], &markers[2][..16]);

@@ -15,7 +15,8 @@ pub(crate) struct SetUps(Arc<Mutex<BTreeMap<InstanceId, Progress>>>);
 pub(crate) enum Progress {
     /// Setup is running. Its timeouts apply instead of the registration timeout.
     UnderWay,
-    /// All commands have succeeded, the last at log time `at_ms`.
+    /// All setup commands have succeeded. The final command finished at `at_ms` on the replicated
+    /// clock.
     Done { at_ms: u64 },
     /// This replica cannot start the setup, for the given reason.
     Held(String),
@@ -33,7 +34,8 @@ impl SetUps {
     /// Drops the progress of every instance for which `is_open` returns false.
     pub(super) fn retain(&self, is_open: impl Fn(&InstanceId) -> bool) {
         let mut known = self.lock();
-        // An empty map is skipped so that an idle pass does no work.
+        // An empty map is skipped so that the controller does no work while no machine is being set
+        // up.
         if !known.is_empty() {
             known.retain(|id, _| is_open(id));
         }
@@ -52,7 +54,8 @@ impl SetUps {
 /// Returns the failure reason for an instance that has reached its boot timeout.
 pub(crate) fn still_booting(instance: &Instance, limit_s: u64) -> String {
     format!(
-        "{} still reports it as booting {limit_s} s after the launch; if this type needs longer, raise instance_manager.boot_timeout",
+        "{} still reports the machine as booting {limit_s} s after the launch; if this instance \
+         type needs longer, raise instance_manager.boot_timeout",
         instance.provider
     )
 }

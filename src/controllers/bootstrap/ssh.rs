@@ -123,8 +123,8 @@ impl Ssh {
         let connect_s = target.connect_timeout.as_secs().max(1);
         command
             .args(["-o", &format!("ConnectTimeout={connect_s}")])
-            // The name is relative to the working directory, because a full path would need
-            // quoting.
+            // The known-hosts file is named relative to the working directory, because a full path
+            // would need quoting.
             .args(["-o", &format!("UserKnownHostsFile={}", file_name(&target.id))])
             .args(["-i", &literal(&key_file::located(&target.key))])
             .args(["-p", &target.port.to_string(), "-l", &target.user])

@@ -27,7 +27,7 @@ const NAME: &str = "breaker";
 pub(crate) struct Breaker {
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
-    /// Whether the last pass found that more than `FEW` nodes may be failing.
+    /// Whether the controller's last run found that more than `FEW` nodes may be failing.
     troubled: bool,
 }
 
@@ -86,7 +86,7 @@ fn under_way(fleet: &FleetState) -> bool {
     fleet.breakers().any(|(_, breaker)| breaker.opening.is_some() || breaker.forced.is_some())
 }
 
-/// The inputs shared by all breaker decisions in one pass.
+/// The inputs shared by all breaker decisions in one run of the controller.
 struct BreakerInputs<'a> {
     fleet: &'a FleetState,
     /// Whether the leader has run long enough to distinguish silent nodes from nodes whose next
@@ -131,10 +131,16 @@ impl BreakerInputs<'_> {
         let percent = self.fleet.settings().breaker_open_percent;
         match key.scope {
             BreakerScope::Fleet => {
-                format!("{summary} are failing, across all zones or with no heartbeats at all")
+                format!(
+                    "{summary}: nodes are failing across all zones, or no node is sending \
+                     heartbeats"
+                )
             }
             BreakerScope::Pool | BreakerScope::Zone => {
-                format!("{summary}, more than {percent} %, are failing at the same time")
+                format!(
+                    "{summary}, more than {percent} %: too many nodes are failing at the same \
+                     time"
+                )
             }
         }
     }
@@ -175,7 +181,7 @@ fn ran_out(key: &BreakerKey, breaker: &Record) -> Kind {
         name: key.name.to_string(),
         force: BreakerForce::None.into(),
         duration_ms: 0,
-        reason: "the override expired".to_owned(),
+        reason: "the operator's override of the circuit breaker expired".to_owned(),
         breaker_revision: breaker.revision.0,
     })
 }

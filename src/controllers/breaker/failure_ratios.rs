@@ -25,8 +25,9 @@ pub(crate) struct FailureRatios<'a> {
 pub(crate) struct Group {
     pub(crate) key: BreakerKey,
     share: Share,
-    /// Only unhealthy verdicts after this time count. It is one window before now, or one window
-    /// before the breaker opened, so an operator must clear the verdicts that opened it.
+    /// Only unhealthy verdicts after this time count toward the breaker threshold. The time is one
+    /// breaker window before now or, if the breaker is open, one window before it opened. An
+    /// operator must therefore clear the verdicts that opened the breaker.
     unhealthy_from_ms: u64,
     /// Whether an operator has forced the breaker closed.
     forced_closed: bool,
@@ -56,7 +57,8 @@ impl Share {
 /// Whether a breaker should open or may close, based on the current node counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BreakerAssessment {
-    /// Whether so many nodes are failing that losses and replacements must stop.
+    /// Whether so many nodes are failing that Navarch must stop declaring nodes lost and replacing
+    /// them.
     pub(crate) mass: bool,
     /// Whether so few nodes are failing that the breaker can close if this lasts for a full window.
     pub(crate) calm: bool,
@@ -145,7 +147,8 @@ impl<'a> FailureRatios<'a> {
         !self.any_heartbeat && self.whole.share.all <= FEW
     }
 
-    /// Returns the widest breaker that current observations would open for `node`, if any.
+    /// Returns the breaker with the widest scope (fleet, pool or zone) that covers `node` and that
+    /// the current failure counts would open, if any.
     pub(crate) fn breaker_check(&self, node: &Node) -> Option<BreakerKey> {
         let groups =
             [Some(&self.whole), self.pools.get(pool_of(node)), self.zones.get(&zone_of(node))];
@@ -183,8 +186,9 @@ impl<'a> FailureRatios<'a> {
         }
     }
 
-    /// Returns whether the failing share is below the close threshold. A single failing node always
-    /// is, because in a small pool it may be a coincidence.
+    /// Returns whether the share of failing nodes is low enough for the breaker to close. A single
+    /// failing node always counts as low enough, because in a small pool one failure may be a
+    /// coincidence.
     fn is_calm(&self, share: Share) -> bool {
         let troubled = share.troubled();
         troubled <= 1 || troubled * 100 < share.all * self.settings.breaker_close_percent as usize

@@ -32,8 +32,8 @@ impl NodeHeartbeat<'_> {
         now_ms.saturating_sub(self.last_seen_ms)
     }
 
-    /// Returns the log time at which the node will have been silent for `timeouts` heartbeat
-    /// timeouts.
+    /// Returns the time on the replicated clock at which the node will have been silent for
+    /// `timeouts` heartbeat timeouts.
     pub(crate) fn due_ms(&self, timeouts: u64) -> u64 {
         let counts_from = self.last_seen_ms.max(self.resumed_ms);
         counts_from.saturating_add(self.timeout_ms.saturating_mul(timeouts))
@@ -45,8 +45,8 @@ pub(crate) struct HeartbeatSnapshot<'a> {
     fleet: &'a FleetState,
     heartbeats: OrdMap<u32, LastHeartbeat>,
     opened_ms: u64,
-    /// The interval assumed for nodes with no heartbeat in this session. The previous leader
-    /// computed its intervals the same way.
+    /// The heartbeat interval assumed for nodes that have sent no heartbeat to this leader. The
+    /// previous leader computed its intervals the same way.
     usual_interval_ms: u32,
     inactive_instances: HashSet<&'a str>,
     missing: BTreeSet<String>,
@@ -94,8 +94,9 @@ impl<'a> HeartbeatSnapshot<'a> {
 
     fn status_of(&self, node: &'a Node) -> NodeHeartbeat<'a> {
         let heartbeat = self.heartbeats.get(&node.number.0).copied().unwrap_or_default();
-        // The log is consulted only if this session has no heartbeat, because memory is always at
-        // least as recent.
+        // The heartbeat time from the Raft log is used only if this leader has received no
+        // heartbeat from the node. A heartbeat that this leader received is always at least as
+        // recent.
         let logged = match heartbeat.seen_ms {
             0 => self.fleet.last_seen(node.number).map_or(0, |seen| seen.at.as_ms()),
             _ => 0,

@@ -39,8 +39,9 @@ pub(crate) struct LostNodes {
     next_check: NextLossCheck,
 }
 
-/// The earliest log time at which any node can time out, valid while the configuration stays at
-/// `spec_revision`. Passes before that time skip the node scan.
+/// The earliest time on the replicated clock at which any node can time out. Until then, the
+/// controller does not scan the nodes. The time is valid while the configuration stays at
+/// `spec_revision`.
 #[derive(Default)]
 struct NextLossCheck {
     until_ms: u64,
@@ -74,7 +75,7 @@ impl LostNodes {
         }
     }
 
-    /// Returns the nodes to declare lost in this pass.
+    /// Returns the nodes to declare lost in this run of the controller.
     fn plan(&mut self, fleet: &FleetState, now_ms: u64) -> Vec<DeclareLost> {
         if self.next_check.is_pending(fleet, now_ms) {
             return Vec::new();
@@ -96,8 +97,8 @@ impl LostNodes {
             if one.node.is_lost() || one.due_ms(timeouts) > now_ms {
                 continue;
             }
-            // Both checks are needed: a recorded breaker may come from an earlier leader, and a
-            // current outage may not be recorded yet.
+            // Both the recorded breakers and the current failure counts are checked. An earlier
+            // leader may have opened a breaker, and a current outage may not have opened one yet.
             if failure_ratios.breaker_check(one.node).is_some()
                 || fleet.stopped_by(one.node, now).is_some()
             {
@@ -172,7 +173,7 @@ fn declaration(fleet: &FleetState, one: &NodeHeartbeat<'_>, now_ms: u64) -> Decl
         last_seen_ms: fleet.last_seen(one.node.number).map_or(0, |seen| seen.at.as_ms()),
         node_revision: one.node.revision.0,
         reason: format!(
-            "no heartbeat for {} s, its time-out is {} s",
+            "no heartbeat for {} s; the node's heartbeat timeout is {} s",
             one.silent_for_ms(now_ms) / 1_000,
             one.timeout_ms / 1_000
         ),

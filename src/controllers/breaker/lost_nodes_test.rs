@@ -77,7 +77,7 @@ async fn node_without_heartbeats_is_lost_one_timeout_after_registration() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_waits_full_timeout_before_declaring_loss() {
+async fn new_leader_waits_a_full_heartbeat_timeout_before_declaring_a_node_lost() {
     let mut world = nodes(4, one_zone);
     let lost = live(&world, &mut controller(&world), 28, |_| false).await;
     assert!(lost.is_empty());
@@ -87,7 +87,7 @@ async fn new_leader_waits_full_timeout_before_declaring_loss() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn loss_timeout_follows_assigned_interval_across_leader_change() {
+async fn node_loss_timeout_follows_assigned_heartbeat_interval_across_leader_change() {
     let mut whole = spec(vec![pool("a", 0, 9)]);
     // With 40 nodes and one heartbeat per second in total, the interval is 40 s and the timeout 120
     // s.
@@ -108,7 +108,7 @@ async fn loss_timeout_follows_assigned_interval_across_leader_change() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn no_node_is_declared_lost_during_mass_silence() {
+async fn no_node_is_declared_lost_while_many_nodes_miss_heartbeats() {
     let table = [
         ("all of a fleet", 3, 3, 0),
         ("6 of 10", 10, 6, 0),
@@ -125,7 +125,7 @@ async fn no_node_is_declared_lost_during_mass_silence() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn zone_outage_suspends_losses_only_in_that_zone() {
+async fn zone_outage_suspends_node_loss_detection_only_in_that_zone() {
     // Zone z0 (n0 to n4) is entirely silent, but 5 of 15 nodes is below the pool's threshold.
     let zone = |number| if number < 5 { "z0".to_owned() } else { "z1".to_owned() };
     let world = nodes(15, zone);
@@ -135,7 +135,7 @@ async fn zone_outage_suspends_losses_only_in_that_zone() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn losses_are_limited_to_a_tenth_of_pool_per_minute() {
+async fn at_most_a_tenth_of_a_pool_is_declared_lost_per_minute() {
     for (count, silent, expected) in [(9, 3, vec![30, 90, 150]), (20, 5, vec![30, 30, 90, 90, 150])]
     {
         let world = nodes(count, one_zone);
@@ -146,7 +146,7 @@ async fn losses_are_limited_to_a_tenth_of_pool_per_minute() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn replacement_nodes_do_not_raise_loss_rate_limit() {
+async fn replacement_nodes_do_not_raise_the_limit_on_nodes_declared_lost_per_minute() {
     let mut whole = spec(vec![pool("a", 10, 20)]);
     whole.settings = Some(Settings { losses_a_minute_percent: 40, ..settings() });
     let world = TestFleet::with_spec(whole);
@@ -167,7 +167,7 @@ async fn replacement_nodes_do_not_raise_loss_rate_limit() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn loss_rate_limit_survives_leader_change() {
+async fn rate_limit_on_declaring_nodes_lost_survives_leader_change() {
     let world = nodes(9, one_zone);
     let is_alive = |id: &str| id != "n0" && id != "n1";
     let lost = live(&world, &mut controller(&world), 39, is_alive).await;
@@ -181,7 +181,7 @@ async fn loss_rate_limit_survives_leader_change() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn fully_silent_fleet_of_one_or_two_nodes_waits_ten_timeouts() {
+async fn nodes_of_a_one_or_two_node_fleet_are_declared_lost_after_ten_timeouts_if_all_are_silent() {
     for count in [1, 2] {
         let world = nodes(count, one_zone);
         let lost = live(&world, &mut controller(&world), 400, |_| false).await;
@@ -197,7 +197,7 @@ async fn fully_silent_fleet_of_one_or_two_nodes_waits_ten_timeouts() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn heartbeat_between_plan_and_proposal_prevents_loss() {
+async fn heartbeat_just_before_the_proposal_prevents_declaring_the_node_lost() {
     let world = nodes(4, one_zone);
     world.advance(30).await;
     for id in ["n0", "n2", "n3"] {
@@ -216,7 +216,7 @@ async fn heartbeat_between_plan_and_proposal_prevents_loss() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn terminating_instances_do_not_count_as_silent() {
+async fn terminating_instances_do_not_count_as_missing_heartbeats() {
     let world = TestFleet::new(vec![pool("a", 0, 9)]);
     for number in 0..8 {
         world.running(&format!("i{number}"), "a");
@@ -234,7 +234,7 @@ async fn terminating_instances_do_not_count_as_silent() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn old_losses_stop_counting_toward_breaker() {
+async fn nodes_lost_long_ago_stop_counting_toward_the_circuit_breaker_threshold() {
     let world = nodes(9, one_zone);
     let mut controller = controller(&world);
     let is_alive = |id: &str| id[1..].parse::<usize>().unwrap() >= 4;

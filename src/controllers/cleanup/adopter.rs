@@ -14,8 +14,8 @@ use crate::Providers;
 const NAME: &str = "adopter";
 /// Interval between provider listings in adopt mode.
 const PERIOD: Duration = Duration::from_secs(10);
-/// The pass interval outside adopt mode. It can be long because adopt mode never starts in the
-/// middle of a session.
+/// How often the controller runs outside adopt mode. The interval can be long because adopt mode
+/// never starts in the middle of a leader session.
 const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
 /// The controller that runs after a restore. It lists each provider's machines with this cluster's
@@ -92,7 +92,7 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
     if instance_id.is_empty() || pool.is_empty() {
         let keys = (labels::INSTANCE, labels::POOL);
         return needs_attention(format!(
-            "it has this cluster's label but is missing label {} or {}",
+            "the machine has this cluster's label but is missing label {} or {}",
             keys.0, keys.1
         ));
     }
@@ -104,7 +104,8 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
         return match its.as_str() == machine.id {
             true => Step::Nothing,
             false => needs_attention(format!(
-                "it is labeled as instance {instance_id}, whose machine is {its}"
+                "the machine is labeled as instance {instance_id}, but that instance already has \
+                 machine {its}"
             )),
         };
     }
@@ -143,8 +144,8 @@ impl Controller for Adopter {
         if before.adoption().is_none() {
             return report;
         }
-        // The records are read after the listing, so that they include everything an earlier pass
-        // wrote.
+        // The instance records are read after the provider listing, so that they include everything
+        // that earlier runs of this controller wrote.
         let listings = self.list(&before).await;
         let fleet = leader.view().fleet;
         let mut seen = 0_usize;
@@ -152,7 +153,8 @@ impl Controller for Adopter {
             let machines = match machines {
                 Ok(machines) => machines,
                 Err(reason) => {
-                    report.fail(format!("provider {provider} was not listed: {reason}"));
+                    report
+                        .fail(format!("cannot list the machines of provider {provider}: {reason}"));
                     continue;
                 }
             };

@@ -55,7 +55,8 @@ impl<'a> Disposal<'a> {
                 Some(Obstacle::Drain(node.id.clone(), Some(Box::new(drain(node, machine)))))
             }
             SchedulingState::Cordoned => Some(Obstacle::Kept(format!(
-                "its node {} is cordoned; drain or uncordon it to have the machine terminated",
+                "the machine's node {} is cordoned; drain or uncordon the node to have the \
+                 machine terminated",
                 node.id
             ))),
             SchedulingState::Draining(drain) if !drain.drained => {
@@ -78,7 +79,8 @@ fn drain(node: &Node, machine: &Machine) -> Kind {
     Kind::DrainNode(DrainNode {
         node_id: node.id.to_string(),
         reason: format!(
-            "machine {} has this cluster's label but no active instance record, and is terminated after the drain",
+            "machine {} has this cluster's label but no active instance record; it will be \
+             terminated after the drain",
             machine.id
         ),
         ..DrainNode::default()

@@ -43,7 +43,8 @@ pub(crate) struct Findings {
     pub(crate) orphans: Vec<Machine>,
     /// Instances whose machine is listed as terminated or is missing from two listings.
     pub(crate) absent: Vec<Absence>,
-    /// A message, if so many machines are missing that acting on them is postponed.
+    /// A warning that is set if so many machines are missing that failing their instances is
+    /// postponed.
     pub(crate) mass_absence: Option<String>,
 }
 
@@ -213,8 +214,8 @@ impl ListingHistory {
         }
         let mass = (is_mass && too_soon).then(|| {
             format!(
-                "its listing lacks {} of {expected} machines: waiting {} s before treating them \
-                 as gone",
+                "the provider's machine list is missing {} of {expected} machines: waiting {} s \
+                 before treating them as gone",
                 missing.len(),
                 window.as_secs()
             )

@@ -32,10 +32,11 @@ use crate::{
 const NAME: &str = "orphans";
 /// How often the controller checks whether a listing is due.
 const PERIOD: Duration = Duration::from_secs(5);
-/// How long one pass waits for listings. The next pass handles listings that finish later.
+/// How long one run of the controller waits for provider listings. The next run handles listings
+/// that finish later.
 pub(super) const PASS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Delay before relisting a provider whose listing showed a mismatch. Two listings must be more
-/// than 60 s apart to confirm one.
+/// Delay before relisting a provider whose listing did not match the instance records. A second
+/// listing confirms a mismatch only if it comes more than 60 s after the first.
 const RELIST_DELAY: Duration = Duration::from_secs(65);
 /// Maximum number of retained orphans that `navarch status` lists by name.
 const MAX_NAMED: usize = 3;
@@ -50,7 +51,7 @@ pub(crate) struct Orphans {
     unresolved_launches: UnresolvedLaunches,
     pub(super) missing_instances: MissingInstances,
     schedulers: Schedulers,
-    /// In-flight listings, which may outlive the pass that started them.
+    /// In-flight provider listings, which may outlive the controller run that started them.
     under_way: FuturesUnordered<BoxFuture<'static, Listed>>,
     listing_providers: BTreeSet<String>,
     /// The sweep state of each provider in this session.
@@ -84,7 +85,7 @@ impl SweepState {
         let (why, step) = match obstacle {
             Obstacle::Kept(why) => (why, None),
             Obstacle::Drain(node, step) => {
-                let why = format!("its node {node} is draining");
+                let why = format!("the machine's node {node} is draining");
                 self.draining.push(node);
                 (why, step.map(|step| *step))
             }
@@ -151,7 +152,10 @@ impl Orphans {
                 }
                 Err(reason) => {
                     known.next = Some(now + interval(fleet));
-                    report.summary = format!("{} is not searched: {reason}", spec.name);
+                    report.summary = format!(
+                        "cannot search provider {} for orphaned machines: {reason}",
+                        spec.name
+                    );
                 }
             }
         }
@@ -177,7 +181,7 @@ impl Orphans {
                 // keep a breaker open.
                 self.missing_instances.listed(&name, std::iter::empty());
                 known.next = Some(now + interval(&fleet));
-                report.fail(format!("{name} cannot be listed: {error}"));
+                report.fail(format!("cannot list the machines of provider {name}: {error}"));
                 return;
             }
         };
@@ -310,7 +314,8 @@ fn unanswered(instance: &Instance) -> Kind {
         instance_id: instance.id.as_str().to_owned(),
         kind: FailureKind::LaunchTimeout.into(),
         reason: format!(
-            "provider {} has not confirmed the launch, and two of its listings do not show the machine",
+            "provider {} has not confirmed the launch, and the machine was missing from its \
+             machine list twice",
             instance.provider
         ),
         instance_revision: instance.revision.0,

@@ -71,7 +71,7 @@ async fn renaming_a_provider_terminates_nothing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_of_observe_mode_provider_is_not_terminated_by_another() {
+async fn orphan_machine_of_read_only_provider_is_not_terminated_via_another_provider() {
     let mut spec = spec(vec![pool("a", 0, 5)]);
     spec.providers[1].options.insert("mode".to_owned(), "observe".to_owned());
     let world = TestFleet::with_spec(spec);
@@ -97,7 +97,7 @@ async fn orphan_is_found_even_if_another_cloud_uses_same_machine_id() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_with_a_node_is_drained_before_termination() {
+async fn orphan_machine_with_a_registered_node_is_drained_before_termination() {
     // Instance `i1` has a closed record, and `i9` has no record.
     for instance_id in ["i1", "i9"] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
@@ -115,7 +115,7 @@ async fn orphan_with_a_node_is_drained_before_termination() {
         let summary = world.reconcile(&mut controller).summary;
         assert_eq!(
             summary,
-            "orphaned machine stray is not terminated yet: its node stray is draining"
+            "orphaned machine stray is not terminated yet: the machine's node stray is draining"
         );
         world.accept(Kind::FinishDrain(FinishDrain {
             node_id: "stray".to_owned(),
@@ -137,7 +137,7 @@ async fn orphan_with_a_node_is_drained_before_termination() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_is_kept_while_pool_is_paused_or_node_is_cordoned() {
+async fn orphan_machine_is_kept_while_its_pool_is_paused_or_its_node_is_cordoned() {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
     let cordon = CordonNode { node_id: "stray".to_owned(), ..CordonNode::default() };
     for (step, expected) in

@@ -57,7 +57,7 @@ pub(super) fn terminating(world: &TestFleet) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphans_of_this_cluster_are_terminated_after_two_listings() {
+async fn orphan_machines_of_this_cluster_are_terminated_after_appearing_in_two_provider_listings() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.running("i1", "a");
     let mine = (labels::CLUSTER, MINE);
@@ -108,7 +108,7 @@ async fn report_only_mode_does_not_terminate_orphans() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn listed_machines_resolve_pending_and_closed_launch_requests() {
+async fn provider_listing_matches_machines_to_pending_and_already_terminated_instances() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.order("open", "a");
     world.launched("closed", "a");
@@ -154,7 +154,7 @@ fn failed(world: &TestFleet) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn instance_fails_when_unlisted_not_found_and_silent() {
+async fn instance_fails_when_provider_cannot_find_its_machine_and_heartbeats_stop() {
     let world = silent(10).await;
     world.cloud().list_from_now(all_but(&world, 10, &[3]));
     world.cloud().script_lookups([Some(MachineState::Running), None, None]);
@@ -173,7 +173,7 @@ async fn instance_fails_when_unlisted_not_found_and_silent() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_blocks_failing_vanished_instances_during_mass_outage() {
+async fn instances_missing_at_provider_are_not_marked_failed_during_a_mass_outage() {
     let world = silent(10).await;
     world.cloud().list_from_now(all_but(&world, 10, &[0, 1, 2, 3, 4]));
     world.cloud().script_lookups([None; 50]);
@@ -187,7 +187,7 @@ async fn breaker_blocks_failing_vanished_instances_during_mass_outage() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn unlisted_instance_that_sends_heartbeats_is_not_failed() {
+async fn instance_missing_from_provider_listing_is_not_marked_failed_while_it_sends_heartbeats() {
     let world = silent(10).await;
     world.cloud().list_from_now(all_but(&world, 10, &[3]));
     world.cloud().script_lookups([None, None, None]);
@@ -203,7 +203,7 @@ async fn unlisted_instance_that_sends_heartbeats_is_not_failed() {
 
 /// An empty listing during a provider outage must not cause the whole fleet to be replaced.
 #[tokio::test(flavor = "current_thread")]
-async fn mass_absence_from_listing_is_treated_as_provider_outage() {
+async fn many_machines_missing_from_provider_listing_are_treated_as_provider_outage() {
     let world = silent(10).await;
     world.cloud().script_lookups([None; 50]);
     let mut controller = orphans(&world);
@@ -218,8 +218,8 @@ async fn mass_absence_from_listing_is_treated_as_provider_outage() {
     assert_eq!(failed(&world).len(), 1, "at most a tenth of the pool after one listing");
 }
 
-/// If all machines are gone, no heartbeat can close the breaker, so the breaker must not block this
-/// forever.
+/// If all machines are gone, no heartbeat can close the breaker, so the breaker must not keep the
+/// instances from being marked as failed forever.
 #[tokio::test(flavor = "current_thread")]
 async fn instances_eventually_fail_when_all_machines_are_gone() {
     for (ended, passes, expected) in [(false, 8, 0), (false, 12, 3), (true, 0, 3)] {
@@ -235,7 +235,7 @@ async fn instances_eventually_fail_when_all_machines_are_gone() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn removed_provider_is_no_longer_listed() {
+async fn removed_provider_is_no_longer_polled_for_machines() {
     let world = TestFleet::new(Vec::new());
     let mut controller = orphans(&world);
     world.reconcile(&mut controller);
@@ -286,7 +286,7 @@ async fn unconfirmed_launch_at_non_idempotent_provider_times_out() {
 
 /// Old replicas that come back after a restore must not terminate the restored group's machines.
 #[tokio::test(flavor = "current_thread")]
-async fn old_group_is_superseded_when_it_lists_machine_of_restored_group() {
+async fn control_plane_stops_launching_if_it_finds_a_machine_launched_by_its_restored_copy() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level: 1 }));
     let newer = [(labels::CLUSTER, MINE), (labels::RESTORED, "1700000000000")];

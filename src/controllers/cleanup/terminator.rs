@@ -25,7 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// terminated. A single such response may be spurious, and a machine wrongly recorded as terminated
 /// is billed forever. The value matches the minimum gap between two listings in the orphan sweep.
 const MISSING_FOR: Duration = Duration::from_secs(60);
-/// How long one pass waits for responses. The next pass handles later ones.
+/// How long one run of the controller waits for provider responses. The next run handles responses
+/// that arrive later.
 const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The controller that terminates the machines of failed and terminating instances, and retries
@@ -73,7 +74,7 @@ impl Terminator {
             let attempts = &self.attempts;
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 let requested = attempts.get(instance.id.as_str()).map(|attempt| attempt.requested);
-                // A previous leader may already have sent the request.
+                // A previous leader may already have sent the termination request.
                 let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
                 let requested = requested.unwrap_or(since.as_ms() <= leader.now_ms());
                 terminate_and_check(leader.clone(), provider, instance, requested)
@@ -126,7 +127,7 @@ impl Terminator {
                 missing_since.is_some_and(|at| now.since(at) >= MISSING_FOR).then_some(0)
             }
             Err(error) => {
-                report.fail(format!("terminating {id}: {error}"));
+                report.fail(format!("cannot terminate instance {id}: {error}"));
                 None
             }
         };

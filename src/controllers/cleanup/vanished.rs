@@ -66,7 +66,8 @@ impl Orphans {
         }
         if stopped > 0 {
             report.summary = format!(
-                "{stopped} machines of {name} are gone, and breakers stop their replacement"
+                "{stopped} machines are missing from provider {name}, but will not be replaced \
+                 while a circuit breaker is open or about to open"
             );
         }
         let _ = leader.apply_steps(steps, report).await;
@@ -92,7 +93,8 @@ fn gone(instance: &Instance, is_certain: bool, ended: Option<&Machine>) -> Kind 
         format!("provider {provider} reports that machine {machine} was terminated")
     } else {
         format!(
-            "provider {provider} no longer has its machine {machine}: two listings lack it, and it is not found by its id"
+            "provider {provider} no longer has machine {machine}: it was missing from the \
+             machine list twice, and a lookup by ID did not find it"
         )
     };
     let kind = if is_certain { FailureKind::Ended } else { FailureKind::Vanished };

@@ -13,9 +13,9 @@ use navarch_host::{Clock, Instant};
 
 use crate::cloud::rate_limited_provider::RateLimitedProvider;
 
-/// In-flight provider calls, at most one per instance. Calls outlive the pass that started them and
-/// are cancelled when the session closes. Each provider has a separate concurrency limit, so a hung
-/// provider does not block the others.
+/// In-flight provider calls, at most one per instance. A call outlives the controller run that
+/// started it, and is canceled when the leader session closes. Each provider has a separate
+/// concurrency limit, so a hung provider does not block the others.
 pub(crate) struct InFlightCalls<T> {
     under_way: FuturesUnordered<BoxFuture<'static, (Arc<Instance>, T)>>,
     instances: BTreeSet<InstanceId>,

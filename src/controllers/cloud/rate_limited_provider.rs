@@ -45,7 +45,8 @@ struct Bucket {
     step: Duration,
     /// The burst size, expressed as time at the steady rate.
     burst: Duration,
-    /// The time at which all reserved calls would have been made at the steady rate.
+    /// The time by which all reserved calls would be complete if they were spaced at the steady
+    /// rate.
     paid_until: Instant,
     /// The end of the pause that the provider requested.
     closed_until: Instant,
@@ -124,8 +125,9 @@ impl RateLimitedProvider {
         self.acquire().await
     }
 
-    /// Waits for a slot in `bucket`. A caller whose slot falls into a provider-requested pause
-    /// reserves a new one, so that waiting callers do not all call together when the pause ends.
+    /// Waits for a time slot in the rate limiter `bucket`. If the slot falls within a pause that
+    /// the provider requested, the caller reserves a new slot, so that waiting calls are not all
+    /// sent together when the pause ends.
     async fn wait(&self, bucket: &Mutex<Bucket>) {
         loop {
             let at = reserve(bucket, self.clock.now());
@@ -219,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn launches_queued_during_a_pause_stay_rate_limited_after_it() {
+    async fn launches_queued_while_provider_calls_are_paused_stay_rate_limited_after_the_pause() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let cloud: Arc<dyn Provider> = Arc::new(ScriptedCloud::new(clock.clone()));

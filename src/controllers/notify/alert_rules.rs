@@ -90,7 +90,10 @@ fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condi
         is_alarming.then(|| Condition {
             key: format!("breaker/{key}"),
             subject,
-            text: format!("nothing is replaced in {key}: {}", breaker.reason(now)),
+            text: format!(
+                "the circuit breaker of {key} is open, so failed nodes are not being replaced: {}",
+                breaker.reason(now)
+            ),
             lasting: OPEN_FOR,
         })
     })

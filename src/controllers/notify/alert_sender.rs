@@ -37,7 +37,7 @@ impl AlertSender {
             self.built = Some((spec.clone(), (self.build)(spec)?));
         }
         let built = self.built.as_ref().map(|(_, webhook)| webhook);
-        built.ok_or_else(|| NotifyError::Failed("there is no webhook".to_owned()))
+        built.ok_or_else(|| NotifyError::Failed("no notification webhook is available".to_owned()))
     }
 
     fn message(&self, alert: &Alert) -> AlertMessage {

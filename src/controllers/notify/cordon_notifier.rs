@@ -23,10 +23,11 @@ const NAME: &str = "announcer";
 const MAX_IN_FLIGHT: usize = 64;
 /// Maximum number of attempts per notification, which take about a minute in total.
 const ATTEMPTS: u32 = 7;
-/// How far before its session a new leader looks for events that its predecessor may not have
-/// delivered, in milliseconds. The value matches the retry period.
+/// How many milliseconds before the start of its session a new leader looks for events that the
+/// previous leader may not have delivered. The value matches the retry period.
 const LOOK_BACK_MS: u64 = 60_000;
-/// How long one pass waits for responses. The next pass handles later ones.
+/// How long one run of the controller waits for the workload system to respond. The next run
+/// handles responses that arrive later.
 const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The controller that notifies the workload system of cordons and uncordons. Delivery is best
@@ -34,7 +35,8 @@ const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 /// the latest change per node is sent.
 pub(crate) struct CordonNotifier {
     notifiers: Arc<Notifiers>,
-    /// The index of the last event read, or `None` before the session's first pass.
+    /// The index of the last event read, or `None` before the controller's first run in this leader
+    /// session.
     read_to: Option<u64>,
     /// The pending notification for each node.
     waiting: BTreeMap<String, Arc<Announcement>>,
@@ -149,7 +151,7 @@ impl CordonNotifier {
         if let Some(error) = error {
             let next = if again { "will be retried" } else { "was dropped" };
             let what = announcement.kind.name();
-            report.fail(format!("the {what} notice for node {node_id} {next}: {error}"));
+            report.fail(format!("the {what} notification for node {node_id} {next}: {error}"));
         }
     }
 }

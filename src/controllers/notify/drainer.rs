@@ -27,8 +27,8 @@ const NAME: &str = "drainer";
 const MAX_IN_FLIGHT: usize = 64;
 /// Interval between status queries for a node that is still draining.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// How long one pass waits for responses. The next pass handles later responses and also picks up
-/// new drains.
+/// How long one run of the controller waits for the workload system to respond. The next run
+/// handles responses that arrive later, and also picks up new drains.
 const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The controller that completes the drains of nodes without a scheduler integration (see
@@ -144,16 +144,16 @@ fn plan(fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
 fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static str> {
     let drain = under_way(node).filter(|_| workloads != Workloads::Scheduler)?;
     if node.is_lost() {
-        return Some("the node is lost: nothing to wait for");
+        return Some("the node is lost, so the drain has nothing to wait for");
     }
     if workloads == Workloads::Unconfigured {
-        return Some("no workload system is configured: nothing to wait for");
+        return Some("no workload system is configured, so the drain has nothing to wait for");
     }
     let passed = drain.deadline.map(LogTime::as_ms).is_some_and(|deadline| deadline <= now_ms);
     let why = if drain.accepted {
         "the drain's deadline passed"
     } else {
-        "the drain's deadline passed before the workload system took notice"
+        "the drain's deadline passed before the workload system accepted the drain"
     };
     passed.then_some(why)
 }
@@ -241,8 +241,8 @@ impl Controller for Drainer {
         let clock = leader.store().clock().clone();
         let until = clock.now() + PASS_TIMEOUT;
         let mut due = self.due(&fleet, clock.now());
-        // Calls start before drains are finished, so that a drain whose deadline has already passed
-        // is still notified.
+        // The workload system is called before drains are marked as finished, so that it is
+        // notified even of a drain whose deadline has already passed.
         self.begin(leader, &fleet, &mut due);
         let _ = leader.apply_steps(plan(&fleet, leader.now_ms()), &mut report).await;
         while let Some((_, (node, answer))) = self.calls.next(&clock, until).await {

@@ -46,11 +46,12 @@ fn state(world: &TestFleet) -> (String, bool, String) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_finishes_immediately_without_workload_system() {
+async fn drain_finishes_immediately_when_no_workload_scheduler_is_configured() {
     let world = world("noop");
     assert_eq!(finished(&world), None);
     drain(&world, 0);
-    let reason = "maintenance; no workload system is configured: nothing to wait for";
+    let reason =
+        "maintenance; no workload system is configured, so the drain has nothing to wait for";
     assert_eq!(finished(&world).as_deref(), Some(reason));
     assert_eq!(world.reconcile(&mut world.drainer()).steps, 1);
     assert_eq!(world.node("m-i1").administrative.to_string(), "drained");
@@ -65,7 +66,8 @@ async fn unacknowledged_drain_finishes_at_its_deadline() {
     world.advance(3_599).await;
     assert_eq!(finished(&world), None);
     world.advance(1).await;
-    let reason = "maintenance; the drain's deadline passed before the workload system took notice";
+    let reason =
+        "maintenance; the drain's deadline passed before the workload system accepted the drain";
     assert_eq!(finished(&world).as_deref(), Some(reason));
     world.reconcile(&mut world.drainer());
     // A drain without a deadline waits indefinitely, and a later drain request can set a deadline.
@@ -112,7 +114,7 @@ async fn removing_the_notifier_finishes_pending_drains() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn workload_system_is_notified_and_polled_until_drained() {
+async fn workload_scheduler_is_notified_of_a_drain_and_polled_until_the_node_is_drained() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);
@@ -145,7 +147,7 @@ async fn refused_drain_is_rolled_back() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn stale_refusal_does_not_cancel_newer_drain() {
+async fn late_refusal_of_an_earlier_drain_does_not_cancel_a_newer_drain() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);
@@ -183,12 +185,13 @@ async fn failed_drain_notification_is_retried_until_deadline() {
     for (pause, nominal) in pauses.iter().zip([1, 2, 4, 8, 16, 32]) {
         assert!((nominal..=nominal * 5 / 4 + 1).contains(pause), "{pauses:?}");
     }
-    let reason = "maintenance; the drain's deadline passed before the workload system took notice";
+    let reason =
+        "maintenance; the drain's deadline passed before the workload system accepted the drain";
     assert_eq!(state(&world), ("drained".to_owned(), false, reason.to_owned()));
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn forced_drain_is_still_notified() {
+async fn forced_drain_still_sends_a_drain_notification() {
     let world = world("webhook");
     drain(&world, world.now_ms());
     let report = world.reconcile(&mut world.drainer());
@@ -210,7 +213,7 @@ async fn hung_drain_notification_does_not_block_other_nodes() {
     world.workloads.answer([Answer::Late(Duration::from_secs(20))]);
     drain(&world, 0);
     drain_node(&world, "m-i2", 0);
-    // The clock advances while the pass waits for the first node's response.
+    // The clock advances while the drainer waits for the response about the first node.
     let passes = async {
         for _ in 0..25 {
             drainer.reconcile(&leader).await;
@@ -249,7 +252,7 @@ async fn leader_without_confirmed_lease_sends_no_drain_notification() {
     let leader = world.leader(NAME);
     leader.end();
     let report = drainer.reconcile(&leader).await;
-    assert!(report.last_error.contains("not acting"), "{report:?}");
+    assert!(report.last_error.contains("so the action was skipped"), "{report:?}");
     assert_eq!(world.workloads.take_calls(), [""; 0]);
 }
 

@@ -32,8 +32,9 @@ impl<L> BusyKeys<L> {
     }
 }
 
-/// In-flight notification calls, at most one per key. Calls outlive the pass that started them, so
-/// a hung call does not block other keys. They are cancelled when the session closes.
+/// In-flight notification calls, at most one per key. A call outlives the controller run that
+/// started it, so a hung call does not block other keys. Calls are canceled when the leader session
+/// closes.
 pub(crate) struct KeyedCalls<L, T> {
     under_way: FuturesUnordered<BoxFuture<'static, (L, T)>>,
     busy_keys: BusyKeys<L>,

@@ -17,7 +17,8 @@ use crate::{
 };
 
 const NAME: &str = "observation";
-/// How long one pass waits for responses. The next pass handles later ones.
+/// How long one run of the controller waits for observers to respond. The next run handles
+/// responses that arrive later.
 const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Number of irrelevant events after which the delivery cursor is saved anyway, so that they are
 /// not scanned again.

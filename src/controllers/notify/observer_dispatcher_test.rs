@@ -129,7 +129,7 @@ async fn each_health_transition_is_delivered_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn stale_and_failed_instances_use_separate_callbacks() {
+async fn observers_get_separate_callbacks_for_registration_timeouts_and_launch_failures() {
     let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
     let mut dispatcher = of(&world, &recorder);
     world.launched("i3", "a");
@@ -141,9 +141,10 @@ async fn stale_and_failed_instances_use_separate_callbacks() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resumes_delivery_from_saved_cursor() {
+async fn new_leader_resumes_event_delivery_from_saved_cursor() {
     let (mut world, recorder) = (world(), Arc::<RecordingObserver>::default());
-    // The first session delivers nothing, but saves the cursor that the second one starts from.
+    // The first leader session delivers no events, but saves the delivery cursor that the second
+    // session starts from.
     world.reconcile(&mut of(&world, &recorder));
     world.report("m-i1", HEALTHY, UNKNOWN);
     world.new_session();
@@ -201,7 +202,7 @@ async fn observer_panic_skips_event_without_affecting_other_observers() {
 
 /// Replicas of older builds cannot read the cursor entry, so it is written only when needed.
 #[tokio::test(flavor = "current_thread")]
-async fn cursor_is_not_saved_without_observers() {
+async fn event_delivery_cursor_is_not_saved_when_no_observers_are_configured() {
     let world = world();
     let mut dispatcher =
         ObserverDispatcher::new(Observers::default(), Arc::clone(&world.notifiers));

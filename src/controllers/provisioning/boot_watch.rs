@@ -14,7 +14,8 @@ use crate::{
     notify::keyed_calls::{BusyKeys, KeyedCalls},
 };
 
-/// How long one pass waits for providers. The next pass handles later responses.
+/// How long one run of the controller waits for providers to respond. The next run handles
+/// responses that arrive later.
 const PASS_WAIT: Duration = Duration::from_secs(2);
 /// Maximum number of machines that one poll reads by ID. With more, the poll lists the provider,
 /// which uses less of the rate limit.
@@ -26,10 +27,10 @@ pub(super) enum Boot {
     /// No poll has succeeded. Contains the last error, or is empty.
     Unknown(String),
     Booting,
-    /// The machine was first seen running at this log time, in milliseconds.
+    /// The machine was first seen running at this time on the replicated clock, in milliseconds.
     Running(u64),
-    /// Every poll since this log time has found the machine missing, terminating or terminated. A
-    /// single such response may be spurious.
+    /// Every poll since this time on the replicated clock has found the machine missing,
+    /// terminating or terminated. A single such response may be spurious.
     Gone(u64),
 }
 
@@ -40,7 +41,7 @@ type Reading = (InstanceId, Result<Option<MachineState>, String>);
 pub(super) struct BootWatch {
     providers: Arc<Providers>,
     calls: KeyedCalls<ProviderName, Vec<Reading>>,
-    /// The log time at which each provider was last polled, in milliseconds.
+    /// When each provider was last polled, in milliseconds on the replicated clock.
     polled_ms: BTreeMap<ProviderName, u64>,
     boots: BTreeMap<InstanceId, Boot>,
 }
@@ -57,8 +58,8 @@ impl BootWatch {
         recorded.or_else(polled).unwrap_or(Boot::Unknown(String::new()))
     }
 
-    /// Returns the log time at which [`poll`](Self::poll) must run next, or `None` if no machine is
-    /// booting.
+    /// Returns the time on the replicated clock at which [`poll`](Self::poll) must run next, or
+    /// `None` if no machine is booting.
     pub(super) fn next_poll_ms(&self, fleet: &FleetState) -> Option<u64> {
         if self.calls.count() > 0 {
             return Some(0);
@@ -120,8 +121,8 @@ impl BootWatch {
     }
 }
 
-/// Returns the boot polling period. It delays the start of the registration timeout, so it is
-/// capped at a tenth of that timeout.
+/// Returns the interval between polls of a booting machine. The registration timeout starts only
+/// when a poll finds the machine running, so the interval is capped at a tenth of that timeout.
 fn poll_period_ms(fleet: &FleetState) -> u64 {
     let settings = fleet.settings();
     settings.stale_check_interval_ms.min(settings.registration_timeout_ms / 10).max(1_000)

@@ -3,7 +3,7 @@ use navarch_proto::fleet::PoolSpec;
 use navarch_scaling::LaunchHold;
 
 /// If the pool's cost budget is spent and blocks growth, returns how many replacement launches are
-/// still allowed and the hold reason.
+/// still allowed and the reason why other launches are on hold.
 pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<(u32, LaunchHold)> {
     let budget = spec.budget.as_ref().filter(|budget| budget.hold)?;
     let spent = fleet.spent_this_month(&spec.name, now);
@@ -34,7 +34,7 @@ mod tests {
     };
 
     #[tokio::test(flavor = "current_thread")]
-    async fn spent_cost_budget_allows_only_replacement_launches() {
+    async fn exhausted_cost_budget_allows_only_replacement_launches() {
         for is_old in [false, true] {
             let world = TestFleet::new(vec![pool("a", 0, 10)]);
             let scale = |target| {

@@ -14,7 +14,7 @@ pub(super) struct LaunchAttempt {
     pub(super) sent: SentLaunches,
     pub(super) instance: Arc<Instance>,
     /// The time since which an earlier attempt by any leader may have launched a machine. `None` if
-    /// no attempt can have.
+    /// it is certain that no attempt launched a machine.
     pub(super) in_doubt_since: Option<LogTime>,
 }
 
@@ -69,8 +69,9 @@ impl LaunchAttempt {
         is_needed(&self.leader.view().fleet, &self.instance, &self.sent)
     }
 
-    /// Checks by listing whether an earlier attempt launched a machine despite this refusal. That
-    /// machine may even have caused the refusal by exhausting a quota.
+    /// After the provider refuses a launch request, lists the provider's machines to check whether
+    /// an earlier attempt launched a machine. That machine may even have caused the refusal by
+    /// exhausting a quota.
     async fn verify_refusal(
         &self,
         provider: &RateLimitedProvider,
@@ -83,7 +84,8 @@ impl LaunchAttempt {
             .record_retry_after(provider.acquire().await.list((labels::INSTANCE, id)).await);
         let machines = listed.map_err(|error| {
             ProviderError::Ambiguous(format!(
-                "{refusal}; an earlier attempt may have launched a machine, and listing failed: {error}"
+                "{refusal}; an earlier attempt may have launched a machine, and listing the \
+                 provider's machines to check failed: {error}"
             ))
         })?;
         let is_ours = |one: &Machine| one.labels.get(labels::INSTANCE).is_some_and(|it| it == id);

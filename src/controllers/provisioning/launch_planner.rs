@@ -65,7 +65,8 @@ impl<'a> LaunchPlanner<'a> {
         Self { fleet, providers, now, launch_errors: BTreeMap::new() }
     }
 
-    /// Adds the provider errors of unconfirmed launch requests, for use as hold reasons.
+    /// Adds the provider errors of unconfirmed launch requests, which are used to explain why a
+    /// pool's launches are on hold.
     pub(crate) fn with_launch_errors(
         self,
         launch_errors: BTreeMap<&'a str, &'a LaunchHold>,
@@ -130,8 +131,8 @@ impl LaunchPlanner<'_> {
             user_data,
         };
         let market = match location.provider.market.as_str() {
-            // A spot entry can also launch on-demand instances, whose requests must not name the
-            // spot market.
+            // A provider entry that is configured for spot instances can also launch on-demand
+            // instances, whose requests must not name the spot market.
             "spot" if !is_spot(&location.instance_type) => String::new(),
             market => market.to_owned(),
         };
@@ -227,8 +228,8 @@ impl LaunchPlanner<'_> {
     fn backs_off(&self, location: &Placement<'_>) -> bool {
         // An invalid provider name is reported later, when the launch request is rejected.
         let Some(key) = location.backoff_key() else { return false };
-        // `self.now` is used because the state's log time does not advance while nothing is
-        // proposed.
+        // `self.now` is used because the time in the fleet state advances only when a Raft log
+        // entry is applied.
         self.fleet.backoff(&key).is_some_and(|backoff| backoff.until > self.now)
     }
 
@@ -296,7 +297,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hold_that_quotes_a_provider_error_has_the_label_of_that_error() {
+    fn launches_blocked_by_a_provider_error_are_labeled_with_the_error_kind() {
         let text = || "x".to_owned();
         let retry_after = Duration::from_secs(5);
         for (error, expected) in [

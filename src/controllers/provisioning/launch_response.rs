@@ -53,7 +53,7 @@ pub(crate) fn record_launch(
 }
 
 /// Returns the proposal that records that an instance's machine is running. Below feature level 2,
-/// only the leader keeps this in memory.
+/// the boot is not replicated and is kept only in the leader's memory.
 pub(super) fn record_boot(fleet: &FleetState, instance: &Instance) -> Option<Kind> {
     let instance_id = instance.id.to_string();
     (fleet.level() >= 2).then_some(Kind::RecordBoot(RecordBoot { instance_id }))

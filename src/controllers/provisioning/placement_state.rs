@@ -10,15 +10,17 @@ use navarch_provider::drift::{is_spot, is_zone_of, lacks_zone};
 /// backoff.
 const REFUSED_FOR_MS: u64 = 1_800_000;
 
-/// The placement inputs for a pool's next launch. Updated after each launch that a pass plans.
+/// The inputs for choosing the location of a pool's next launch. They are updated after each
+/// planned launch.
 pub(crate) struct PlacementState<'a> {
-    /// The total number of the pool's launch requests, including those of this pass.
+    /// The total number of the pool's launch requests, including those planned in the current
+    /// controller run.
     pub(super) count: u64,
     zones: Vec<Zone<'a>>,
     /// The number of on-demand instances per provider, including pending launches.
     on_demand: BTreeMap<String, u32>,
-    /// The locations in which this pass makes a single trial launch, because earlier machines there
-    /// never became ready.
+    /// The locations in which the current controller run launches only one trial machine, because
+    /// earlier machines there never became ready.
     pub(super) tried: Vec<LaunchPlace>,
 }
 
@@ -36,7 +38,7 @@ struct Zone<'a> {
 }
 
 impl<'a> PlacementState<'a> {
-    /// Builds the pool's placement state at the start of a pass.
+    /// Builds the pool's placement state before any new launch is planned.
     pub(crate) fn first(fleet: &FleetState, pool: &'a PoolSpec, now: LogTime) -> Self {
         let count = fleet.pool(&pool.name).map_or(0, |pool| pool.choices);
         let never = LogTime::default();

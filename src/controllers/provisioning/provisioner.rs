@@ -34,8 +34,8 @@ use crate::{
 };
 
 const NAME: &str = "provisioner";
-/// How long one pass waits for responses. The next pass handles later responses and also plans new
-/// launches.
+/// How long one run of the provisioner waits for provider responses. The next run handles responses
+/// that arrive later, and also plans new launches.
 const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Retry delay for a launch request that could not be sent.
 const UNSENT_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -99,8 +99,8 @@ impl Provisioner {
         if planted::is(Bug::BuyBeforeIntent) {
             launch_uncommitted(&self.providers, leader, &steps).await;
         }
-        // A proposal with an unknown outcome is resolved before the next pass plans, so errors can
-        // be ignored here.
+        // Errors can be ignored here, because a proposal with an unknown outcome is resolved before
+        // the provisioner plans again.
         let _ = leader.apply_steps_concurrently(steps, report).await;
     }
 
@@ -229,7 +229,7 @@ impl Provisioner {
         error: &ProviderError,
     ) -> RetryAdvice {
         let in_doubt = self.unresolved_launches.since(&leader.view().fleet, instance).is_some();
-        // One retry covers a provider that is only restarting.
+        // The request is retried once, in case the provider's API is only restarting.
         let is_brief = matches!(error, ProviderError::Unreachable(_))
             && self.retries.attempts(&instance.id) == 0;
         if refuses(error) && !in_doubt && !is_brief {
@@ -239,8 +239,8 @@ impl Provisioner {
         }
     }
 
-    /// Remembers a launch request's repeated error, so that it can be shown in the pool's hold
-    /// reason.
+    /// Remembers a launch request's repeated error, so that the pool's status can show why launches
+    /// are on hold.
     fn record_error(&mut self, instance: &Instance, attempts: u32, error: &ProviderError) {
         if attempts > 1 {
             let hold = LaunchHold::Unconfirmed {
@@ -284,8 +284,8 @@ impl Controller for Provisioner {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        // Launch retries and pool holds have separate timers. The short period only checks whether
-        // one is due.
+        // Launch retries and suspended pools have separate timers. The controller runs at the short
+        // interval only to check whether a timer has expired.
         let waits = fleet.instance_count_in_state(InstanceState::Provisioning) > 0
             || shortage::is_any(fleet);
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }

@@ -35,7 +35,7 @@ fn spawn(world: &TestFleet) -> tokio::task::JoinHandle<()> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn no_launch_request_is_sent_after_scale_down_or_pause() {
+async fn queued_launch_requests_are_not_sent_after_scale_down_or_pause() {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
     // Requests queue either at the concurrency limit or at the rate limit, so both are tested.
     for (concurrent, per_second) in [(4, 1_000), (32, 4)] {
@@ -89,7 +89,7 @@ async fn rate_limited_launch_request_is_withdrawn_after_scale_down() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resolves_unneeded_launch_requests_by_listing() {
+async fn new_leader_resolves_unneeded_launch_requests_by_listing_provider_machines() {
     let mut world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.accept(scale(3));
     for id in ["i1", "i2", "i3"] {
@@ -102,7 +102,7 @@ async fn new_leader_resolves_unneeded_launch_requests_by_listing() {
         Provisioner::new(Arc::clone(&world.providers)).with_unresolved_launches(unresolved.clone());
     let mut orphans = Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
         .with_unresolved_launches(unresolved);
-    // The old leader had sent i2, but not i3.
+    // The previous leader had sent the launch request for `i2`, but not the request for `i3`.
     let listed = |id: &str| {
         let labels = [(labels::CLUSTER, "cluster-1"), (labels::INSTANCE, id)];
         let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
@@ -120,7 +120,7 @@ async fn new_leader_resolves_unneeded_launch_requests_by_listing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn launch_refusal_after_ambiguous_attempt_is_verified_by_listing() {
+async fn launch_refused_after_an_attempt_with_unknown_outcome_is_checked_in_provider_listing() {
     for refusal in [ProviderError::Quota, ProviderError::Capacity, ProviderError::Invalid] {
         for (is_listed, expected) in [
             (Some(true), InstanceState::PendingRegistration),
@@ -150,7 +150,7 @@ async fn launch_refusal_after_ambiguous_attempt_is_verified_by_listing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn empty_listing_confirms_launch_refusal_only_after_listing_lag() {
+async fn refused_launch_retry_fails_instance_only_once_provider_listing_has_had_time_to_update() {
     let world = TestFleet::new(vec![pool("a", 1, 1)]);
     world.advance(1).await;
     world.order("i1", "a");

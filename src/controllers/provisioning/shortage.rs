@@ -19,10 +19,11 @@ pub(crate) use crate::provisioning::{
     launch_planner::LaunchPlanner, placement_state::PlacementState,
 };
 
-/// Maximum number of launch requests per pass. The next pass plans the rest.
+/// Maximum number of launch requests per run of the provisioner. The next run plans the rest.
 const LAUNCHES_PER_PASS: usize = 256;
 
-/// Maximum length of a hold reason in bytes, which is below the limit of a pool record.
+/// Maximum length, in bytes, of the message that explains why a pool's launches are on hold. The
+/// value is below the size limit of a pool record.
 const LONGEST_REASON: usize = 500;
 
 /// Plans launch requests for every pool below its target, within its maximum, and updates each
@@ -32,7 +33,8 @@ pub(crate) fn plan(planner: &LaunchPlanner<'_>, mut new_id: impl FnMut() -> Stri
     let Some(spec) = planner.fleet.spec() else { return Vec::new() };
     let short = spec.pools.iter().filter(|pool| missing(planner.fleet, pool) > 0).count();
     let mut open = pending_launches(planner.fleet);
-    // The per-pass limit is split between pools, so that a large pool does not starve the others.
+    // The launch limit for one provisioner run is split between pools, so that a large pool does
+    // not starve the others.
     let share = (LAUNCHES_PER_PASS / short.max(1)).max(1);
     let plan_pool = |pool| {
         let (mut steps, held) = plan_launches(planner, pool, share, &mut open, &mut new_id);
@@ -169,15 +171,16 @@ fn serving(planner: &LaunchPlanner<'_>, spec: &PoolSpec) -> Vec<Kind> {
     failures.iter().filter_map(retry).collect()
 }
 
-/// Returns the proposal that sets or clears a pool's hold reason, if the reason has changed.
+/// Returns the proposal that sets or clears the reason why a pool's launches are on hold, if the
+/// reason has changed.
 fn hold(fleet: &FleetState, pool: &PoolSpec, reason: Option<LaunchHold>) -> Option<Kind> {
     let reason = truncate_reason(reason.map(|reason| reason.to_string()).unwrap_or_default());
     let stored = &fleet.pool(&pool.name)?.held_reason;
     (**stored != *reason).then(|| Kind::HoldPool(HoldPool { pool: pool.name.clone(), reason }))
 }
 
-/// Truncates a reason to fit a pool record. Otherwise it would never equal the stored reason and
-/// would be proposed in every pass.
+/// Truncates a reason to fit a pool record. An untruncated reason would never equal the stored
+/// reason, and would be proposed again on every run of the controller.
 pub(crate) fn truncate_reason(mut reason: String) -> String {
     reason.truncate(reason.floor_char_boundary(LONGEST_REASON));
     reason

@@ -57,7 +57,7 @@ async fn requested_and_booting_instances_count_toward_target() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn launches_never_raise_occupancy_above_max_nodes() {
+async fn launches_never_raise_pool_instance_count_above_max_nodes() {
     let world = TestFleet::new(vec![pool("a", 3, 3)]);
     for id in ["i1", "i2", "i3"] {
         world.running(id, "a");
@@ -82,7 +82,7 @@ async fn launches_never_raise_occupancy_above_max_nodes() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn hold_reason_is_recorded_once_and_then_cleared() {
+async fn reason_for_blocked_launches_is_recorded_once_and_cleared_when_unblocked() {
     let mut held = pool("a", 1, 2);
     held.providers = vec![pool_provider("unknown")];
     let provider = navarch_proto::fleet::ProviderSpec {
@@ -109,7 +109,7 @@ async fn hold_reason_is_recorded_once_and_then_cleared() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn truncated_hold_reason_is_recorded_only_once() {
+async fn truncated_reason_for_blocked_launches_is_recorded_only_once() {
     let regions = (0..100).map(|number| format!("region-{number:04}")).collect();
     let provider = PoolProvider { regions, ..pool_provider("cloud") };
     let mut broad = pool("a", 0, 200);
@@ -131,8 +131,8 @@ async fn truncated_hold_reason_is_recorded_only_once() {
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// The backoff must use the current log time, because the last entry's time does not advance in an
-/// idle fleet.
+/// The backoff must use the current time on the replicated clock, because the time of the last Raft
+/// log entry does not advance in an idle fleet.
 #[tokio::test(flavor = "current_thread")]
 async fn launch_backoff_doubles_after_each_refusal_and_expires() {
     for kind in [FailureKind::Capacity, FailureKind::Quota, FailureKind::Invalid] {
@@ -168,7 +168,7 @@ fn steps_ignoring_pauses(world: &TestFleet) -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn concurrent_refusals_count_as_one_for_backoff() {
+async fn concurrent_launch_refusals_count_as_one_failure_for_backoff() {
     let world = TestFleet::new(vec![pool("a", 5, 9)]);
     for number in 0..5 {
         world.order(&format!("i{number}"), "a");
@@ -212,7 +212,7 @@ async fn refused_launch_falls_back_to_next_region_then_provider() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn per_pass_launch_limit_is_shared_between_pools() {
+async fn launch_limit_per_reconcile_is_shared_between_pools() {
     let world = TestFleet::new(vec![pool("a", 1_000, 1_000), pool("b", 2, 2)]);
     let planned = steps(&world);
     let of = |name: &str| {

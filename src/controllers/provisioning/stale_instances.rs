@@ -19,7 +19,7 @@ use crate::{
 };
 
 const NAME: &str = "stale-instances";
-/// Minimum interval between passes, even if a deadline is nearer.
+/// Minimum interval between runs of the controller, even if a deadline is nearer.
 const SHORTEST_PERIOD_MS: u64 = 1_000;
 
 /// The controller that fails instances whose machine does not boot or whose agent does not
@@ -51,8 +51,8 @@ impl StaleInstances {
         Self { schedulers, ..self }
     }
 
-    /// Returns the log time at which the instance fails, or `None` while its setup, which has
-    /// separate timeouts, is running.
+    /// Returns the time on the replicated clock at which the instance times out. Returns `None`
+    /// while the machine's setup is running, because setup has separate timeouts.
     fn deadline_ms(&self, fleet: &FleetState, instance: &Instance) -> Option<u64> {
         let settings = fleet.settings();
         let (launched_ms, timeout_ms) =
@@ -85,20 +85,26 @@ impl StaleInstances {
         let progress = self.set_ups.progress(&instance.id);
         let reason = match (&progress, self.boot_watch.boot(instance)) {
             (Some(Progress::Done { .. }), _) => {
-                format!("{no_agent} its last set-up command, which should start the agent")
+                format!(
+                    "{no_agent} the machine's last set-up command, which should start the agent"
+                )
             }
-            (_, Boot::Running(_)) => format!("{no_agent} {provider} reporting it as running"),
+            (_, Boot::Running(_)) => {
+                format!("{no_agent} {provider} reporting the machine as running")
+            }
             (_, Boot::Booting) => still_booting(instance, boot_s),
             (_, Boot::Gone(_)) => {
                 format!(
-                    "no agent registered, and {provider} has reported it as gone for {timeout_s} s"
+                    "no agent registered, and {provider} has reported the machine as gone for \
+                     {timeout_s} s"
                 )
             }
             (_, Boot::Unknown(error)) => {
                 let error = if error.is_empty() { error } else { format!(": {error}") };
                 let waited_s = boot_s + timeout_s;
                 format!(
-                    "no agent registered within {waited_s} s of the launch, and its state at {provider} is unknown{error}"
+                    "no agent registered within {waited_s} s of the launch, and the machine's \
+                     state at {provider} is unknown{error}"
                 )
             }
         };
@@ -118,7 +124,8 @@ impl StaleInstances {
         });
         if let Some(node) = namesake.map(|node| &node.id) {
             return Some(format!(
-                "node {node} has its id and sends heartbeats; `navarch explain node {node}` says why they are not joined"
+                "node {node} has the machine's ID and is sending heartbeats; run `navarch \
+                 explain node {node}` to see why it is not linked to the instance"
             ));
         }
         let names = [instance.id.as_str(), machine];
@@ -137,7 +144,9 @@ impl StaleInstances {
             }
             let id = &instance.id;
             match self.in_use(fleet, instance, now_ms) {
-                Some(why) => report.fail(format!("instance {id} has no agent, but is kept: {why}")),
+                Some(why) => report.fail(format!(
+                    "instance {id} has no registered agent, but is not terminated: {why}"
+                )),
                 None => steps.push(Kind::FailInstance(FailInstance {
                     instance_id: id.to_string(),
                     kind: FailureKind::Stale.into(),

@@ -11,13 +11,16 @@ use super::sent_launches::SentLaunches;
 /// Returns proposals that fail the unneeded launch requests that no provider has accepted.
 pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
     let fail = |(request, reason): (&Arc<Instance>, &str)| {
-        // Feature level 0 uses `LaunchTimeout`, because release 0.1.0 does not know `Withdrawn`.
+        // At feature level 0, a withdrawn request is recorded as `LaunchTimeout`, because release
+        // 0.1.0 does not know `Withdrawn`.
         let kind =
             if fleet.level() > 0 { FailureKind::Withdrawn } else { FailureKind::LaunchTimeout };
         Kind::FailInstance(FailInstance {
             instance_id: request.id.to_string(),
             kind: kind.into(),
-            reason: format!("withdrawn before a provider accepted it: {reason}"),
+            reason: format!(
+                "the launch request was withdrawn before a provider accepted it: {reason}"
+            ),
             instance_revision: 0,
             ended_ms: 0,
         })
@@ -53,7 +56,7 @@ fn unneeded_in<'a>(
     pool: &Pool,
     sent: &SentLaunches,
 ) -> Vec<(&'a Arc<Instance>, &'static str)> {
-    const ENOUGH: &str = "the pool has enough without it";
+    const ENOUGH: &str = "the pool has enough instances without this launch request";
     let counts = fleet.pool_counts(pool.name.as_str());
     if counts.provisioning == 0 {
         return Vec::new();
@@ -63,7 +66,7 @@ fn unneeded_in<'a>(
         if pool.paused {
             Some("an operator paused the pool")
         } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
-            Some("its provider is in observe mode")
+            Some("the requested provider is in observe mode, which does not launch machines")
         } else {
             // A withdrawal is final even before it is committed, whatever the pool needs now.
             withdrawn.contains(&request.id).then_some(ENOUGH)

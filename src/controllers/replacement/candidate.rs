@@ -12,8 +12,8 @@ use crate::{
     notify::drain_backoff::DrainBackoff, replacement::repairs, scheduling::lost_nodes::Protection,
 };
 
-/// How long after an unhealthy event verdict a node is replaced, regardless of how many reports it
-/// sent: 10 minutes.
+/// How long after an event (such as an XID error) marks a node unhealthy the node is replaced,
+/// regardless of how many health reports it sent: 10 minutes.
 const EVENT_PATIENCE_MS: u64 = 600_000;
 
 /// A machine that its provider will reclaim within this time is drained immediately. The 65 minutes
@@ -36,8 +36,8 @@ pub(crate) struct ReplacementCandidate<'a> {
     pub(crate) protection: Option<Protection>,
 }
 
-/// Like [`assess`], but excludes a lost machine that still runs work. That work may take weeks, and
-/// the pool must not wait for it.
+/// Like [`assess`], but excludes a lost machine that is still running jobs. The jobs may take
+/// weeks, and the pool's other replacements must not wait for them.
 pub(crate) fn candidate<'a>(
     fleet: &'a FleetState,
     node: &'a Node,
@@ -107,11 +107,12 @@ fn is_just_back(fleet: &FleetState, node: &Node, loss: &Loss, now_ms: u64) -> bo
         .any(|at| at >= loss.at && now_ms < at.plus_ms(timeout_ms).as_ms())
 }
 
-/// Returns whether a latched unhealthy verdict calls for action: after enough unhealthy reports,
-/// after an event verdict has lasted long enough, or when a repair is known.
+/// Returns whether a node that is marked unhealthy should be repaired or replaced: after enough
+/// unhealthy reports, when a verdict caused by an event has lasted long enough, or when a repair
+/// for the fault is known.
 ///
-/// Remediation that has started also continues. Otherwise one healthy report would strand a drained
-/// machine or terminate its replacement. An event with a known repair needs no confirmation,
+/// Remediation that has started also continues. Otherwise one healthy report would leave a drained
+/// machine idle or terminate its replacement. An event with a known repair needs no confirmation,
 /// because the GPU is idle until it is repaired.
 fn is_unhealthy(
     spec: &PoolSpec,

@@ -43,10 +43,12 @@ impl HostRepairs {
                 let (node_id, command_ids) = (node.id.to_string(), vec![command.id.to_string()]);
                 return Some(Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
             }
-            Ok(Restart::NotOffered) => "its provider does not support host repairs".to_owned(),
-            Ok(Restart::NeverExisted) => "its provider has no such machine".to_owned(),
+            Ok(Restart::NotOffered) => {
+                "the node's provider does not support host repairs".to_owned()
+            }
+            Ok(Restart::NeverExisted) => "the node's provider has no such machine".to_owned(),
             Err(error) => {
-                report.fail(format!("reporting the host of {}: {error}", node.id));
+                report.fail(format!("cannot request a host repair for node {}: {error}", node.id));
                 let has_time = leader.now_ms() < command.issued_at.plus_ms(REPORT_FOR_MS).as_ms();
                 if has_time && error.conclusion() != RetryAdvice::Final {
                     return None;
@@ -69,7 +71,7 @@ impl HostRepairs {
         let name = instance.provider.as_str();
         if fleet.provider_spec(name).is_some_and(observes) {
             return Err(ProviderError::Invalid(format!(
-                "{name} is in observe mode: would report the host"
+                "provider {name} is in observe mode, so no host repair was requested"
             )));
         }
         let provider = self.providers.get(&fleet, name).map_err(ProviderError::Unreachable)?;
@@ -121,7 +123,7 @@ fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
         now if now < before => finish(
             command,
             CommandResult::Failed,
-            format!("it returned with {now} of {before} GPUs"),
+            format!("after the host repair, the node has only {now} of its {before} GPUs"),
         ),
         _ => finish(command, CommandResult::Succeeded, String::new()),
     })

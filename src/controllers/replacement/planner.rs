@@ -26,7 +26,7 @@ const AT_ONCE_PERCENT: u32 = 20;
 const PER_HOUR_PERCENT: u32 = 10;
 const HOUR_MS: u64 = 3_600_000;
 
-/// Plans one pass of replacements for all pools, and records why any are on hold.
+/// Plans the next replacement steps for all pools, and records why any replacements are on hold.
 pub(crate) struct ReplacementPlanner<'a, 's, N> {
     pub(crate) planner: &'a LaunchPlanner<'a>,
     pub(crate) breaker_check: &'a BreakerCheck<'s>,
@@ -39,8 +39,8 @@ pub(crate) struct ReplacementPlanner<'a, 's, N> {
 /// A pool's remaining disruption budget.
 struct Budget {
     at_once: usize,
-    /// The remaining concurrent replacements for lost machines. These are already out of service,
-    /// so drains of other machines do not count.
+    /// How many more lost machines may be replaced concurrently. Lost machines are already out of
+    /// service, so drains of other machines do not count against this limit.
     lost_at_once: usize,
     per_hour: usize,
     /// The number of instances that can be launched before `max_nodes` is reached.
@@ -157,8 +157,9 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         let mut surplus = above_target(fleet, spec);
         for case in others {
             if surplus > 0 {
-                // Scale-down will remove this machine or another. A replacement launched now would
-                // be removed first and then launched again.
+                // The pool is above its target, so scale-down will remove a machine. A replacement
+                // launched now would be the first machine removed, and would then be launched
+                // again.
                 surplus -= 1;
                 stopped =
                     "the pool is above its target: surplus machines are removed first".to_owned();
@@ -228,8 +229,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
     }
 }
 
-/// Describes the first candidate that its scheduler's report protects from replacement for more
-/// than a moment.
+/// Describes the first machine whose replacement is blocked by what its scheduler reports, ignoring
+/// blocks that are only brief.
 fn protected(cases: &[ReplacementCandidate<'_>]) -> Option<String> {
     cases.iter().find_map(|case| {
         let protection = case.protection.as_ref().filter(|one| !one.is_brief())?;
@@ -290,8 +291,8 @@ fn budget(
         let percent = if percent == 0 { default } else { percent };
         (u64::from(target) * u64::from(percent) / 100).max(1)
     };
-    // A machine that is terminated before its replacement runs must count once, so the larger of
-    // the two counts is used.
+    // A machine that is terminated before its replacement runs is counted both as terminating and
+    // as missing capacity. The larger count is used, so that the machine is counted only once.
     let booting = counts.provisioning + counts.pending_registration;
     let short = target.saturating_sub(counts.size());
     let on_the_way = (booting + short).saturating_sub(counts.being_replaced);
@@ -346,7 +347,7 @@ fn recovered(fleet: &FleetState, spec: &PoolSpec, now_ms: u64) -> Vec<Kind> {
     let keep = |instance: &Arc<Instance>| {
         Kind::KeepInstance(KeepInstance {
             instance_id: instance.id.as_str().to_owned(),
-            reason: "its node has recovered".to_owned(),
+            reason: "the instance's node has recovered".to_owned(),
             instance_revision: instance.revision.0,
         })
     };

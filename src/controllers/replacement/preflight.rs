@@ -38,20 +38,28 @@ fn step(
     // the snapshot.
     let is_failed = check.is_some_and(|check| check.state == CommandState::Failed);
     if instance.rented_from().as_ms() < fleet.restored_ms() && !is_failed {
-        return Some(serve(node, &format!("{name} is skipped: it ran before the restore")));
+        return Some(serve(
+            node,
+            &format!(
+                "preflight check {name} was skipped, because the machine was launched before the \
+             fleet was restored from a snapshot"
+            ),
+        ));
     }
     let Some(check) = check else {
         return Some(Kind::QueueCommand(order(fleet, node, name, since, now_ms)));
     };
     match check.state {
         CommandState::Queued | CommandState::Delivered => None,
-        CommandState::Succeeded => Some(serve(node, &format!("it passed {name}"))),
+        CommandState::Succeeded => {
+            Some(serve(node, &format!("the node passed preflight check {name}")))
+        }
         CommandState::Failed | CommandState::Expired => {
             let why = check.error.lines().next().unwrap_or_default();
             Some(Kind::FailInstance(FailInstance {
                 instance_id: instance.id.as_str().to_owned(),
                 kind: FailureKind::Preflight.into(),
-                reason: format!("its preflight {name} failed: {why}"),
+                reason: format!("preflight check {name} failed: {why}"),
                 instance_revision: instance.revision.0,
                 ended_ms: 0,
             }))
@@ -65,8 +73,8 @@ fn is_check(command: &NodeCommand, since: LogTime) -> bool {
 }
 
 fn order(fleet: &FleetState, node: &Node, name: &str, since: LogTime, now_ms: u64) -> QueueCommand {
-    // The expected count is a separate parameter, because agents of earlier releases would enforce
-    // `gpus` even without NVML.
+    // The expected GPU count is passed in a separate parameter, because agents of earlier releases
+    // would enforce the `gpus` parameter even without NVML.
     let (found, expected) = (node.gpu_count.to_string(), fleet.expected_gpus(node).to_string());
     let parameters = [("name", name), PURPOSE, ("gpus", &found), ("expected_gpus", &expected)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));

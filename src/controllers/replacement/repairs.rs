@@ -23,8 +23,8 @@ const RESTART_DEADLINE_MS: u64 = 900_000;
 /// Default deadline for a provider to repair a host: one day.
 const HOST_REPAIR_TIMEOUT_MS: u64 = 86_400_000;
 
-/// Returns the node's current repair, or `None` once a failed repair has been handed back to the
-/// operator.
+/// Returns the node's current repair, or `None` once a repair has failed and the node has been left
+/// for an operator to handle.
 pub(crate) fn due(fleet: &FleetState, node: &Node) -> Option<Repair> {
     let drains = matches!(node.administrative, SchedulingState::Draining(_));
     fleet.repair(node).filter(|repair| repair.step != RepairStep::Failed || drains)
@@ -54,7 +54,7 @@ pub(crate) fn next_step(
         RepairStep::Done => Some(Kind::UncordonNode(UncordonNode {
             node_id: node.id.as_str().to_owned(),
             reason: format!(
-                "{} completed; it was required by: {}",
+                "{} completed; the reason for the repair was: {}",
                 repair.action.name(),
                 node.health.reason
             ),

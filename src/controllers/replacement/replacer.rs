@@ -67,8 +67,8 @@ impl Replacer {
         let now = LogTime::from_ms(now_ms);
         let planner = LaunchPlanner::new(fleet, &self.providers, now);
         let mut cases: BTreeMap<&str, Vec<ReplacementCandidate<'_>>> = BTreeMap::new();
-        // All lost and unhealthy nodes are in the inactive index, so a healthy fleet needs no full
-        // scan.
+        // All lost and unhealthy nodes are in the index of inactive nodes, so the controller does
+        // not have to scan the whole fleet.
         for node in fleet.inactive_nodes() {
             if let Some(mut case) = assess(fleet, node, now_ms)
                 && !case.is_held(&self.drain_backoff, now_ms)
@@ -89,8 +89,8 @@ impl Replacer {
             steps: Vec::new(),
         };
         for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
-            // A pool with a shared spare first hands its failed machine to the other pool, which
-            // then repairs or replaces it.
+            // A pool that uses another pool's spare first transfers its failed machine to that
+            // pool, which then repairs or replaces the machine.
             if fleet.pool(&spec.name).is_some_and(|pool| fleet.shared_spare(pool).is_some()) {
                 continue;
             }

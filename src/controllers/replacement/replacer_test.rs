@@ -24,7 +24,8 @@ fn heartbeat(world: &TestFleet) {
     }
 }
 
-/// Returns the replacer's next steps, without hold updates.
+/// Returns the replacer's next steps, except those that only update the reason why replacements are
+/// on hold.
 fn planned(world: &TestFleet) -> Vec<String> {
     heartbeat(world);
     let mut number = 0;
@@ -36,7 +37,7 @@ fn planned(world: &TestFleet) -> Vec<String> {
     steps.into_iter().filter(|step| !step.starts_with("hold-replacement")).collect()
 }
 
-/// Runs one pass and returns the pool's replacement hold reason.
+/// Runs the replacer once and returns the reason why the pool's replacements are on hold.
 fn held(world: &TestFleet, pool: &str) -> String {
     heartbeat(world);
     world.reconcile(&mut replacer(world));
@@ -86,7 +87,7 @@ fn with_machines(pools: Vec<PoolSpec>, count: u32) -> TestFleet {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn small_pool_replaces_one_machine_at_a_time() {
+async fn three_node_pool_replaces_lost_machines_one_at_a_time() {
     let world = running(&["a", "b"]);
     for node in ["m-a1", "m-a2", "m-b3"] {
         lose(&world, node);
@@ -136,9 +137,10 @@ async fn replacement_requires_consecutive_unhealthy_reports() {
     }
 }
 
-/// An event is sent only once, and an agent that died with its GPU sends no further reports.
+/// An agent sends each event only once, and an agent that crashed when its GPU failed sends no
+/// further health reports.
 #[tokio::test(flavor = "current_thread")]
-async fn unconfirmed_unhealthy_event_triggers_replacement_after_ten_minutes() {
+async fn single_unhealthy_event_without_later_reports_triggers_replacement_after_ten_minutes() {
     let world = running(&["a"]);
     world.report("m-a2", HEALTHY, UNHEALTHY);
     world.advance(599).await;
@@ -165,7 +167,7 @@ async fn healthy_report_after_drain_does_not_stop_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn clearing_verdict_prevents_replacement() {
+async fn clearing_unhealthy_status_prevents_node_replacement() {
     use navarch_proto::fleet::UncordonNode;
 
     let world = running(&["a"]);
@@ -177,7 +179,7 @@ async fn clearing_verdict_prevents_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn standalone_nodes_and_pools_without_auto_replace_are_skipped() {
+async fn nodes_without_an_instance_or_in_pools_without_auto_replace_are_not_replaced() {
     let mut manual = pool("a", 1, 3);
     manual.auto_replace = false;
     let world = TestFleet::new(vec![manual, pool("b", 0, 3)]);
@@ -192,7 +194,7 @@ async fn standalone_nodes_and_pools_without_auto_replace_are_skipped() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_machine_does_not_wait_for_drain_of_unhealthy_one() {
+async fn replacing_a_lost_machine_does_not_wait_for_the_drain_of_an_unhealthy_machine() {
     let world = running(&["a"]);
     for _ in 0..2 {
         world.report("m-a1", UNHEALTHY, UNKNOWN);
@@ -275,7 +277,7 @@ async fn replacement_is_launched_before_drain_if_pool_has_room() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn recovered_node_cancels_its_replacement() {
+async fn replacement_is_canceled_when_the_lost_node_recovers() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.reconcile(&mut replacer(&world));
@@ -338,7 +340,7 @@ mod repairs_of_agents;
 
 /// A full reservation has no spare capacity until the lost machine is terminated.
 #[tokio::test(flavor = "current_thread")]
-async fn lost_machine_is_removed_first_when_provider_has_no_capacity() {
+async fn lost_machine_is_removed_before_it_is_replaced_if_provider_has_no_capacity() {
     let world = roomy(4);
     lose(&world, "m-a1");
     assert_eq!(planned(&world), ["order for a1"]);
@@ -354,7 +356,7 @@ async fn lost_machine_is_removed_first_when_provider_has_no_capacity() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn paused_pool_fails_no_lost_machine() {
+async fn instance_of_lost_node_is_not_marked_failed_while_pool_is_paused() {
     let world = running(&["a"]);
     lose(&world, "m-a1");
     let pool = "a".to_owned();

@@ -46,10 +46,10 @@ impl Restarter {
         }
         let why = match self.call_provider(leader, instance).await {
             Ok(Restart::Begun) => return,
-            Ok(Restart::NotOffered) => "its provider does not support restarts".to_owned(),
-            Ok(Restart::NeverExisted) => "its provider has no such machine".to_owned(),
+            Ok(Restart::NotOffered) => "the node's provider does not support restarts".to_owned(),
+            Ok(Restart::NeverExisted) => "the node's provider has no such machine".to_owned(),
             Err(error) => {
-                report.fail(format!("restarting {}: {error}", instance.id));
+                report.fail(format!("cannot restart instance {}: {error}", instance.id));
                 error.to_string()
             }
         };

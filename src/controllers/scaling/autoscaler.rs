@@ -32,8 +32,8 @@ pub(crate) struct Autoscaler {
     schedulers: Schedulers,
 }
 
-/// The metrics of each pool that needs any, by pool name. If some nodes' utilization is unknown,
-/// the second value is an upper bound for the pool's.
+/// The metrics of each pool that needs any, by pool name. If the utilization of some nodes is
+/// unknown, the second value is an upper bound on the pool's utilization.
 type Gathered<'a> = BTreeMap<&'a str, (ResolvedMetrics, Option<f64>)>;
 
 /// Counts of a pool's running instances that provide no capacity.
@@ -55,8 +55,8 @@ impl Autoscaler {
         Self { schedulers, ..self }
     }
 
-    /// Queries the metrics of all pools concurrently, so that the delays of a slow source do not
-    /// add up.
+    /// Queries the metrics of all pools concurrently, so that the delays of a slow metrics source
+    /// do not add up.
     async fn gather<'a>(&self, fleet: &'a FleetState, now_ms: u64) -> Gathered<'a> {
         let queries = pools(fleet).filter_map(|pool| {
             let needs = self.autoscalers.needs(pool);
@@ -124,9 +124,9 @@ fn plan(
     pools(fleet).filter_map(decide).collect()
 }
 
-/// Decides from the known utilization, but scales down only if that would also be right with all
-/// unknown nodes fully busy. Otherwise the decision is "no data", and `view` is updated to record
-/// that.
+/// Makes a scaling decision from the known utilization. The pool is scaled down only if that would
+/// also be correct with every node of unknown utilization fully busy. Otherwise the decision is "no
+/// data", which is also recorded in `view`.
 fn decide_safely(
     view: &mut PoolView,
     ceiling: Option<f64>,
@@ -152,8 +152,8 @@ fn filled(spec: &PoolSpec, demand: &Demand) -> PoolSpec {
     PoolSpec { autoscaling, ..spec.clone() }
 }
 
-/// Returns whether the pool has no strategy and its target is steady within its limits, so that the
-/// pass can skip it.
+/// Returns whether the pool has no scaling strategy and its target is steady within its limits, so
+/// that the autoscaler can skip the pool.
 fn is_steady(spec: &PoolSpec, pool: &Pool, autoscalers: &Autoscalers, now_ms: u64) -> bool {
     let limits = Limits { min: spec.min_nodes, max: spec.max_nodes };
     let last = pool.decision.as_ref().map(|last| last.cause.as_str());

@@ -13,8 +13,8 @@ const NAME: &str = "retirement";
 /// their last machine is gone. `scale_down` drains and terminates the machines.
 #[derive(Default)]
 pub(crate) struct Retirement {
-    /// For each retiring provider, the log time since which it has had no machines. Not kept across
-    /// leader sessions.
+    /// For each retiring provider, the time on the replicated clock since which it has had no
+    /// machines. Not kept across leader sessions.
     unused_ms: BTreeMap<String, u64>,
 }
 
@@ -39,8 +39,9 @@ impl Retirement {
     }
 }
 
-/// Returns how long an empty retiring provider is kept: long enough for the orphan sweep to find a
-/// late machine, which could not be terminated afterwards.
+/// Returns how long a retiring provider is kept after its last machine is gone. The delay lets the
+/// orphan sweep find a machine that appears late, which could not be terminated once the provider
+/// is deleted.
 fn grace_ms(settings: &Settings) -> u64 {
     settings.orphan_min_age_ms.saturating_add(settings.orphan_sweep_interval_ms.saturating_mul(2))
 }

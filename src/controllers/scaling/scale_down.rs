@@ -65,8 +65,8 @@ impl ScaleDown {
             let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
             let occupation =
                 |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
-            // Idleness ranks first, so that the pool waits out an idle machine's drain backoff
-            // instead of draining a busy machine.
+            // Idle machines are sorted first. If an idle machine's drain is being delayed after a
+            // refusal, the pool waits instead of draining a busy machine.
             candidates.sort_by_cached_key(|one| (occupation(one), is_held(one)));
             let others = candidates.split_off(surplus.min(candidates.len()));
             for instance in candidates.into_iter().filter(|one| !is_held(one)) {
@@ -151,9 +151,9 @@ fn step(fleet: &FleetState, instance: &Instance, deadline_ms: u64) -> Option<Kin
     }
 }
 
-/// Cancels this controller's drains of instances that are needed after all, because the target
-/// rose, another instance is gone, or an idle one goes instead. Drains of instances that are due
-/// for replacement continue.
+/// Cancels scale-down drains of instances that are needed again, because the target rose, another
+/// instance is gone, or an idle instance is removed instead. Drains of instances that are due for
+/// replacement continue.
 fn cancel_needless_drains(
     fleet: &FleetState,
     passed_over: &BTreeSet<&str>,

@@ -46,7 +46,7 @@ fn fleet(utilizations: &[f64]) -> TestFleet {
 #[case::known_nodes_are_busy(&[UNKNOWN, 90.0], 3)]
 #[case::unknown_is_no_reason_to_grow(&[UNKNOWN, UNKNOWN, UNKNOWN, 50.0], 4)]
 #[tokio::test(flavor = "current_thread")]
-async fn pool_shrinks_only_if_unknown_nodes_cannot_change_the_decision(
+async fn pool_shrinks_only_if_nodes_with_unknown_utilization_cannot_change_the_decision(
     #[case] utilizations: &[f64],
     #[case] target: u32,
 ) {
@@ -58,7 +58,7 @@ async fn pool_shrinks_only_if_unknown_nodes_cannot_change_the_decision(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_with_one_unknown_gpu_is_removed_last() {
+async fn scale_down_removes_node_with_unknown_gpu_utilization_last() {
     let world = fleet(&[0.0, 100.0, 40.0]);
     let mut digest = Digest::new(Arc::clone(&world.liveness));
     world.reconcile(&mut digest);

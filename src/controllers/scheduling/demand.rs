@@ -7,7 +7,8 @@ use navarch_scheduler::{PoolWork, demands};
 
 use super::{drain_reasons::is_by_hand, schedulers::SchedulerView};
 
-/// Maximum number of other pending reasons that the demand summary lists.
+/// Maximum number of reasons for pending jobs, other than a lack of machines, that the demand
+/// summary lists.
 const NAMED: usize = 3;
 
 /// The node labels of a pool without a `workload` section.
@@ -50,8 +51,8 @@ fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) 
         if node.spare_since.is_some() {
             continue;
         }
-        // A broken node that will be neither repaired nor replaced counts as held, so that pending
-        // jobs get another machine.
+        // A broken node that will be neither repaired nor replaced counts as unavailable for jobs,
+        // so that pending jobs get another machine.
         let stays_broken = node.health.latched
             && fleet.pool_spec(pool).is_some_and(|spec| !spec.auto_replace)
             && fleet.repair(node).is_none();
@@ -85,8 +86,8 @@ fn waiting(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> navarch
     index.map(|index| found.swap_remove(index)).unwrap_or_default()
 }
 
-/// Returns how many machines a pool needs: its busy nodes, its held nodes and the nodes that
-/// pending work requests.
+/// Returns how many machines a pool needs: its busy nodes, its idle nodes that cannot accept jobs,
+/// and the nodes that pending jobs request.
 pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> Demand {
     let waiting = waiting(fleet, spec, view);
     let (busy, held) = occupied(fleet, &spec.name, view);
@@ -97,14 +98,14 @@ pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerVie
         summary += &format!(", {held} unavailable");
     }
     summary += &match waiting.jobs {
-        0 => ", no job waits for machines".to_owned(),
-        1 => format!(", 1 job waits for {}", nodes(waiting.nodes)),
-        jobs => format!(", {jobs} jobs wait for {}", nodes(waiting.nodes)),
+        0 => ", no jobs are waiting for machines".to_owned(),
+        1 => format!(", 1 job is waiting for {}", nodes(waiting.nodes)),
+        jobs => format!(", {jobs} jobs are waiting for {}", nodes(waiting.nodes)),
     };
     let others = waiting.others.iter().take(NAMED);
     let others: Vec<String> = others.map(|(why, count)| format!("{count} for {why}")).collect();
     if !others.is_empty() {
-        summary += &format!(" (others wait: {})", others.join(", "));
+        summary += &format!(" (jobs waiting for other reasons: {})", others.join(", "));
     }
     if waiting.jobs == 0 {
         summary.extend(unserved(fleet, view));
@@ -125,11 +126,12 @@ fn unserved(fleet: &FleetState, view: &SchedulerView) -> Option<String> {
         work.node_labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
     Some(match labels.is_empty() {
         true => format!(
-            " ({} waits in partition {}, which no pool has: see workload.partition)",
+            " ({} is waiting in partition {}, but no pool serves that partition: see \
+             workload.partition)",
             work.id, work.partition
         ),
         false => format!(
-            " ({} asks for {}, which no pool has: see workload.node_labels)",
+            " ({} requires the node labels {}, but no pool has them: see workload.node_labels)",
             work.id,
             labels.join(",")
         ),

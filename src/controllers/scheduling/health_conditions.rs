@@ -7,8 +7,8 @@ use navarch_store::leader::Report;
 
 use super::schedulers::SchedulerView;
 
-/// Maximum number of health conditions written per pass. A new leader rewrites all of them, which
-/// must not delay drains.
+/// Maximum number of node health conditions written to the scheduler per poll. A new leader
+/// rewrites every condition, and the limit keeps those writes from delaying drains.
 const NODES_PER_PASS: usize = 32;
 
 /// The health conditions that this session has written to a scheduler, by node ID. An empty reason
@@ -32,7 +32,7 @@ impl HealthConditions {
             let why = match (node.health.latched, node.is_lost()) {
                 (true, _) if node.health.reason.is_empty() => "a health check failed",
                 (true, _) => &node.health.reason,
-                (false, true) => "its agent sends no heartbeats",
+                (false, true) => "the node's agent is not sending heartbeats",
                 (false, false) => "",
             };
             if self.0.get(id).is_none_or(|written| written != why) {
@@ -47,7 +47,10 @@ impl HealthConditions {
         for ((id, name, why), answer) in changed.into_iter().zip(answers) {
             match answer {
                 Ok(()) => drop(self.0.insert(id.clone(), why.to_owned())),
-                Err(error) => report.fail(format!("health of {} node {name}: {error}", view.name)),
+                Err(error) => report.fail(format!(
+                    "cannot update the health condition of {} node {name}: {error}",
+                    view.name
+                )),
             }
         }
     }

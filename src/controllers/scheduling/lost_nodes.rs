@@ -38,13 +38,14 @@ pub(crate) enum Protection {
 }
 
 impl Protection {
-    /// Returns whether the protection normally ends with the next poll.
+    /// Returns whether this reason for leaving the machine untouched normally clears with the next
+    /// scheduler poll.
     pub(crate) fn is_brief(&self) -> bool {
         matches!(self, Self::NotPolled | Self::NotCordoned { .. })
     }
 
-    /// Returns the suffix of the alert key and the delay before the alert fires, or `None` if this
-    /// protection clears by itself.
+    /// Returns the suffix of the alert key and the delay before the alert fires. Returns `None` if
+    /// this reason for leaving the machine untouched clears without an operator.
     fn alert(&self) -> Option<(&'static str, Duration)> {
         match self {
             Self::Busy { .. } => Some(("busy", Duration::ZERO)),
@@ -55,7 +56,8 @@ impl Protection {
         }
     }
 
-    /// Returns a sentence that explains the protection to an operator.
+    /// Returns a sentence that explains to an operator why the machine is not restarted or replaced
+    /// yet.
     pub(crate) fn describe(&self, node: &Node) -> String {
         format!(
             "node {} sends no heartbeats, and is neither restarted nor replaced: {self}",
@@ -67,24 +69,29 @@ impl Protection {
 impl fmt::Display for Protection {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotPolled => formatter.write_str("its scheduler has not been polled yet"),
-            Self::NoResponse(error) => write!(formatter, "its jobs are unknown ({error})"),
+            Self::NotPolled => formatter
+                .write_str("the workload scheduler has not been polled for the node's jobs yet"),
+            Self::NoResponse(error) => write!(formatter, "the node's jobs are unknown ({error})"),
             Self::Busy { scheduler, work } => write!(
                 formatter,
-                "{scheduler} reports it as alive and running {work}; check the agent on the machine"
+                "{scheduler} reports the node as alive and running {work}; check the agent on \
+                 the machine"
             ),
             Self::NotCordoned { scheduler } => write!(
                 formatter,
-                "{scheduler} reports it as alive, and has not accepted its cordon; `navarch status` shows the error"
+                "{scheduler} reports the node as alive, and has not accepted the request to \
+                 cordon it; `navarch status` shows the error"
             ),
             Self::WorkEnding { scheduler, work } => write!(
                 formatter,
-                "it does not respond to {scheduler} either, which gets {} minutes to end {work}",
+                "the node is not responding to {scheduler} either; waiting up to {} minutes for \
+                 the scheduler to end {work}",
                 WORK_ENDS_WITHIN_MS / 60_000
             ),
             Self::Unidentified { scheduler, name } => write!(
                 formatter,
-                "{scheduler} runs work on its node {name}, which matches no node of the fleet and may be this machine"
+                "{scheduler} is running jobs on a node named {name}, which matches no node of \
+                 the fleet and may be this machine"
             ),
         }
     }
@@ -151,8 +158,8 @@ impl Schedulers {
         }
     }
 
-    /// Returns why a machine that has no fleet node may be running work, if it may. `names` are the
-    /// machine's IDs and names.
+    /// Returns evidence that a machine with no registered node may be running work, or `None` if
+    /// there is no such evidence. `names` are the machine's IDs and names.
     pub(crate) fn work_without_node(
         &self,
         fleet: &FleetState,

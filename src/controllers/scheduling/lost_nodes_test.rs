@@ -103,7 +103,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
+async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_scheduler() {
     // The first case tries a restart first, and the second replaces the machine immediately.
     for repair in [vec![], vec!["reset-gpu".to_owned()]] {
         let mut world = Fixture::new(PoolSpec { repair, ..pool("a", 10, 10) }).await;
@@ -114,7 +114,7 @@ async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
         world.run(60).await;
         assert!(!world.is_touched());
         assert_eq!(world.slurm.take_calls(), ["hold n1: no heartbeat"]);
-        let text = "node m-i1 sends no heartbeats, and is neither restarted nor replaced: Slurm reports it as alive and running \
+        let text = "node m-i1 sends no heartbeats, and is neither restarted nor replaced: Slurm reports the node as alive and running \
                     job 17; check the agent on the machine";
         assert_eq!(world.alerts(), [text]);
         assert_eq!(world.fleet.events("alert"), ["alert-firing"], "also with a new leader");
@@ -127,7 +127,7 @@ async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn job_started_just_before_cordon_protects_lost_node() {
+async fn lost_node_is_not_disrupted_if_a_job_started_just_before_the_cordon() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.lose_agent();
     world.run(5).await;
@@ -143,14 +143,17 @@ async fn lost_node_is_not_disrupted_while_scheduler_is_unreachable() {
     world.lose_agent();
     world.run(1_800).await;
     assert!(!world.is_touched());
-    assert!(world.alerts()[0].ends_with("its jobs are unknown (Slurm: slurmctld does not answer)"));
+    assert!(
+        world.alerts()[0]
+            .ends_with("the node's jobs are unknown (Slurm: slurmctld does not answer)")
+    );
     world.slurm.silence(false);
     world.run(15).await;
     assert!(world.is_touched());
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn wait_for_jobs_starts_when_lost_node_stops_responding_to_scheduler() {
+async fn timeout_for_jobs_on_a_lost_node_starts_when_the_node_stops_responding_to_the_scheduler() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.run("n1", &["job 17"]);
     world.lose_agent();

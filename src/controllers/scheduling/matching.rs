@@ -98,8 +98,8 @@ fn hosts(
     hosts
 }
 
-/// Normalizes a host name by removing its domain, which only some sources report. An IP address is
-/// kept whole.
+/// Normalizes a host name by removing its domain, because host names are not always reported with a
+/// domain. An IP address is kept whole.
 fn host_name(name: &str) -> String {
     let is_address = name.parse::<std::net::IpAddr>().is_ok();
     let short = if is_address { name } else { name.split('.').next().unwrap_or(name) };

@@ -65,8 +65,9 @@ pub(super) fn plan(
             (None, Some(resumed(node, scheduler)))
         }
         (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
-        // A lost node is restarted or replaced once idle, so no job may start on it. Resuming it in
-        // the scheduler has no effect, because it has no fleet cordon to lift.
+        // A lost node is restarted or replaced once it is idle, so no job may start on it. Resuming
+        // the node in the scheduler has no lasting effect, because the node has no Navarch cordon
+        // to lift.
         (false, _) if is_acted_on(fleet, node) => {
             ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
         }
@@ -99,11 +100,11 @@ fn drained(
     let passed = |by_ms: u64| deadline_ms.is_some_and(|at| at.saturating_add(by_ms) <= now_ms);
     let eviction = if passed(0) { Eviction::Everything } else { Eviction::Graceful };
     let step = if seen.work.is_empty() {
-        Some(finish(node, "no work is left on it"))
+        Some(finish(node, "no work is left on the node"))
     } else if passed(ENDING_MS) {
         Some(finish(
             node,
-            &format!("the drain's deadline passed; left: {}", describe_work(&seen.work)),
+            &format!("the drain's deadline passed; still running: {}", describe_work(&seen.work)),
         ))
     } else {
         (!drain.accepted).then(|| accept(node))
@@ -116,7 +117,7 @@ fn drained(
 fn resumed(node: &Node, scheduler: &str) -> Kind {
     Kind::UncordonNode(UncordonNode {
         node_id: node.id.as_str().to_owned(),
-        reason: format!("resumed in {scheduler}"),
+        reason: format!("an operator resumed the node in {scheduler}"),
         ..UncordonNode::default()
     })
 }

@@ -35,7 +35,8 @@ pub(crate) const NAME: &str = "scheduler-nodes";
 /// Interval between polls of a scheduler. A change on either side reaches the other within two
 /// polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(4);
-/// How long one pass waits for schedulers. The next pass handles later responses.
+/// How long one run of the controller waits for schedulers to respond. The next run handles
+/// responses that arrive later.
 const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent calls to one scheduler.
 const CALLS: usize = 16;
@@ -63,8 +64,8 @@ pub(crate) struct SchedulerNodes {
     calls: KeyedCalls<String, (Report, Memory)>,
     polls: Retries<String>,
     memories: BTreeMap<String, Memory>,
-    /// The error from each scheduler's last poll. Every pass reports it, so that `navarch status`
-    /// also shows it between polls.
+    /// The error from each scheduler's last poll. Every run of the controller reports the error, so
+    /// that `navarch status` also shows it between polls.
     errors: BTreeMap<String, String>,
 }
 
@@ -195,8 +196,8 @@ impl Pass {
                 }
                 Some(why) => {
                     report.fail(format!("{} node {name}: {why}", view.name));
-                    // The drain counts as accepted even if an eviction must wait. Only finishing
-                    // the drain requires success.
+                    // The drain counts as accepted by the scheduler even if an eviction must wait.
+                    // The evictions must succeed only for the drain to finish.
                     let begun = fleet.node(&record.node_id).filter(|node| matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted));
                     steps.extend(
                         begun
@@ -244,8 +245,8 @@ impl Pass {
             let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
             if let Some(unmatched) = view.unmatched_busy_node(fleet, pool) {
                 let waits_for = format!(
-                    "{} runs work on its node {}, which matches no machine of the fleet by ID or \
-                     name",
+                    "{} is running jobs on a node named {}, which matches no machine of the \
+                     fleet by ID or name",
                     view.name, unmatched.name
                 );
                 node_records.push(SchedulerNodeRecord {
@@ -281,7 +282,9 @@ impl Pass {
                 Ok(()) => report.steps += 1,
                 Err(why) => {
                     let (name, node) = (view.name, &seen.name);
-                    report.fail(format!("{name} node {node}, whose machine is gone: {why}"));
+                    report.fail(format!(
+                        "cannot remove {name} node {node}, whose machine is gone: {why}"
+                    ));
                 }
             }
         }

@@ -8,8 +8,8 @@ use navarch_notify::is_scheduler;
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{SchedulerNode, Snapshot};
 
-/// Age in milliseconds after which a poll result is stale. By then several polls have failed or
-/// hung.
+/// Age in milliseconds after which a scheduler poll result is stale. A result reaches this age only
+/// if several later polls have failed or hung.
 const HOLDS_FOR_MS: u64 = 30_000;
 
 /// Each scheduler's latest poll result. Not kept across leader sessions, so a new leader polls
@@ -41,7 +41,7 @@ pub(crate) struct SchedulerView {
     /// The scheduler's display name.
     pub(super) name: &'static str,
     pub(super) snapshot: Snapshot,
-    /// The log time at which the poll started, in milliseconds.
+    /// When the poll started, in milliseconds on the replicated clock.
     pub(super) at_ms: u64,
     /// The lost nodes that also do not respond to the scheduler, with the time this leader first
     /// observed that.

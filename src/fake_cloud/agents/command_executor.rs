@@ -54,12 +54,14 @@ fn execute(kind: api::NodeCommandType) -> Result<String, String> {
     match kind {
         api::NodeCommandType::RunDiagnostic => Ok("simulated diagnostic: passed".to_owned()),
         // The agent only acknowledges the command, because the cloud terminates the machine.
-        api::NodeCommandType::Terminate => Ok("simulated node is ready to end".to_owned()),
+        api::NodeCommandType::Terminate => {
+            Ok("simulated node is ready to be terminated".to_owned())
+        }
         api::NodeCommandType::Cordon
         | api::NodeCommandType::Drain
         | api::NodeCommandType::Uncordon => Ok("nothing to do on a simulated node".to_owned()),
         api::NodeCommandType::Unknown => {
-            Err("a simulated agent does not know this type".to_owned())
+            Err("a simulated agent does not support this command type".to_owned())
         }
     }
 }

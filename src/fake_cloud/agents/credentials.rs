@@ -46,8 +46,8 @@ mod tests {
 
     use super::*;
 
-    /// If extraction failed, agents would fall back to the shared token, and no run would exercise
-    /// join tokens.
+    /// If token extraction were broken, simulated agents would silently fall back to the shared
+    /// token, and no test would exercise join tokens.
     #[test]
     fn agent_token_is_extracted_from_user_data() {
         let credentials = Credentials::default();

@@ -95,7 +95,8 @@ async fn run(
             boot = booted.recv() => match boot {
                 Some((machine, unplugged)) => {
                     let shared = Arc::clone(&shared);
-                    // Boxing keeps each of the thousands of entries in the set pointer-sized.
+                    // The agent's future is boxed, so that each of the thousands of entries in the
+                    // set of running agents is only one pointer.
                     lives.push(Box::pin(async move {
                         tokio::select! {
                             () = unplugged.cancelled() => {}

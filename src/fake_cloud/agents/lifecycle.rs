@@ -101,7 +101,9 @@ async fn register(
                     "registration was rejected"
                 );
             }
-            Err(error) => tracing::debug!(node = machine.id, %error, "cannot register"),
+            Err(error) => {
+                tracing::debug!(node = machine.id, %error, "simulated agent failed to register")
+            }
         }
         shared.clock.sleep(backoff.next_delay(rand::random())).await;
     }
@@ -155,7 +157,9 @@ async fn report(shared: &Shared, machine: &Machine, config: &api::NodeConfig) ->
             Err(error) if error.code() == Code::NotFound => {
                 return NotRegistered(error.retry_after());
             }
-            Err(error) => tracing::debug!(node = machine.id, %error, "a report failed"),
+            Err(error) => {
+                tracing::debug!(node = machine.id, %error, "simulated agent failed to send a health report")
+            }
         }
         tokio::select! {
             () = shared.clock.sleep(spread(period, number)) => {}
@@ -193,7 +197,7 @@ async fn process(
                 return NotRegistered(error.retry_after());
             }
             Err(error) => {
-                tracing::debug!(node = machine.id, %error, "cannot poll");
+                tracing::debug!(node = machine.id, %error, "simulated agent failed to poll for commands");
                 shared.clock.sleep(backoff.next_delay(rand::random())).await;
             }
         }

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn reported_xid_is_cleared_and_failing_check_persists() {
+    async fn injected_xid_is_cleared_once_reported_but_injected_failing_check_persists() {
         let faults = NodeFaults::default();
         let both = NodeFault { failing_check: Some("nvlink".to_owned()), xid: Some(79) };
         faults.set("n", both.clone());

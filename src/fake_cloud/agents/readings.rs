@@ -17,8 +17,8 @@ pub(super) fn registration(
     if let Some(pool) = machine.labels.get(labels::POOL) {
         node_labels.insert("pool".to_owned(), pool.clone());
     }
-    // Configurations cannot set Navarch's reserved labels, so a pool lists its simulated agents'
-    // repairs in the custom label `repairs`.
+    // A configuration cannot set Navarch's reserved labels, so the repairs that simulated agents
+    // support are listed in the pool's custom label `repairs`.
     let repairs = machine.labels.get("repairs");
     if let Some(repairs) = repairs {
         node_labels.insert(REPAIR_LABEL.to_owned(), repairs.clone());
@@ -49,8 +49,8 @@ pub(super) fn registration(
             external_ip: ip,
             kernel_version: "simulated".to_owned(),
             labels: node_labels.into_iter().collect(),
-            // A boot ID makes the node eligible for restarts by the cloud, so only nodes with
-            // repairs send one.
+            // A boot ID makes a node eligible for restarts by the cloud, so only nodes that support
+            // repairs send a boot ID.
             boot_id: repairs.map(|_| boot.to_string()).unwrap_or_default(),
         }),
         ..api::RegisterNodeRequest::default()

@@ -90,7 +90,7 @@ fn parse(text: &[u8], last_seq: u64) -> Result<Line, String> {
     if line.entry.seq == last_seq + 1 {
         Ok(line)
     } else {
-        Err(format!("seq is {}, not {}", line.entry.seq, last_seq + 1))
+        Err(format!("the sequence number is {}, but {} was expected", line.entry.seq, last_seq + 1))
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) async fn set_faults(
     if let Err(refused) = plan.check() {
         return reply::invalid(refused.to_string());
     }
-    tracing::info!(seed = plan.seed, faults = ?plan.faults, "faults set");
+    tracing::info!(seed = plan.seed, faults = ?plan.faults, "fault injection plan updated");
     service.cloud_state.set_faults(plan.clone());
     Json(plan).into_response()
 }

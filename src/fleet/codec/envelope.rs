@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_format_unknown_kind_and_garbage_are_apply_faults() {
+    fn applying_log_entry_with_unknown_format_unknown_kind_or_garbage_returns_a_fault() {
         assert_eq!(fault(&envelope().encode_to_vec()), None);
         let newer = Envelope { format: 2, ..envelope() };
         assert_eq!(
@@ -103,7 +103,8 @@ mod tests {
         let absent = Envelope { proposal: None, ..envelope() };
         let unknown = Some(ApplyFault::UnknownProposal { index: 7 });
         assert_eq!(fault(&absent.encode_to_vec()), unknown);
-        // Field 200 of the oneof: a kind that only a newer build knows.
+        // These bytes encode field 200 of the proposal's `oneof`, a proposal kind that only a newer
+        // build knows.
         let proposal = [0x3a, 0x03, 0xc2, 0x0c, 0x00];
         let newer_kind: Vec<u8> = absent.encode_to_vec().into_iter().chain(proposal).collect();
         assert_eq!(fault(&newer_kind), unknown);

@@ -52,10 +52,10 @@ impl FleetState {
             rank = kind;
             if let Item::Trailer(trailer) = &item {
                 if trailer.items != items.position() {
-                    return Err(items.misplaced("the number of items does not match the trailer"));
+                    return Err(items.misplaced("the item count differs from the trailer's count"));
                 }
                 if state.journal.next_index() != next_event_index {
-                    return Err(items.misplaced("the number of events does not match the header"));
+                    return Err(items.misplaced("the event count differs from the header's count"));
                 }
                 return Ok(state);
             }
@@ -143,7 +143,8 @@ impl FleetState {
         check_unique(&node.number, self.nodes.by_number(node.number).is_none())?;
         let next = self.nodes.next_number();
         if node.number.0 >= next {
-            // The number would later be reused, and one node's heartbeats would count for two.
+            // This node's number would later be assigned to another node, and one node's heartbeats
+            // would then count for both.
             return Err(RecordError::Other(format!(
                 "node {} has number {}, but the next node number in the header is {next}",
                 node.id, node.number
@@ -188,8 +189,9 @@ impl FleetState {
     }
 
     fn restore_request(&mut self, record: RequestRecord) -> Result<(), RecordError> {
-        let key =
-            record.key.ok_or_else(|| RecordError::Other("the request has no key".to_owned()))?;
+        let key = record
+            .key
+            .ok_or_else(|| RecordError::Other("the stored request has no key".to_owned()))?;
         let payload_hash = <[u8; 32]>::try_from(&*key.payload_hash)
             .map_err(|_| RecordError::Other("the payload hash is not 32 bytes long".to_owned()))?;
         Outcome::decode(&*record.outcome)
@@ -216,7 +218,11 @@ impl FleetState {
         if is_first {
             self.journal.set_next_index(event.index);
         } else if event.index != end {
-            return Err(RecordError::Other(format!("event {} follows {}", event.index, end - 1)));
+            return Err(RecordError::Other(format!(
+                "event {} is out of sequence after event {}",
+                event.index,
+                end - 1
+            )));
         }
         let event = self.journal.append(event);
         if self.level > 0 {
@@ -243,8 +249,8 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
     }
     if !(LOWEST_LEVEL..=HIGHEST_LEVEL).contains(&header.level) {
         let message = format!(
-            "the group is at feature level {}, but this build supports levels {LOWEST_LEVEL} to \
-             {HIGHEST_LEVEL}; run a release that supports it",
+            "the replica group is at feature level {}, but this build supports levels \
+             {LOWEST_LEVEL} to {HIGHEST_LEVEL}; run a release that supports that level",
             header.level
         );
         return Err(SnapshotError::Invalid { item: 0, message });
@@ -351,7 +357,7 @@ impl ItemReader<'_> {
         self.items += 1;
         item.ok_or_else(|| SnapshotError::Undecodable {
             item: self.position(),
-            message: "its kind is unknown to this build; upgrade this replica".to_owned(),
+            message: "the item's kind is unknown to this build; upgrade this replica".to_owned(),
         })
     }
 

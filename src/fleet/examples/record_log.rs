@@ -81,7 +81,8 @@ fn main() {
             log.keep(fleet, &envelope, &applied);
         }
     }
-    // This entry comes last, because a superseded group rejects most proposals.
+    // This entry comes last, because a replica group that another group has taken over from rejects
+    // most proposals.
     log.accept(Kind::StandDown(StandDown {
         restored_ms: log.fleet.now_ms + 1,
         machine: "m".to_owned(),

@@ -1,5 +1,5 @@
-//! Machines that may already have work when they get a record: adopted by an operator, or found
-//! after a restore.
+//! Tests of machines that may already be running jobs when Navarch records them: machines that an
+//! operator adopts, and machines found after a restore.
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -68,7 +68,7 @@ fn assert_refused(fleet: &mut Fleet, proposal: AdoptMachine, part: &str) {
 }
 
 #[test]
-fn adoption_creates_no_surplus_and_no_new_vacancy() {
+fn adding_existing_machine_to_pool_neither_exceeds_target_size_nor_widens_the_shortfall() {
     // The columns are spares, target, machines, and the expected target after adoption.
     let table =
         [(0, 0, 0, 1), (0, 2, 2, 3), (0, 3, 1, 3), (1, 2, 3, 3), (1, 2, 2, 3), (2, 2, 1, 2)];
@@ -90,7 +90,7 @@ fn adoption_creates_no_surplus_and_no_new_vacancy() {
 }
 
 #[test]
-fn adoption_keeps_pause_and_hold_and_starts_the_scale_down_cooldown() {
+fn importing_machine_keeps_pool_paused_and_autoscaler_suspended_and_delays_scale_down() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
     let (pool, hold_until_ms) = ("a".to_owned(), fleet.now_ms + 9_000);
     let hold = ScalePool { pool: pool.clone(), target: 1, hold_until_ms, ..ScalePool::default() };
@@ -106,7 +106,7 @@ fn adoption_keeps_pause_and_hold_and_starts_the_scale_down_cooldown() {
 }
 
 #[test]
-fn adoption_by_an_operator_needs_level_2() {
+fn importing_an_existing_machine_into_a_pool_by_an_operator_requires_feature_level_2() {
     assert_eq!(required_level(&adopt("own")), 2);
     let mut fleet = fleet_of(1, pool_spec("a", 0, 4), 0, 0);
     fleet.accept(register_plain("own"));
@@ -114,7 +114,7 @@ fn adoption_by_an_operator_needs_level_2() {
 }
 
 #[test]
-fn pool_without_room_refuses_adoption() {
+fn full_pool_refuses_to_import_an_existing_machine() {
     for ((target, machines), part) in
         [((4, 4), "pool a is full"), ((1, 2), "wait for the scale-down")]
     {
@@ -125,7 +125,7 @@ fn pool_without_room_refuses_adoption() {
 }
 
 #[test]
-fn machine_with_a_record_under_any_provider_is_refused() {
+fn machine_import_is_refused_if_machine_is_already_an_instance_of_any_provider() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 2, 1);
     fleet.accept(launch_request("booting", "a"));
     fleet.accept(launch_result("booting", "m9"));
@@ -138,7 +138,7 @@ fn machine_with_a_record_under_any_provider_is_refused() {
 }
 
 #[test]
-fn machine_that_its_pool_would_replace_is_refused() {
+fn machine_import_is_refused_for_unregistered_lost_unhealthy_or_draining_node() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 0, 0);
     for node in ["lost", "ill", "draining"] {
         fleet.accept(register_plain(node));
@@ -164,7 +164,7 @@ fn machine_that_its_pool_would_replace_is_refused() {
 }
 
 #[test]
-fn machine_with_a_quarantined_gpu_is_refused() {
+fn machine_import_is_refused_if_the_machine_has_a_quarantined_gpu() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
     fail_for_node(&mut fleet, "i0", FailureKind::NodeUnhealthy);
     fleet.accept(super::instances::terminate("i0"));
@@ -174,7 +174,7 @@ fn machine_with_a_quarantined_gpu_is_refused() {
 }
 
 #[test]
-fn adopted_machine_gets_no_preflight_and_is_no_failed_launch() {
+fn imported_machine_skips_preflight_check_and_its_failure_is_not_a_launch_failure() {
     let mut fleet = fleet_of(2, with_preflight(), 0, 0);
     fleet.accept(register_plain("own"));
     fleet.accept(adopt("own"));
@@ -187,7 +187,7 @@ fn adopted_machine_gets_no_preflight_and_is_no_failed_launch() {
 }
 
 #[test]
-fn machines_from_before_a_restore_get_no_preflight_from_level_2() {
+fn machines_launched_before_a_restore_skip_the_preflight_check_from_feature_level_2() {
     for (level, expected) in [(1, NodeStatus::Cordoned), (2, NodeStatus::Active)] {
         let mut fleet = fleet_of(level, with_preflight(), 4, 0);
         for id in ["early", "late"] {
@@ -210,7 +210,7 @@ fn machines_from_before_a_restore_get_no_preflight_from_level_2() {
 }
 
 #[test]
-fn registration_timeout_of_a_booted_machine_restarts_when_adopt_mode_ends() {
+fn registration_timeout_of_booted_machine_restarts_when_post_restore_adopt_mode_ends() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 0);
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_result("i1", "m1"));

@@ -98,7 +98,7 @@ fn mutating_proposals(node_revision: u64) -> BTreeMap<&'static str, Kind> {
 }
 
 #[test]
-fn adopt_mode_rejects_launches_terminations_and_autoscaling() {
+fn post_restore_adopt_mode_rejects_launches_terminations_and_autoscaling() {
     let mut fleet = restored();
     let revision = fleet.state.node("m1").unwrap().revision.0;
     for (what, kind) in mutating_proposals(revision) {
@@ -127,7 +127,7 @@ fn adopt_mode_rejects_launches_terminations_and_autoscaling() {
 }
 
 #[test]
-fn adopting_an_unknown_machine_is_idempotent() {
+fn importing_an_unrecorded_machine_after_a_restore_is_idempotent() {
     let mut fleet = restored();
     // The agent registers before the provider's listing arrives.
     fleet.accept(register(node_request("m7", &[("navarch.instance", "i7")]), ""));
@@ -153,7 +153,7 @@ fn adopting_an_unknown_machine_is_idempotent() {
 }
 
 #[test]
-fn quarantined_gpu_does_not_fail_an_instance_in_adopt_mode() {
+fn quarantined_gpu_does_not_fail_an_instance_in_post_restore_adopt_mode() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "m1");
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
@@ -164,7 +164,7 @@ fn quarantined_gpu_does_not_fail_an_instance_in_adopt_mode() {
 }
 
 #[test]
-fn adoption_that_conflicts_with_records_is_rejected() {
+fn machine_import_that_conflicts_with_existing_instance_records_is_rejected() {
     let mut fleet = restored();
     let table = [
         (
@@ -205,7 +205,7 @@ fn adoption_that_conflicts_with_records_is_rejected() {
 }
 
 #[test]
-fn registration_timeout_restarts_when_adopt_mode_ends() {
+fn node_registration_timeout_restarts_when_post_restore_adopt_mode_ends() {
     let mut fleet = restored();
     fleet.accept(adopt("i7", "b", "m7"));
     fleet.advance(3_600_000);
@@ -215,7 +215,7 @@ fn registration_timeout_restarts_when_adopt_mode_ends() {
 }
 
 #[test]
-fn forecast_lists_launches_and_terminations_after_adopt_mode() {
+fn forecast_lists_launches_and_terminations_due_when_post_restore_adopt_mode_ends() {
     let mut fleet = restored();
     fleet.accept(adopt("i7", "b", "m7"));
     let forecast = fleet.state.forecast();
@@ -240,7 +240,7 @@ fn forecast_lists_launches_and_terminations_after_adopt_mode() {
 }
 
 #[test]
-fn adopt_mode_and_cluster_id_survive_a_snapshot() {
+fn post_restore_adopt_mode_and_cluster_id_survive_a_snapshot() {
     let mut fleet = restored();
     let format = |state: &FleetState| {
         let mut bytes = Vec::new();

@@ -71,7 +71,7 @@ fn loss(fleet: &Fleet) -> DeclareLost {
 
 /// Apply must check the breaker, because a proposal may have been planned before it opened.
 #[test]
-fn an_open_breaker_stops_losses_and_replacements_in_apply() {
+fn node_loss_and_replacement_proposals_are_rejected_while_a_circuit_breaker_is_open() {
     for (scope, name) in [
         (BreakerScope::Fleet, ""),
         (BreakerScope::Pool, "a"),
@@ -102,10 +102,10 @@ fn an_open_breaker_stops_losses_and_replacements_in_apply() {
     }
 }
 
-/// If all machines have terminated, no heartbeat can close the breaker, so it must not block this
-/// failure.
+/// If all machines have terminated, no heartbeat can close the breaker, so the breaker must not
+/// block marking their instances as failed.
 #[test]
-fn open_breaker_allows_failing_a_confirmed_terminated_machine() {
+fn instance_of_terminated_machine_can_be_marked_failed_while_circuit_breaker_is_open() {
     let mut fleet = fleet_with_machine();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let open = record(&fleet, BreakerScope::Fleet, "", true);
@@ -117,7 +117,7 @@ fn open_breaker_allows_failing_a_confirmed_terminated_machine() {
 }
 
 #[test]
-fn open_breaker_does_not_affect_other_pools_or_zones() {
+fn open_circuit_breaker_does_not_affect_other_pools_or_zones() {
     let mut fleet = fleet_with_machine();
     for (scope, name) in [(BreakerScope::Pool, "b"), (BreakerScope::Zone, "cloud/eu/eu-2")] {
         let open = record(&fleet, scope, name, true);
@@ -128,7 +128,7 @@ fn open_breaker_does_not_affect_other_pools_or_zones() {
 }
 
 #[test]
-fn breaker_update_with_an_old_revision_is_stale() {
+fn circuit_breaker_update_with_an_old_revision_is_rejected_as_stale() {
     let mut fleet = fleet_with_node();
     let events = fleet.state.last_event_index();
     let open = record(&fleet, BreakerScope::Pool, "a", true);
@@ -148,7 +148,7 @@ fn breaker_update_with_an_old_revision_is_stale() {
 }
 
 #[test]
-fn breaker_override_applies_until_it_expires_or_is_reset() {
+fn circuit_breaker_override_applies_until_it_expires_or_is_reset() {
     let mut fleet = fleet_with_machine();
     let open = record(&fleet, BreakerScope::Zone, "cloud/eu/eu-1", true);
     fleet.accept(Kind::RecordBreaker(open));
@@ -170,7 +170,7 @@ fn breaker_override_applies_until_it_expires_or_is_reset() {
 }
 
 #[test]
-fn breaker_override_requires_valid_scope_duration_and_reason() {
+fn circuit_breaker_override_requires_valid_target_duration_and_reason() {
     let mut fleet = fleet_with_machine();
     let (pool, zone, whole) = (BreakerScope::Pool, BreakerScope::Zone, BreakerScope::Fleet);
     let open = BreakerForce::Open;
@@ -195,7 +195,7 @@ fn breaker_override_requires_valid_scope_duration_and_reason() {
 }
 
 #[test]
-fn declare_lost_from_an_earlier_session_is_fenced() {
+fn proposal_from_an_earlier_leader_to_declare_a_node_lost_is_rejected() {
     let mut fleet = fleet_with_node();
     let session = fleet.state.session().id.0;
     let lost = Kind::DeclareLost(declare_lost(&fleet));
@@ -210,7 +210,7 @@ fn declare_lost_from_an_earlier_session_is_fenced() {
 }
 
 #[test]
-fn breaker_record_is_dropped_a_day_after_closing() {
+fn circuit_breaker_record_is_deleted_a_day_after_the_breaker_closes() {
     let mut fleet = fleet_with_node();
     let open = record(&fleet, BreakerScope::Pool, "a", true);
     fleet.accept(Kind::RecordBreaker(open));

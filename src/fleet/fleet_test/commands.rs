@@ -1,4 +1,4 @@
-//! Node commands: queue, delivery, acknowledgement, expiry.
+//! Tests of queueing, delivering, acknowledging and expiring node commands.
 
 use std::collections::BTreeMap;
 
@@ -93,7 +93,7 @@ fn legacy_agents_receive_each_command_once() {
 }
 
 #[test]
-fn bad_commands_are_refused() {
+fn invalid_node_commands_are_rejected() {
     let mut fleet = fleet();
     let with_type = |value: i32| Kind::QueueCommand(QueueCommand { r#type: value, ..queued("c1") });
     let ours = [NodeCommandType::Cordon, NodeCommandType::Drain, NodeCommandType::Uncordon];
@@ -113,7 +113,7 @@ fn bad_commands_are_refused() {
 }
 
 #[test]
-fn bad_acknowledgements_are_refused() {
+fn invalid_command_acknowledgements_are_rejected() {
     let mut fleet = fleet();
     fleet.accept(queue("c1"));
     assert_eq!(fleet.reject(queue("c1")), RejectionCode::AlreadyExists);
@@ -134,7 +134,7 @@ fn bad_acknowledgements_are_refused() {
 }
 
 #[test]
-fn open_and_finished_commands_are_bounded_per_node() {
+fn numbers_of_unfinished_and_finished_commands_are_bounded_per_node() {
     let mut fleet = fleet();
     for number in 0..MAX_OPEN_COMMANDS {
         fleet.accept(queue(&number.to_string()));

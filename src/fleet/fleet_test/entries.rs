@@ -13,7 +13,7 @@ fn cordon(node: &str) -> Kind {
 }
 
 #[test]
-fn log_time_is_monotonic() {
+fn replicated_clock_never_moves_backward() {
     let mut fleet = Fleet::configured();
     fleet.advance(1000);
     fleet.accept(register_plain("n"));
@@ -26,7 +26,7 @@ fn log_time_is_monotonic() {
 }
 
 #[test]
-fn session_opens_at_majority_time_not_the_leaders_clock() {
+fn new_leader_takes_the_time_from_the_majority_of_replicas_not_from_its_local_clock() {
     let mut fleet = Fleet::configured();
     fleet.now_ms = START_MS + 3_600_000;
     let opening = OpenSession { wall_clock_ms: START_MS + 5, ..OpenSession::default() };
@@ -37,7 +37,7 @@ fn session_opens_at_majority_time_not_the_leaders_clock() {
 }
 
 #[test]
-fn proposal_from_another_session_is_fenced() {
+fn proposal_from_a_different_leadership_period_is_rejected() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let old = fleet.state.session().id.0;
@@ -51,7 +51,7 @@ fn proposal_from_another_session_is_fenced() {
 }
 
 #[test]
-fn entry_past_its_deadline_is_rejected() {
+fn raft_log_entry_past_its_deadline_is_rejected() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let in_time = Envelope { not_after_ms: fleet.now_ms, ..fleet.envelope(cordon("n")) };
@@ -91,7 +91,7 @@ fn retried_request_returns_the_stored_outcome() {
 
 /// A delayed duplicate must not succeed after the client has received a rejection.
 #[test]
-fn rejection_is_replayed_on_retry_unless_stale() {
+fn retried_request_gets_its_stored_rejection_unless_it_was_rejected_as_stale() {
     let mut fleet = Fleet::configured();
     let forget = || Kind::ForgetNode(ForgetNode { node_id: "n".to_owned() });
     let first = fleet.apply_request("id-1", 1, forget());
@@ -163,7 +163,7 @@ fn events_record_actor_request_id_and_log_index() {
 }
 
 #[test]
-fn observed_event_index_is_monotonic_and_bounded() {
+fn event_delivery_cursor_never_moves_backward_or_past_the_newest_event() {
     let mut fleet = Fleet::configured();
     let newest = fleet.state.last_event_index();
     let observed = |event_index| Kind::RecordObserved(RecordObserved { event_index });

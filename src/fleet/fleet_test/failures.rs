@@ -33,7 +33,7 @@ fn machine_launched_after_timeout_is_terminated() {
 }
 
 #[test]
-fn repeated_invalid_transition_is_logged_once() {
+fn repeated_invalid_instance_state_transition_is_logged_once() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     let before = fleet.state.last_event_index();
@@ -53,7 +53,7 @@ fn repeated_invalid_transition_is_logged_once() {
 }
 
 #[test]
-fn launches_are_rejected_when_occupancy_reaches_max_nodes() {
+fn launches_are_rejected_when_pool_instance_count_reaches_max_nodes() {
     let mut fleet = Fleet::configured();
     for id in ["i1", "i2", "i3"] {
         fleet.accept(launch_request(id, "a"));
@@ -114,7 +114,7 @@ fn capacity_failure_starts_backoff_and_successful_launch_clears_it() {
 /// If each failure in a burst doubled the backoff, one burst would block a location for half an
 /// hour.
 #[test]
-fn launch_rejections_start_backoff_and_a_burst_counts_once() {
+fn rejected_launches_start_backoff_and_a_burst_of_rejections_counts_as_one_failure() {
     for kind in [FailureKind::Capacity, FailureKind::Quota, FailureKind::Invalid] {
         let mut fleet = Fleet::configured();
         for id in ["i1", "i2"] {
@@ -130,7 +130,7 @@ fn launch_rejections_start_backoff_and_a_burst_counts_once() {
 }
 
 #[test]
-fn failed_launch_unlinks_node_and_vanished_machine_terminates_it() {
+fn node_stays_active_after_launch_timeout_but_is_terminated_if_its_machine_vanishes() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));

@@ -63,7 +63,7 @@ impl Fleet {
         self.apply_envelope(&envelope)
     }
 
-    /// Applies under a request id.
+    /// Applies a proposal with a request ID, which makes retries idempotent.
     pub(crate) fn apply_request(&mut self, id: &str, body: u8, kind: Kind) -> Applied {
         let request = RequestKey {
             principal: "token".to_owned(),

@@ -65,7 +65,7 @@ pub(super) fn instance_of(fleet: &Fleet, node: &str) -> Option<String> {
 }
 
 #[test]
-fn instance_lifecycle_updates_pool_size_and_occupancy() {
+fn instance_state_changes_update_pool_size_and_the_count_toward_max_nodes() {
     let mut fleet = Fleet::configured();
     let summary = |fleet: &Fleet| {
         let counts = fleet.state.pool_counts("a");
@@ -95,7 +95,7 @@ fn instance_lifecycle_updates_pool_size_and_occupancy() {
 }
 
 #[test]
-fn node_registered_before_the_launch_response_joins_its_instance() {
+fn node_registered_before_the_launch_response_is_linked_to_its_instance() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(register_plain("m1"));
@@ -103,8 +103,8 @@ fn node_registered_before_the_launch_response_joins_its_instance() {
     fleet.accept(launch_result("i1", "m1"));
     assert_eq!(instance_of(&fleet, "m1").as_deref(), Some("i1"));
     assert_eq!(state_of(&fleet, "i1"), InstanceState::Running);
-    // A node with the instance label joins immediately, and the instance runs once the launch
-    // confirms it.
+    // A node that has the instance label is linked to the instance immediately. The instance
+    // becomes running once the provider confirms the launch.
     fleet.accept(launch_request("i2", "a"));
     fleet.accept(register(node_request("m2", &[("navarch.instance", "i2")]), ""));
     assert_eq!(instance_of(&fleet, "m2").as_deref(), Some("i2"));
@@ -137,7 +137,7 @@ fn launch_response_unlinks_a_node_with_a_wrong_instance_label() {
 }
 
 #[test]
-fn second_node_or_node_of_another_provider_does_not_join_instance() {
+fn second_node_or_node_of_another_provider_is_not_linked_to_an_instance() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));
@@ -154,7 +154,7 @@ fn second_node_or_node_of_another_provider_does_not_join_instance() {
 }
 
 #[test]
-fn instance_label_can_change_the_join_only_until_launch_is_recorded() {
+fn node_label_can_relink_node_to_another_instance_only_until_launch_is_recorded() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_request("i2", "b"));
@@ -195,7 +195,7 @@ fn registration_on_terminating_or_failed_instance_is_rejected() {
 }
 
 #[test]
-fn instance_and_machine_map_one_to_one() {
+fn instance_records_and_provider_machines_map_one_to_one() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_result("i1", "m1"));
@@ -243,9 +243,10 @@ fn invalid_launch_requests_are_rejected() {
     assert_eq!(fleet.state.pool("a").unwrap().choices, 1);
 }
 
-/// The instance's revision does not change when its node recovers, so apply must check the node.
+/// The instance's revision does not change when its node recovers, so the state machine must also
+/// check the node's health.
 #[test]
-fn failing_an_instance_whose_node_is_healthy_is_rejected_as_stale() {
+fn proposal_to_mark_instance_failed_is_rejected_as_stale_if_its_node_is_healthy() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "m1");
     for kind in [FailureKind::NodeLost, FailureKind::NodeUnhealthy] {

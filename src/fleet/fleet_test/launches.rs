@@ -114,7 +114,7 @@ fn instance_that_stays_ready_clears_launch_backoff() {
 }
 
 #[test]
-fn early_unhealthy_verdict_is_a_launch_failure_unless_peers_are_healthy() {
+fn unhealthy_new_node_counts_as_launch_failure_unless_other_nodes_are_healthy() {
     for (beside, expected) in [(false, Some(1)), (true, None)] {
         let mut fleet = fleet();
         scale(&mut fleet, 5);
@@ -168,7 +168,7 @@ fn changed_launch_configuration_or_retry_clears_launch_backoff() {
 }
 
 #[test]
-fn relaunches_are_limited_per_hour_but_growth_is_not() {
+fn hourly_launch_limit_applies_to_replacement_launches_but_not_to_pool_growth() {
     let mut fleet = fleet();
     let now = |fleet: &Fleet| LogTime::from_ms(fleet.now_ms);
     let left = |fleet: &Fleet| {
@@ -210,7 +210,7 @@ fn relaunches_are_limited_per_hour_but_growth_is_not() {
 }
 
 #[test]
-fn scale_down_restores_the_growth_allowance() {
+fn scale_down_lowers_the_recorded_peak_pool_size() {
     let mut fleet = fleet();
     scale(&mut fleet, 2);
     for id in ["i1", "i2"] {

@@ -122,7 +122,7 @@ fn additions(
 /// A replica of the release would drop such a field from the log entry, and its state would
 /// diverge.
 #[test]
-fn proposal_fields_added_after_a_release_require_a_higher_level() {
+fn proposal_fields_added_after_a_release_require_a_higher_feature_level() {
     let proposal_in =
         |pool: DescriptorPool| pool.get_message_by_name("navarch.fleet.v1.Proposal").unwrap();
     let current = proposal_in(DescriptorPool::decode(navarch_proto::DESCRIPTORS).unwrap());
@@ -147,7 +147,7 @@ fn proposal_fields_added_after_a_release_require_a_higher_level() {
 }
 
 #[test]
-fn every_release_has_a_listed_level() {
+fn every_release_is_listed_with_its_feature_level() {
     let folders = fs::read_dir(navarch_testing::workspace_path("tests/released")).unwrap();
     for folder in folders.map(|entry| entry.unwrap().path()) {
         let is_listed = RELEASES.iter().any(|(release, _)| folder.ends_with(release));

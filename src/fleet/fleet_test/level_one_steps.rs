@@ -110,7 +110,8 @@ pub(super) fn fill(kind: &mut Kind, [one, two, three]: [u8; 3], now_ms: u64) {
             machine.created_ms = earlier_ms;
         }
         Kind::FailInstance(failure) => {
-            // The newer kinds of failures have the higher numbers.
+            // The failure kinds that feature level 1 adds have higher enum values than the older
+            // kinds.
             failure.kind += i32::from(two);
             failure.ended_ms = earlier_ms;
         }

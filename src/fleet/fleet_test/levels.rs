@@ -3,8 +3,8 @@
 use navarch_proto::{
     api::DecidingEvent,
     fleet::{
-        ApplyFleetSpec, CordonNode, DrainNode, FleetSpec, PausePool, RecordBoot, RecordVerdict,
-        RejectionCode, ScalePool, SetLevel, Settings, proposal::Kind,
+        ApplyFleetSpec, CordonNode, DrainNode, FleetSpec, PausePool, RecordBoot, RecordPoolMetrics,
+        RecordVerdict, RejectionCode, ScalePool, SetLevel, Settings, proposal::Kind,
     },
 };
 use prost::Message as _;
@@ -22,7 +22,7 @@ fn pause(until_ms: u64) -> Kind {
 }
 
 #[test]
-fn level_increases_by_one_and_never_decreases() {
+fn feature_level_increases_by_one_and_never_decreases() {
     let mut fleet = Fleet::configured();
     assert_eq!(fleet.state.level(), 0);
     fleet.accept(raise(1));
@@ -33,7 +33,7 @@ fn level_increases_by_one_and_never_decreases() {
 }
 
 #[test]
-fn unsupported_level_is_an_apply_fault() {
+fn applying_an_unsupported_feature_level_returns_a_fault() {
     let mut fleet = Fleet::configured();
     let envelope = fleet.envelope(raise(HIGHEST_LEVEL + 1));
     let applied = fleet.state.apply(fleet.index, &envelope.encode_to_vec());
@@ -59,7 +59,7 @@ fn snapshot_uses_the_oldest_format_that_represents_the_state() {
 }
 
 #[test]
-fn proposals_with_new_fields_require_a_higher_level() {
+fn proposals_with_new_fields_require_a_higher_feature_level() {
     assert_eq!([required_level(&pause(0)), required_level(&pause(1))], [0, 1]);
     assert_eq!([required_level(&raise(1)), required_level(&raise(2))], [0, 1]);
     let scale = |reason: &str| {
@@ -78,7 +78,7 @@ fn proposals_with_new_fields_require_a_higher_level() {
 }
 
 #[test]
-fn pause_stores_its_expiry_and_rejects_a_stale_resume() {
+fn pool_pause_stores_its_expiry_and_resume_with_an_old_revision_is_rejected() {
     let mut fleet = Fleet::configured();
     let until_ms = fleet.now_ms + 1_000;
     fleet.accept(pause(until_ms));
@@ -97,7 +97,7 @@ fn pause_stores_its_expiry_and_rejects_a_stale_resume() {
 }
 
 #[test]
-fn cordon_cancels_a_drain_from_level_1() {
+fn cordon_cancels_a_drain_from_feature_level_1() {
     for (level, expected) in [(0, "draining"), (1, "cordoned")] {
         let mut fleet = Fleet::configured();
         fleet.accept(register_plain("n"));
@@ -113,7 +113,7 @@ fn cordon_cancels_a_drain_from_level_1() {
 }
 
 #[test]
-fn spec_applied_event_lists_changes_unless_the_diff_is_stale() {
+fn configuration_applied_event_lists_changes_unless_the_diff_is_stale() {
     let mut fleet = Fleet::configured();
     fleet.accept(raise(1));
     let mut apply = |max_nodes: u32, compared_revision: u64| {
@@ -137,7 +137,7 @@ fn spec_applied_event_lists_changes_unless_the_diff_is_stale() {
 }
 
 #[test]
-fn boot_timeout_and_boot_records_require_level_2() {
+fn boot_timeout_and_boot_records_require_feature_level_2() {
     let settings = Settings { boot_timeout_ms: 1, ..Settings::default() };
     let spec = FleetSpec { settings: Some(settings), ..FleetSpec::default() };
     let apply = Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..Default::default() });
@@ -145,4 +145,18 @@ fn boot_timeout_and_boot_records_require_level_2() {
         [apply, Kind::RecordBoot(RecordBoot::default())].map(|kind| required_level(&kind)),
         [2, 2]
     );
+}
+
+#[test]
+fn rejection_message_keeps_the_previous_releases_wording_below_feature_level_2() {
+    let mut fleet = Fleet::configured();
+    let report = RecordPoolMetrics { pool: "a".to_owned(), ..RecordPoolMetrics::default() };
+    let released =
+        "the report on pool a holds no figure; give pending_jobs, queue_depth or utilization";
+    let current =
+        "the report for pool a contains no metrics; set pending_jobs, queue_depth or utilization";
+    for (level, expected) in [(1, released), (2, current)] {
+        fleet.accept(raise(level));
+        assert_eq!(fleet.rejection(Kind::RecordPoolMetrics(report.clone())).message, expected);
+    }
 }

@@ -21,7 +21,7 @@ fn digest(at_ms: u64, numbers: &[u32], ages_ms: &[u32], utilization: &[u8]) -> K
 }
 
 #[test]
-fn digest_only_advances_last_seen_of_known_nodes() {
+fn heartbeat_batch_never_moves_last_seen_time_backward_and_ignores_unknown_nodes() {
     let mut fleet = fleet_with_node();
     let seen = |fleet: &Fleet| {
         let seen = fleet.state.last_seen(crate::NodeNumber(1))?;
@@ -49,7 +49,7 @@ fn digest_only_advances_last_seen_of_known_nodes() {
 }
 
 #[test]
-fn declare_lost_is_stale_after_a_heartbeat_or_node_change() {
+fn node_loss_proposal_is_rejected_as_stale_after_a_heartbeat_or_node_change() {
     let mut fleet = fleet_with_node();
     let planned = declare_lost(&fleet);
     fleet.accept(digest(START_MS, &[1], &[0], &[]));
@@ -72,7 +72,7 @@ fn declare_lost_is_stale_after_a_heartbeat_or_node_change() {
 }
 
 #[test]
-fn only_a_newer_heartbeat_clears_node_loss() {
+fn lost_node_recovers_only_on_a_newer_heartbeat() {
     let mut fleet = fleet_with_node();
     fleet.accept(digest(START_MS, &[1], &[0], &[]));
     fleet.advance(90_000);
@@ -90,7 +90,7 @@ fn only_a_newer_heartbeat_clears_node_loss() {
 }
 
 #[test]
-fn unknown_utilization_replaces_the_previous_value_from_level_2() {
+fn unknown_gpu_utilization_overwrites_the_last_known_value_from_feature_level_2() {
     for (level, expected) in [(1, Some(0)), (2, None)] {
         let mut fleet = fleet_with_node();
         for level in 1..=level {

@@ -33,7 +33,7 @@ fn register_at(node: &str, provider: &str, gpus: usize) -> Kind {
 }
 
 #[test]
-fn node_joins_by_machine_id_despite_provider_mismatch_from_level_1() {
+fn node_is_linked_to_instance_by_machine_id_despite_provider_mismatch_from_feature_level_1() {
     for (level, expected) in [(0, None), (1, Some("i1".to_owned()))] {
         for launched_first in [true, false] {
             let mut fleet = fleet(level);
@@ -89,7 +89,7 @@ fn machine_with_fewer_gpus_than_expected_is_unhealthy() {
 }
 
 #[test]
-fn failed_driver_quarantines_no_gpus_from_level_2() {
+fn gpu_driver_failure_quarantines_no_gpus_from_feature_level_2() {
     for (level, rule, quarantined) in
         [(1, GPU_DRIVER_CHECK, 8), (2, GPU_DRIVER_CHECK, 0), (2, "boot", 8)]
     {
@@ -109,7 +109,7 @@ fn failed_driver_quarantines_no_gpus_from_level_2() {
 
 /// Some agents report made-up UUIDs. One broken node must not block all new machines for a week.
 #[test]
-fn gpu_uuid_shared_by_several_nodes_is_not_quarantined_from_level_1() {
+fn gpu_uuid_shared_by_several_nodes_is_not_quarantined_from_feature_level_1() {
     for (level, expected) in [(0, InstanceState::Failed), (1, InstanceState::Running)] {
         let mut fleet = fleet(level);
         for id in ["i1", "i2", "i3"] {
@@ -135,7 +135,8 @@ fn node_reporting_another_nodes_gpu_cannot_quarantine_it() {
         request.gpus[0].uuid = "GPU-victim".to_owned();
         register(request, "")
     };
-    // Over a thousand nodes sort between the two, so a bounded scan would miss the shared GPU.
+    // Over a thousand nodes sort between the two nodes that report the same GPU, so a scan of a
+    // limited number of nodes would miss the shared GPU.
     for number in 0..1_100 {
         fleet.accept(register_at(&format!("n{number}"), "cloud", 0));
     }
@@ -154,7 +155,8 @@ fn node_reporting_another_nodes_gpu_cannot_quarantine_it() {
     assert_eq!(fleet.state.given_up_gpus().count(), 0);
     fleet.check_indexes();
 
-    // With the false claimant terminated, the owner's reports count, even after the GPU moves.
+    // Once the node that falsely reported the GPU is terminated, reports from the GPU's real node
+    // count, even after the GPU moves.
     fleet.accept(terminate("i2"));
     fleet.accept(gone("i2"));
     report_gpu_fault(&mut fleet, "z-victim");

@@ -62,7 +62,7 @@ fn reregistration_keeps_scheduling_state_health_and_liveness() {
 }
 
 #[test]
-fn uncordon_clears_cordon_drain_and_latched_verdict() {
+fn uncordon_clears_cordon_drain_and_unhealthy_status() {
     let mut fleet = fleet_with_node();
     assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
     for step in [cordon(), drain()] {
@@ -126,7 +126,7 @@ fn retried_health_report_counts_once() {
 }
 
 #[test]
-fn verdict_for_old_policy_or_node_incarnation_is_stale() {
+fn health_result_for_old_policy_or_earlier_node_registration_is_rejected_as_stale() {
     let mut fleet = fleet_with_node();
     let healthy = verdict("n", HealthStatus::Healthy, HealthStatus::Healthy);
     let old_policy = RecordVerdict { policy_revision: 1, ..healthy.clone() };
@@ -163,7 +163,7 @@ fn unchanged_health_report_emits_no_event() {
 }
 
 #[test]
-fn node_with_an_instance_cannot_be_forgotten() {
+fn node_linked_to_an_instance_cannot_be_deleted() {
     let mut fleet = Fleet::configured();
     fleet.accept(super::harness::launch_request("i1", "a"));
     fleet.accept(super::harness::launch_result("i1", "m1"));

@@ -79,7 +79,7 @@ fn invalid_pool_metrics_are_rejected() {
 }
 
 #[test]
-fn pool_metrics_expire_by_log_time() {
+fn pool_metrics_expire_according_to_the_replicated_clock() {
     let mut fleet = Fleet::configured();
     let drop_expired = || Kind::DropExpired(DropExpired {});
     fleet.accept(depth(70, 0));

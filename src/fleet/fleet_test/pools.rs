@@ -1,4 +1,4 @@
-//! Pools and the fleet's configuration.
+//! Tests of pools and the fleet configuration.
 
 use navarch_proto::fleet::{
     ApplyFleetSpec, FleetSpec, HoldPool, PoolSpec, ProviderSpec, RejectionCode, ScalePool,
@@ -25,7 +25,7 @@ fn decide(target: u32, reason: &str, pool_revision: u64) -> SetPoolTarget {
 }
 
 #[test]
-fn manual_scale_sets_target_and_hold_within_pool_limits() {
+fn manual_scaling_sets_target_size_within_pool_limits_and_can_suspend_autoscaling() {
     let mut fleet = Fleet::configured();
     assert_eq!(fleet.state.pool("a").unwrap().target, 1, "the minimum");
     fleet.accept(scale(3, 99));
@@ -91,7 +91,7 @@ fn scale_up_and_scale_down_cooldowns_are_independent() {
 }
 
 #[test]
-fn repeated_pool_hold_and_release_are_logged_once() {
+fn blocking_or_unblocking_pool_launches_twice_logs_only_one_event() {
     let mut fleet = Fleet::configured();
     let before = fleet.state.last_event_index();
     for reason in ["no capacity", "no capacity", "", ""] {
@@ -102,7 +102,7 @@ fn repeated_pool_hold_and_release_are_logged_once() {
 }
 
 #[test]
-fn only_if_unset_applies_only_the_first_configuration() {
+fn configuration_marked_only_if_unset_is_rejected_once_a_configuration_exists() {
     let mut fleet = Fleet::empty();
     let seed = || {
         let spec = Some(spec());

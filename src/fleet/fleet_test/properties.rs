@@ -15,7 +15,7 @@ pub(super) fn is_accepted(applied: &Applied) -> bool {
     matches!(applied.outcome.result, Some(OutcomeResult::Accepted(_)))
 }
 
-/// Hashes the state without its log time, event log and stored request outcomes.
+/// Hashes the state without its replicated clock, event log and stored request outcomes.
 pub(super) fn records(state: &FleetState) -> [u8; 32] {
     let blank = FleetState::default();
     let records = FleetState {
@@ -88,7 +88,7 @@ fn check_order(fleet: &Fleet, envelope: &Envelope) {
     let Some(Kind::RequestInstance(order)) = kind else {
         return;
     };
-    // A replayed outcome creates no instance.
+    // A retried request that only returns its stored outcome creates no instance.
     let Some(instance) = fleet.state.instance(&order.instance_id) else {
         return;
     };
@@ -121,7 +121,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn random_histories_keep_invariants_across_snapshot_and_level_change(
+    fn random_proposal_sequences_keep_invariants_across_snapshot_and_feature_level_change(
         steps in prop::collection::vec(step(), 1..160),
         cut in 0..160_usize,
         raised_at in prop_oneof![Just(0), 0..200_usize],
@@ -154,7 +154,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_entry_bytes_never_panic_and_faults_change_nothing(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_log_entry_never_panics_and_failed_apply_leaves_state_unchanged(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let mut fleet = Fleet::configured();
         let before = fleet.state.hash();
         if fleet.state.apply(99, &bytes).is_err() {

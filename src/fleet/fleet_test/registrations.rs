@@ -11,7 +11,7 @@ use super::{
 };
 
 #[test]
-fn retried_registration_increments_the_incarnation_once() {
+fn retried_node_registration_increments_the_registration_counter_only_once() {
     let mut fleet = Fleet::configured();
     fleet.accept(register(node_request("n", &[]), "id-1"));
     let revision = fleet.state.node("n").unwrap().revision;

@@ -47,7 +47,7 @@ fn size_and_occupancy(fleet: &Fleet) -> (u32, u32) {
 }
 
 #[test]
-fn replacement_pair_counts_once_toward_size_and_twice_toward_occupancy() {
+fn instance_and_its_replacement_count_once_in_pool_size_but_twice_toward_max_nodes() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "g1");
     fleet.accept(replacement("i2", "i1"));
@@ -75,7 +75,7 @@ fn only_a_running_instance_can_be_replaced() {
 }
 
 #[test]
-fn within_target_launch_is_rejected_once_the_pool_is_at_target() {
+fn launch_limited_to_pool_target_is_rejected_once_the_pool_is_at_target() {
     let within = |id: &str, replaces: &str| {
         let Kind::RequestInstance(order) = replacement(id, replaces) else { unreachable!() };
         Kind::RequestInstance(RequestInstance { within_target: true, ..order })
@@ -158,7 +158,7 @@ fn machine_with_quarantined_gpu_is_rejected_for_a_week() {
 
 /// A provider may offer the same faulty machine again as soon as it is terminated.
 #[test]
-fn bad_gpu_backoff_doubles_until_a_good_machine_clears_it() {
+fn launch_backoff_doubles_per_machine_with_quarantined_gpu_until_a_good_machine_launches() {
     for requested_region in ["eu", ""] {
         let mut fleet = Fleet::configured();
         running(&mut fleet, "i1", "bad");
@@ -211,7 +211,7 @@ fn quarantine_applies_when_agent_registers_before_launch_is_recorded() {
 }
 
 #[test]
-fn forgive_releases_a_quarantined_gpu_and_logs_the_actor() {
+fn releasing_a_gpu_from_quarantine_logs_who_released_it() {
     let mut fleet = Fleet::configured();
     let forgive = |uuid: &str, reason: &str| {
         let (uuid, reason) = (uuid.to_owned(), reason.to_owned());
@@ -283,7 +283,7 @@ fn orphan(id: &str, provider_ref: &str, report_only: bool) -> Kind {
 }
 
 #[test]
-fn orphan_is_recorded_as_a_terminating_instance() {
+fn provider_machine_without_a_record_is_recorded_as_a_terminating_instance() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "g1");
     assert_eq!(fleet.reject(orphan("o1", "m-i1", false)), RejectionCode::Stale);
@@ -299,7 +299,7 @@ fn orphan_is_recorded_as_a_terminating_instance() {
 }
 
 #[test]
-fn old_instance_counts_again_when_replacement_has_a_quarantined_gpu() {
+fn old_instance_counts_toward_pool_size_if_its_replacement_has_a_quarantined_gpu() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "bad");
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);

@@ -66,7 +66,7 @@ fn expired_request_outcomes_and_backoffs_are_dropped() {
 }
 
 #[test]
-fn lost_standalone_node_is_dropped_after_a_day_from_level_1() {
+fn lost_node_without_an_instance_is_deleted_after_a_day_from_feature_level_1() {
     for (level, left) in [(0, 2), (1, 1)] {
         let mut fleet = Fleet::configured();
         if level > 0 {

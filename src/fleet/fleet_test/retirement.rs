@@ -86,7 +86,7 @@ fn removing_a_nonempty_pool_needs_force_and_waits_for_termination() {
 }
 
 #[test]
-fn reapplying_the_configuration_of_a_retiring_pool_changes_nothing() {
+fn reapplying_the_configuration_during_pool_removal_changes_nothing() {
     let mut fleet = retiring();
     let before = (fleet.state.spec_revision(), fleet.state.last_event_index());
     for again in [apply_spec(without_b()), forced(without_b())] {
@@ -99,7 +99,7 @@ fn reapplying_the_configuration_of_a_retiring_pool_changes_nothing() {
 }
 
 #[test]
-fn retiring_pool_rejects_scaling_and_launches() {
+fn pool_being_removed_rejects_scaling_and_launches() {
     let mut fleet = retiring();
     let scale =
         ScalePool { pool: "b".to_owned(), target: 0, hold_until_ms: 0, ..Default::default() };
@@ -115,7 +115,7 @@ fn retiring_pool_rejects_scaling_and_launches() {
 }
 
 #[test]
-fn adding_a_retiring_pool_back_cancels_its_removal() {
+fn adding_a_pool_back_to_the_configuration_cancels_its_removal() {
     let mut fleet = retiring();
     let before = fleet.state.last_event_index();
     let wanted = pool_spec("b", 1, 2);
@@ -132,7 +132,7 @@ fn adding_a_retiring_pool_back_cancels_its_removal() {
 }
 
 #[test]
-fn retirement_clears_an_existing_pause_but_allows_a_new_one() {
+fn starting_pool_removal_clears_an_existing_pause_but_allows_a_new_pause() {
     let mut fleet = with_machine();
     fleet.accept(pause(true));
     fleet.accept(forced(without_b()));
@@ -142,7 +142,7 @@ fn retirement_clears_an_existing_pause_but_allows_a_new_one() {
 }
 
 #[test]
-fn retirement_cancels_pending_replacements() {
+fn starting_pool_removal_cancels_pending_replacements() {
     let mut fleet = with_machine();
     let Kind::RequestInstance(plain) = launch_request("i2", "b") else { unreachable!() };
     let replaces = "i1".to_owned();
@@ -173,7 +173,7 @@ fn with_two_providers() -> (Fleet, FleetSpec) {
 }
 
 #[test]
-fn retiring_provider_is_kept_until_its_instances_are_terminated() {
+fn provider_being_removed_is_kept_until_its_instances_are_terminated() {
     let (mut fleet, _) = with_two_providers();
     let before = fleet.state.last_event_index();
     // The file has neither pool `b` nor provider `spare`.
@@ -224,7 +224,7 @@ fn provider_with_instances_in_an_active_pool_cannot_be_force_removed() {
 }
 
 #[test]
-fn configuration_cannot_set_the_retiring_flag() {
+fn configuration_cannot_set_the_internal_pending_removal_flag() {
     let mut fleet = Fleet::configured();
     let mut pools = spec().pools;
     pools[0].retiring = true;
@@ -236,7 +236,7 @@ fn configuration_cannot_set_the_retiring_flag() {
 
 /// The pool must remain so that machines missing from the snapshot can be adopted.
 #[test]
-fn retiring_pool_is_not_removed_in_adopt_mode() {
+fn pool_removal_does_not_complete_in_post_restore_adopt_mode() {
     let mut fleet = retiring();
     terminate(&mut fleet, "i1");
     let mut bytes = Vec::new();

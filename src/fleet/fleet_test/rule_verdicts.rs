@@ -35,7 +35,7 @@ fn unhealthy_fleet() -> Fleet {
 }
 
 #[test]
-fn clearing_a_rule_clears_its_verdicts_in_one_pool_or_all() {
+fn clearing_a_health_rule_resets_the_nodes_it_marked_unhealthy_in_one_pool_or_all_pools() {
     let mut fleet = unhealthy_fleet();
     assert_eq!(fleet.accept(clear("xid", "b")).count, 1);
     assert_eq!(fleet.status("n1"), NodeStatus::Active);
@@ -55,7 +55,7 @@ fn clearing_a_rule_clears_its_verdicts_in_one_pool_or_all() {
 }
 
 #[test]
-fn clearing_a_rule_without_verdicts_fails_and_lists_active_rules() {
+fn clearing_a_health_rule_that_marked_no_node_unhealthy_fails_and_lists_active_rules() {
     let mut fleet = unhealthy_fleet();
     for (bad, code, fragment) in [
         (clear("xis", ""), RejectionCode::NotFound, "by nvml (1 nodes), xid (3 nodes)"),
@@ -70,7 +70,7 @@ fn clearing_a_rule_without_verdicts_fails_and_lists_active_rules() {
 }
 
 #[test]
-fn clearing_a_rule_cancels_its_drains_but_keeps_operator_actions() {
+fn clearing_a_health_rule_cancels_drains_it_triggered_but_keeps_operator_actions() {
     let mut fleet = unhealthy_fleet();
     let cordon = |node_id: &str| {
         let node_id = node_id.to_owned();
@@ -96,7 +96,8 @@ fn clearing_a_rule_cancels_its_drains_but_keeps_operator_actions() {
     fleet.accept(cordon("n0"));
     fleet.accept(drain("n1", true));
     fleet.accept(drain("n2", false));
-    // An operator's cordon outlasts a later drain for a verdict, even a finished drain.
+    // An operator's cordon remains after a later drain that an unhealthy verdict started, even if
+    // that drain finished.
     for step in [cordon("n4"), drain("n4", true), drained("n4")] {
         fleet.accept(step);
     }
@@ -127,7 +128,7 @@ fn clearing_a_rule_cancels_its_drains_but_keeps_operator_actions() {
 }
 
 #[test]
-fn verdict_stays_active_until_every_matching_rule_is_cleared() {
+fn node_stays_unhealthy_until_every_matching_health_rule_is_cleared() {
     let mut fleet = unhealthy_fleet();
     let event = Some(DecidingEvent::default());
     let report = |rule: &str, also: &[&str]| {
@@ -181,9 +182,10 @@ fn verdict_stays_active_until_every_matching_rule_is_cleared() {
     fleet.check_indexes();
 }
 
-/// Otherwise later reports would count toward replacing the node for a cleared verdict.
+/// If the unhealthy event were not cleared too, later health reports would count toward replacing
+/// the node for a verdict that was already cleared.
 #[test]
-fn clearing_the_only_event_finding_resets_unhealthy_report_count() {
+fn clearing_health_rule_that_matched_the_only_unhealthy_event_resets_unhealthy_count() {
     let mut fleet = unhealthy_fleet();
     let report = |checks, events, rule: &str, deciding_event| {
         let rule = rule.to_owned();
@@ -204,7 +206,7 @@ fn clearing_the_only_event_finding_resets_unhealthy_report_count() {
 }
 
 #[test]
-fn drain_for_verdict_is_stale_without_an_unhealthy_verdict() {
+fn health_triggered_drain_is_rejected_as_stale_if_node_is_not_marked_unhealthy() {
     let mut fleet = unhealthy_fleet();
     let node_id = "n4".to_owned();
     let drain = DrainNode { node_id, for_verdict: true, ..DrainNode::default() };

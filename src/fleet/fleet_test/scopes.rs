@@ -43,7 +43,7 @@ fn fleet() -> (Fleet, Scope) {
 }
 
 #[test]
-fn scoped_view_hides_other_pools() {
+fn pool_scoped_view_of_the_fleet_hides_other_pools() {
     let (fleet, scope) = fleet();
     let within = fleet.state.within(&scope);
     let nodes: Vec<_> = within.nodes().map(|node| node.id.as_str()).collect();
@@ -75,7 +75,7 @@ fn events_record_their_pool_even_after_the_node_is_deleted() {
 }
 
 #[test]
-fn scoped_view_hides_other_pools_commands_and_shared_breaker_reasons() {
+fn pool_scoped_view_hides_commands_of_other_pools_and_reasons_of_shared_circuit_breakers() {
     let (mut fleet, scope) = fleet();
     let cordon = |id: &str, command_id: &str| {
         Kind::CordonNode(CordonNode {
@@ -130,7 +130,7 @@ fn quarantined_gpu_keeps_its_pool_after_the_instance_is_dropped() {
 }
 
 #[test]
-fn scoped_view_hides_backoffs_caused_by_other_pools() {
+fn pool_scoped_view_hides_launch_backoffs_caused_by_other_pools() {
     let (mut fleet, scope) = fleet();
     for (number, pool) in ["b", "b", "a"].into_iter().enumerate() {
         let id = format!("refused-{number}");
@@ -145,7 +145,7 @@ fn scoped_view_hides_backoffs_caused_by_other_pools() {
 }
 
 #[test]
-fn scoped_admin_token_or_too_many_pools_is_invalid() {
+fn token_is_rejected_if_it_is_a_pool_scoped_admin_token_or_lists_too_many_pools() {
     let mut fleet = Fleet::configured();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     assert_eq!(fleet.reject(token(3, &["a"])), RejectionCode::Invalid);

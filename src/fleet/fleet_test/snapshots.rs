@@ -1,4 +1,4 @@
-//! Snapshots: round trip, damage, format.
+//! Tests of snapshot round trips, corrupted snapshots and snapshot formats.
 
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus},
@@ -114,7 +114,7 @@ fn with_breakers(fleet: &mut Fleet) {
 }
 
 #[test]
-fn restored_snapshot_has_same_hash_and_behavior() {
+fn restored_snapshot_has_same_hash_and_behavior_as_the_original_state() {
     let mut fleet = full();
     let snapshot = bytes(&fleet.state);
     let restored = FleetState::read_snapshot(&mut snapshot.as_slice()).unwrap();
@@ -143,7 +143,8 @@ fn truncated_snapshot_is_rejected_and_corruption_does_not_panic() {
     for position in (0..snapshot.len()).step_by(7) {
         let mut garbled = snapshot.clone();
         garbled[position] ^= 0x55;
-        // The file's checksum catches corruption that parsing misses. Parsing only must not panic.
+        // The snapshot file's checksum catches corruption that parsing misses, so this test only
+        // checks that parsing does not panic.
         drop(FleetState::read_snapshot(&mut garbled.as_slice()));
     }
     let mut long = vec![0xff; 9];

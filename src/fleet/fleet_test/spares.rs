@@ -127,7 +127,7 @@ proptest! {
     })]
 
     #[test]
-    fn spare_is_activated_once_and_only_for_a_vacancy(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120)) {
+    fn spare_node_is_activated_once_and_only_to_fill_a_missing_pool_slot(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120)) {
         let mut fleet = fleet();
         for kind in steps.into_iter().flat_map(step) {
             fleet.advance(60_000);
@@ -141,7 +141,7 @@ proptest! {
 }
 
 #[test]
-fn shared_spare_is_exchanged_for_the_failed_machine() {
+fn failed_node_becomes_a_spare_node_once_uncordoned_if_a_spare_node_replaced_it() {
     let mut fleet = fleet();
     fleet.accept(fail("m4"));
     fleet.accept(activate("m2", "b"));
@@ -162,7 +162,7 @@ fn shared_spare_is_exchanged_for_the_failed_machine() {
 }
 
 #[test]
-fn spare_stays_a_spare_when_its_drain_is_canceled() {
+fn spare_node_remains_in_reserve_when_its_drain_is_canceled() {
     let node_id = "m2".to_owned();
     let drain = |for_verdict| {
         Kind::DrainNode(DrainNode { node_id: node_id.clone(), for_verdict, ..Default::default() })

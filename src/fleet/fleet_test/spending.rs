@@ -82,8 +82,8 @@ fn alert_needs_one_notification_when_firing_and_one_when_resolved() {
         (Step::Resolved, false, Some((false, true))),
         (Step::Told, true, None),
         (Step::Firing, false, Some((false, false))),
-        // The alert resolves during its firing notification, then fires again during its resolved
-        // notification.
+        // The alert resolves while its "firing" notification is being sent, then fires again while
+        // its "resolved" notification is being sent.
         (Step::Resolved, false, Some((false, true))),
         (Step::Told, false, Some((true, true))),
         (Step::Firing, false, Some((true, false))),

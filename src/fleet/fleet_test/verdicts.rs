@@ -39,7 +39,7 @@ fn two_nodes() -> Fleet {
 }
 
 #[test]
-fn history_deduplicates_events_and_rejects_stale_history_revisions() {
+fn health_history_deduplicates_events_and_rejects_updates_based_on_an_old_revision() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1), xid(1), xid(2)])));
     fleet.advance(1_000);
@@ -59,7 +59,8 @@ fn history_deduplicates_events_and_rejects_stale_history_revisions() {
     assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen - 1))), RejectionCode::Stale);
     fleet.accept(Kind::RecordVerdict(at_revision(seen)));
     assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen))), RejectionCode::Stale);
-    // A verdict that used no windowed rule has no history revision and is never stale.
+    // A verdict from rules that did not query the event history has no history revision, so a
+    // change to the history cannot make it stale.
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(5)])));
     // A report with no new events leaves the revision unchanged.
     let seen = fleet.state.history("n").unwrap().revision;
@@ -126,7 +127,7 @@ fn health_history_is_bounded_per_kind_and_by_age() {
 }
 
 #[test]
-fn forgetting_a_node_drops_its_health_history() {
+fn deleting_a_node_deletes_its_health_history() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1)])));
     let forget = navarch_proto::fleet::ForgetNode { node_id: "n".to_owned() };
@@ -148,7 +149,7 @@ fn with_remarks(node: &str, remarks: &[RuleRemark]) -> Kind {
 }
 
 #[test]
-fn rule_notices_are_logged_at_most_once_an_hour() {
+fn health_rule_warnings_are_logged_at_most_once_an_hour() {
     let mut fleet = two_nodes();
     let both =
         [remark(RuleRemarkKind::Failed, "broken"), remark(RuleRemarkKind::Shadowed, "trial")];

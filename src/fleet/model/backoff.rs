@@ -28,8 +28,9 @@ impl fmt::Display for BackoffKey {
     }
 }
 
-/// A launch pause after capacity failures, doubling from 30 s to 30 min. A successful launch clears
-/// it. After a quarantined GPU, only a running instance clears it.
+/// A pause in launches after a provider reports no capacity, doubling from 30 s to 30 min. A
+/// successful launch clears the pause. If a machine with a quarantined GPU caused the pause, only
+/// an instance that reaches the running state clears it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
     /// The earliest time of the next launch request.

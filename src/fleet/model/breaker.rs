@@ -102,7 +102,7 @@ pub struct BreakerCounts {
     pub lost: u32,
     /// Nodes that miss heartbeats or are missing from their provider's listing.
     pub silent: u32,
-    /// Nodes with a latched unhealthy verdict.
+    /// Nodes with an active unhealthy verdict.
     pub unhealthy: u32,
     /// All nodes that are expected to send heartbeats.
     pub size: u32,

@@ -20,7 +20,7 @@ fn opening() -> Option<BreakerTrip> {
 }
 
 #[test]
-fn override_takes_precedence_until_it_expires() {
+fn breaker_override_takes_precedence_until_it_expires() {
     let table = [
         (None, None, false, None, ""),
         (opening(), None, true, Some(5), "o"),
@@ -40,7 +40,7 @@ fn override_takes_precedence_until_it_expires() {
 }
 
 #[test]
-fn missed_heartbeats_count_from_expiry_of_a_forced_open_override() {
+fn heartbeat_timeout_restarts_when_a_forced_open_breaker_override_expires() {
     let breaker = |forced| Breaker { forced, ..Breaker::default() };
     let now = LogTime::from_ms(20);
     assert_eq!(breaker(forced(true, 15)).resumed(now), Some(LogTime::from_ms(15)));

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_keeps_both_cooldowns_and_gives_old_readers_the_later() {
+    fn stored_cooldown_keeps_both_directions_and_older_releases_read_the_later_one() {
         let at = |ms: u64| LogTime::optional(ms);
         for (up, down, common) in [(0, 0, 0), (5, 5, 5), (5, 9, 9), (9, 5, 9), (0, 7, 7), (7, 0, 7)]
         {
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn each_direction_falls_back_to_the_common_cooldown() {
+    fn scale_up_and_scale_down_cooldowns_default_to_the_pool_cooldown() {
         let now = LogTime::from_ms(1_000);
         for (up, down, expected) in [
             (None, None, (1_300, 1_300)),

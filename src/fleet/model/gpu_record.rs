@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_faults_are_merged_but_repairs_are_not() {
+    fn gpu_history_merges_repeated_faults_but_not_repeated_repairs() {
         let mut record = GpuRecord::default();
         for at_ms in 0..1_000 {
             record.add(incident(GpuIncidentKind::Fault, at_ms, "xid 13"));

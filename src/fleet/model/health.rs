@@ -12,28 +12,31 @@ use crate::{
     time::LogTime,
 };
 
-/// A node's health according to its reports, including any latched unhealthy verdict.
+/// A node's health according to its reports, including any unhealthy verdict that is latched
+/// (active until it is cleared).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
-    /// The last report's verdict. Unknown before the first report and after the latch is cleared.
+    /// The last report's verdict. Unknown before the first report and after an unhealthy verdict is
+    /// cleared.
     pub verdict: HealthStatus,
     /// Whether an unhealthy verdict is latched. It stays until an operator clears it or the machine
     /// is replaced.
     pub latched: bool,
-    /// The rule or check behind the latched verdict, or otherwise behind the last verdict.
+    /// The rule or check behind the active unhealthy verdict, or otherwise behind the last verdict.
     pub rule: Arc<str>,
     /// The reason that the deciding rule or check gave.
     pub reason: Arc<str>,
     /// The event that first triggered the rule, or `None` if a check decided.
     pub event: Option<Arc<DecidingEvent>>,
-    /// Other rules and checks that found the node unhealthy while it was latched, oldest first.
+    /// Other rules and checks that found the node unhealthy while it already had an active
+    /// unhealthy verdict, oldest first.
     pub also: Arc<[HealthFinding]>,
     /// Consecutive unhealthy reports. After an unhealthy event every report counts, because an
     /// event is sent only once. Otherwise a report whose checks pass resets the count.
     pub unhealthy_reports: u32,
     /// The time of the first unhealthy event verdict since the last clearing, if any.
     pub unhealthy_event_at: Option<LogTime>,
-    /// The time of the latched verdict, if any.
+    /// The time of the active unhealthy verdict, if any.
     pub latched_at: Option<LogTime>,
 }
 
@@ -112,8 +115,8 @@ impl Health {
             next.verdict = verdict;
         }
         let unhealthy = verdict == HealthStatus::Unhealthy;
-        // A latched node keeps its first rule, so that clearing that rule's verdicts finds the
-        // node.
+        // A node that is already marked unhealthy keeps the first rule's name, so that clearing
+        // that rule's verdicts finds the node.
         if !next.latched && verdict != HealthStatus::Unknown {
             next.latched = unhealthy;
             next.latched_at = unhealthy.then_some(now);
@@ -150,7 +153,7 @@ impl Health {
         }
     }
 
-    /// Returns the rules and checks behind the latched verdict, oldest first.
+    /// Returns the rules and checks behind the active unhealthy verdict, oldest first.
     pub fn standing_rules(&self) -> impl Iterator<Item = &Arc<str>> {
         let first = self.latched.then_some(&self.rule);
         first.into_iter().chain(self.also.iter().map(|finding| &finding.rule))

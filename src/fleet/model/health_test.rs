@@ -25,7 +25,7 @@ fn replay(reports: &[(HealthStatus, HealthStatus)]) -> Vec<(HealthStatus, bool, 
 }
 
 #[test]
-fn first_report_takes_the_worst_of_checks_and_events() {
+fn first_health_verdict_is_the_worst_of_check_results_and_events() {
     for checks in [Unknown, Healthy, Degraded, Unhealthy] {
         for events in [Unknown, Healthy, Degraded, Unhealthy] {
             let worst = checks.max(events);
@@ -50,7 +50,7 @@ fn every_report_after_an_unhealthy_event_counts_as_unhealthy() {
 }
 
 #[test]
-fn passing_check_resets_the_unhealthy_count_but_not_the_latch() {
+fn passing_check_resets_unhealthy_report_count_but_node_stays_marked_unhealthy() {
     assert_eq!(
         replay(&[(Unhealthy, Unknown), (Unhealthy, Unknown), (Degraded, Unknown)]),
         [(Unhealthy, true, 1), (Unhealthy, true, 2), (Degraded, true, 0)]
@@ -71,7 +71,7 @@ fn event_only_report_does_not_reset_the_unhealthy_count() {
 }
 
 #[test]
-fn later_reports_keep_the_latching_rule_and_event() {
+fn later_health_reports_keep_the_rule_and_event_that_marked_the_node_unhealthy() {
     let xid = DecidingEvent { code: 79, message: "x".repeat(300), ..DecidingEvent::default() };
     let latching = Report {
         checks: Unknown,
@@ -103,10 +103,10 @@ fn later_reports_keep_the_latching_rule_and_event() {
     assert_eq!(Health::cleared(), Health::default());
 }
 
-/// Older builds stored no latch time. Adding one would make the verdict appear new and could open a
-/// breaker.
+/// Older builds did not store the time of an unhealthy verdict. Adding a time would make the
+/// verdict appear new and could open a breaker.
 #[test]
-fn latched_verdict_without_a_time_is_not_given_one() {
+fn later_report_adds_no_timestamp_to_an_unhealthy_verdict_stored_without_one() {
     let latched = Health { latched: true, rule: "old".into(), ..Health::default() };
     let report = Report {
         checks: Unhealthy,
@@ -122,7 +122,7 @@ fn latched_verdict_without_a_time_is_not_given_one() {
 }
 
 #[test]
-fn additional_findings_are_bounded() {
+fn number_of_additional_health_findings_per_node_is_bounded() {
     let mut health = Health::default();
     for number in 0..100 {
         let rule = format!("rule-{number}");

@@ -5,7 +5,7 @@ use navarch_proto::fleet::FailureKind;
 
 use super::{
     LaunchPlace,
-    instance_state::{InstanceState, InstanceStep, Machine, next_state},
+    instance_state::{InstanceState, InstanceStep, InvalidStep, Machine, next_state},
 };
 use crate::{
     ids::{InstanceId, NodeId, PoolName, ProviderName, ProviderRef, Revision},
@@ -17,7 +17,7 @@ use crate::{
 pub struct Instance {
     /// Navarch's id, which is also the launch request's idempotency key, name and tag.
     pub id: InstanceId,
-    /// The pool it counts towards.
+    /// The pool that the instance belongs to.
     pub pool: PoolName,
     /// The provider that launches the machine.
     pub provider: ProviderName,
@@ -41,7 +41,7 @@ pub struct Instance {
     pub replaces: Option<InstanceId>,
     /// This instance's pending replacement. The two count as one toward the pool's size.
     pub replaced_by: Option<InstanceId>,
-    /// Raised by each change of the record.
+    /// Incremented by each change to the instance record.
     pub revision: Revision,
     /// The time at which the launch request was recorded.
     pub created_at: LogTime,
@@ -64,9 +64,10 @@ pub struct Instance {
     pub gpu_count: u32,
     /// The cause of failure, or `Unspecified` if the instance has not failed.
     pub failure: FailureKind,
-    /// Whether the machine may have had work before its node joined: an operator adopted it, or it
-    /// was found after a restore. Rules for new machines, such as the preflight, do not apply to
-    /// it. Always false below level 2.
+    /// Whether the machine may have been running jobs before its node was linked to this instance:
+    /// an operator adopted the machine, or it was found after a restore. Rules for new machines,
+    /// such as the preflight check, do not apply to such a machine. Always false below feature
+    /// level 2.
     pub adopted: bool,
 }
 
@@ -187,7 +188,7 @@ impl Instance {
     }
 
     /// Returns the state after `step`, or the reason that the step is invalid.
-    pub(crate) fn next(&self, step: InstanceStep) -> Result<InstanceState, &'static str> {
+    pub(crate) fn next(&self, step: InstanceStep) -> Result<InstanceState, InvalidStep> {
         let machine = if self.may_have_machine() { Machine::Present } else { Machine::Absent };
         next_state(self.state, machine, step)
     }

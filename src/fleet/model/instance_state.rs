@@ -2,6 +2,8 @@ use std::fmt;
 
 use navarch_proto::fleet::FailureKind;
 
+use crate::wording::wording;
+
 /// The lifecycle state of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InstanceState {
@@ -65,13 +67,40 @@ pub(crate) enum InstanceStep {
     ConfirmGone,
 }
 
+/// The reason that a step is invalid in an instance's state.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum InvalidStep {
+    Terminating,
+    AwaitingTermination,
+    LaunchPending,
+    LaunchPendingKeepsSlot,
+    AlreadyLaunched,
+    MachineTerminated,
+    /// A reason whose wording is the same at every feature level.
+    Other(&'static str),
+}
+
+impl InvalidStep {
+    pub(crate) fn text(self, level: u32) -> &'static str {
+        match self {
+            Self::Terminating => wording!(level, instance_terminating()),
+            Self::AwaitingTermination => wording!(level, awaiting_termination()),
+            Self::LaunchPending => wording!(level, launch_pending()),
+            Self::LaunchPendingKeepsSlot => wording!(level, launch_pending_keeps_slot()),
+            Self::AlreadyLaunched => wording!(level, already_launched()),
+            Self::MachineTerminated => wording!(level, machine_terminated()),
+            Self::Other(text) => text,
+        }
+    }
+}
+
 /// The transition table. Returns the state after `step`, which may be unchanged, or the reason that
 /// the step is invalid.
 pub(crate) fn next_state(
     state: InstanceState,
     machine: Machine,
     step: InstanceStep,
-) -> Result<InstanceState, &'static str> {
+) -> Result<InstanceState, InvalidStep> {
     match state {
         InstanceState::Provisioning => from_provisioning(step),
         InstanceState::PendingRegistration => from_pending(step),
@@ -79,30 +108,38 @@ pub(crate) fn next_state(
         InstanceState::Terminating => match step {
             InstanceStep::Launch | InstanceStep::Terminate => Ok(InstanceState::Terminating),
             InstanceStep::ConfirmGone => Ok(InstanceState::Terminated),
-            InstanceStep::Join => Err("it is being given back"),
-            InstanceStep::Fail(_) => Err("it is being given back; wait for the provider"),
+            InstanceStep::Join => Err(InvalidStep::Terminating),
+            InstanceStep::Fail(_) => Err(InvalidStep::AwaitingTermination),
         },
         InstanceState::Terminated => match step {
-            // A machine that appears late is terminated.
+            // A machine that the provider launches after its instance has already failed or
+            // terminated is marked for termination.
             InstanceStep::Launch => Ok(InstanceState::Terminating),
             InstanceStep::Terminate | InstanceStep::ConfirmGone => Ok(InstanceState::Terminated),
-            InstanceStep::Join | InstanceStep::Fail(_) => Err("its machine is gone"),
+            InstanceStep::Join | InstanceStep::Fail(_) => Err(InvalidStep::MachineTerminated),
         },
         InstanceState::Failed => match (step, machine) {
             (InstanceStep::Launch, _) | (InstanceStep::Terminate, Machine::Present) => {
                 Ok(InstanceState::Terminating)
             }
-            (InstanceStep::Terminate, Machine::Absent) => Err("it has no machine"),
-            (InstanceStep::ConfirmGone, _) => Err("it was never asked to terminate"),
-            (InstanceStep::Join | InstanceStep::Fail(_), _) => Err("it has failed already"),
+            (InstanceStep::Terminate, Machine::Absent) => {
+                Err(InvalidStep::Other("it has no machine"))
+            }
+            (InstanceStep::ConfirmGone, _) => {
+                Err(InvalidStep::Other("it was never asked to terminate"))
+            }
+            (InstanceStep::Join | InstanceStep::Fail(_), _) => {
+                Err(InvalidStep::Other("it has failed already"))
+            }
         },
     }
 }
 
-fn from_provisioning(step: InstanceStep) -> Result<InstanceState, &'static str> {
+fn from_provisioning(step: InstanceStep) -> Result<InstanceState, InvalidStep> {
     match step {
         InstanceStep::Launch => Ok(InstanceState::PendingRegistration),
-        // The agent registered before the launch response, which will make the instance running.
+        // The agent registered before the provider's launch response arrived. The instance becomes
+        // running when that response is recorded.
         InstanceStep::Join => Ok(InstanceState::Provisioning),
         InstanceStep::Fail(kind) => match kind {
             FailureKind::Capacity
@@ -118,14 +155,14 @@ fn from_provisioning(step: InstanceStep) -> Result<InstanceState, &'static str> 
             | FailureKind::NodeLost
             | FailureKind::NodeUnhealthy
             | FailureKind::Preflight
-            | FailureKind::BadGpu => Err("its order has not been answered"),
+            | FailureKind::BadGpu => Err(InvalidStep::LaunchPending),
         },
-        InstanceStep::Terminate => Err("its order has not been answered; it keeps its slot"),
-        InstanceStep::ConfirmGone => Err("its order has not been answered"),
+        InstanceStep::Terminate => Err(InvalidStep::LaunchPendingKeepsSlot),
+        InstanceStep::ConfirmGone => Err(InvalidStep::LaunchPending),
     }
 }
 
-fn from_pending(step: InstanceStep) -> Result<InstanceState, &'static str> {
+fn from_pending(step: InstanceStep) -> Result<InstanceState, InvalidStep> {
     match step {
         InstanceStep::Launch => Ok(InstanceState::PendingRegistration),
         InstanceStep::Join => Ok(InstanceState::Running),
@@ -139,18 +176,18 @@ fn from_pending(step: InstanceStep) -> Result<InstanceState, &'static str> {
             | FailureKind::Invalid
             | FailureKind::Withdrawn
             | FailureKind::Refused
-            | FailureKind::LaunchTimeout => Err("it is bought already"),
+            | FailureKind::LaunchTimeout => Err(InvalidStep::AlreadyLaunched),
             FailureKind::NodeLost
             | FailureKind::NodeUnhealthy
             | FailureKind::Preflight
-            | FailureKind::BadGpu => Err("no node runs on it"),
+            | FailureKind::BadGpu => Err(InvalidStep::Other("no node runs on it")),
         },
         InstanceStep::Terminate => Ok(InstanceState::Terminating),
-        InstanceStep::ConfirmGone => Err("it was never asked to terminate"),
+        InstanceStep::ConfirmGone => Err(InvalidStep::Other("it was never asked to terminate")),
     }
 }
 
-fn from_running(step: InstanceStep) -> Result<InstanceState, &'static str> {
+fn from_running(step: InstanceStep) -> Result<InstanceState, InvalidStep> {
     match step {
         InstanceStep::Launch | InstanceStep::Join => Ok(InstanceState::Running),
         InstanceStep::Fail(kind) => match kind {
@@ -160,17 +197,17 @@ fn from_running(step: InstanceStep) -> Result<InstanceState, &'static str> {
             | FailureKind::NodeUnhealthy
             | FailureKind::Preflight
             | FailureKind::BadGpu => Ok(InstanceState::Failed),
-            FailureKind::Stale => Err("its node has registered"),
+            FailureKind::Stale => Err(InvalidStep::Other("its node has registered")),
             FailureKind::Unspecified
             | FailureKind::Capacity
             | FailureKind::Quota
             | FailureKind::Invalid
             | FailureKind::Withdrawn
             | FailureKind::Refused
-            | FailureKind::LaunchTimeout => Err("it is bought already"),
+            | FailureKind::LaunchTimeout => Err(InvalidStep::AlreadyLaunched),
         },
         InstanceStep::Terminate => Ok(InstanceState::Terminating),
-        InstanceStep::ConfirmGone => Err("it was never asked to terminate"),
+        InstanceStep::ConfirmGone => Err(InvalidStep::Other("it was never asked to terminate")),
     }
 }
 

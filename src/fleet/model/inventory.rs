@@ -19,7 +19,7 @@ pub(crate) fn pack(mut inventory: NodeInventory) -> Vec<u8> {
     inventory.encode_to_vec()
 }
 
-/// Moves a field that is the same in all GPUs to the `common` one.
+/// Moves a field that has the same value in all GPUs to the shared `common` record.
 fn share<T: Default + PartialEq>(
     first: &mut GpuInfo,
     others: &mut [GpuInfo],
@@ -112,7 +112,7 @@ mod tests {
 
     /// Older snapshots store inventories without a common GPU.
     #[test]
-    fn unpack_accepts_an_inventory_without_common_fields() {
+    fn gpu_inventory_without_shared_fields_can_be_unpacked() {
         let gpus = vec![gpu(0, "H100", 80), gpu(1, "H100", 80)];
         let plain = NodeInventory { gpus, ..Default::default() };
         assert_eq!(unpack(&plain.encode_to_vec()).unwrap(), plain);

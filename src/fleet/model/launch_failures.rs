@@ -84,7 +84,8 @@ impl LaunchFailures {
                 Self { tries, since: before.since, until: before.until, ..after }
             }
             Some(_) | None => {
-                // The first failure may be chance, so the backoff starts with the second.
+                // The first failed launch may be a coincidence, so the backoff starts with the
+                // second failure.
                 let doublings = tries.checked_sub(1);
                 let pauses = doublings.map_or(0, |doublings| 2_u64.saturating_pow(doublings));
                 let pause_ms = first_pause_ms.saturating_mul(pauses.min(LONGEST_LAUNCH_BACKOFF));

@@ -52,9 +52,9 @@ pub struct Node {
     pub keeps_pool: bool,
     /// The node's instance, or `None` for a standalone node whose machine Navarch does not manage.
     pub instance_id: Option<InstanceId>,
-    /// Raised by each registration.
+    /// Incremented each time the node registers.
     pub incarnation: u64,
-    /// Raised by each change of the record.
+    /// Incremented by each change to the node record.
     pub revision: Revision,
     /// The time of the last registration.
     pub registered_at: LogTime,
@@ -95,8 +95,8 @@ impl Node {
         [&self.secret, &self.next_secret].into_iter().filter_map(|hash| hash.as_deref())
     }
 
-    /// Returns the API status. The precedence is terminated, draining, unhealthy (latched or lost),
-    /// cordoned, active.
+    /// Returns the node's API status. The first status that applies is used, in this order:
+    /// terminated, draining, unhealthy (which includes lost nodes), cordoned, active.
     pub fn status(&self) -> NodeStatus {
         match self.administrative {
             SchedulingState::Terminated => NodeStatus::Terminated,
@@ -129,7 +129,7 @@ impl Node {
         self.administrative == SchedulingState::Terminated
     }
 
-    /// Returns whether the node has a latched unhealthy verdict and is not terminated.
+    /// Returns whether the node has an active unhealthy verdict and is not terminated.
     pub fn has_unhealthy_verdict(&self) -> bool {
         self.health.latched && !self.is_gone()
     }

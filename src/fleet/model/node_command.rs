@@ -90,15 +90,15 @@ impl fmt::Display for CommandState {
 /// An input to the command state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommandStep {
-    /// Handed to an agent that will acknowledge it.
+    /// The command is delivered to an agent that will acknowledge it.
     Deliver,
-    /// Handed to an agent that never acknowledges.
+    /// The command is delivered to a legacy agent, which never acknowledges commands.
     HandOut,
-    /// Acknowledged as done.
+    /// The agent acknowledged the command as successful.
     Succeed,
-    /// Acknowledged as failed.
+    /// The agent acknowledged the command as failed.
     Fail,
-    /// Its deadline passed.
+    /// The command's deadline passed.
     Expire,
 }
 
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn command_transitions_keep_the_first_final_state() {
+    fn node_command_stays_in_the_first_final_state_it_reaches() {
         use CommandState::{Delivered, Expired, Failed, Queued, Succeeded};
         // Columns: queued, delivered, succeeded, failed, expired.
         let table = [

@@ -8,7 +8,7 @@ use crate::{
 /// A health event in a node's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RememberedEvent {
-    /// The log time at which the event was first reported.
+    /// The time (on the replicated clock) at which the event was first reported.
     pub at: LogTime,
     /// A deduplication key, equal for repeated reports of the same event.
     pub identity: u64,

@@ -40,7 +40,8 @@ fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
 fn status_precedence_is_terminated_draining_unhealthy_cordoned() {
     use NodeStatus::{Active, Cordoned, Draining, Terminated, Unhealthy};
     let draining = SchedulingState::Draining(Drain::default());
-    // Each row has a scheduling state, then the status when healthy, lost, latched, and both.
+    // Each row has a scheduling state, then the expected status when the node is healthy, lost,
+    // unhealthy, and both lost and unhealthy.
     let table = [
         (SchedulingState::Active, [Active, Unhealthy, Unhealthy, Unhealthy]),
         (SchedulingState::Cordoned, [Cordoned, Unhealthy, Unhealthy, Unhealthy]),

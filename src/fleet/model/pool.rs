@@ -41,8 +41,8 @@ pub struct Pool {
     pub replaced_at: Vec<LogTime>,
     /// The locations where the pool's instances never became ready.
     pub launch_failures: Vec<LaunchFailures>,
-    /// The size reached by launches for target growth. Other launches count against the hourly
-    /// relaunch limit.
+    /// The size that the pool has reached through launches that followed an increase of its target.
+    /// Other launches count against the hourly relaunch limit.
     pub grown_to: u32,
     /// The times of the last hour's relaunches, oldest first.
     pub repurchased_at: Vec<LogTime>,

@@ -6,8 +6,8 @@ use crate::{ids::PoolName, time::LogTime};
 /// quarantine expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuarantinedGpu {
-    /// The failed instance's id, which outlives that instance's record. Empty if an older build
-    /// wrote this.
+    /// The failed instance's ID, which outlives that instance's record. Empty if an older build
+    /// wrote this quarantine record.
     pub instance_id: Arc<str>,
     /// The instance's failure reason, or empty if it was not recorded.
     pub reason: Arc<str>,
@@ -21,7 +21,7 @@ pub struct QuarantinedGpu {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Quarantine {
     pub(crate) gpu: QuarantinedGpu,
-    /// The instance's pool, or `None` if an older build wrote this.
+    /// The instance's pool, or `None` if an older build wrote this quarantine record.
     pub(crate) pool: Option<PoolName>,
 }
 

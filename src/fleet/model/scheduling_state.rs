@@ -1,6 +1,6 @@
 use std::fmt;
 
-use crate::time::LogTime;
+use crate::{time::LogTime, wording::wording};
 
 /// A node's cordon, drain and termination state. Health reports and missed heartbeats do not change
 /// it.
@@ -36,7 +36,8 @@ pub struct Drain {
 pub(crate) enum SchedulingStep {
     Cordon,
     Uncordon,
-    /// Undoes a drain for a verdict after the repair, but keeps an operator's cordon.
+    /// After a repair, undoes the drain that an unhealthy verdict started, but keeps an operator's
+    /// cordon.
     Restore,
     Drain {
         deadline: Option<LogTime>,
@@ -50,10 +51,29 @@ pub(crate) enum SchedulingStep {
     Terminate,
 }
 
+/// The reason that a step is invalid in a node's scheduling state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum InvalidSchedulingStep {
+    NotCordoned,
+    OtherDrain,
+    /// A reason whose wording is the same at every feature level.
+    Other(&'static str),
+}
+
+impl InvalidSchedulingStep {
+    pub(crate) fn text(self, level: u32) -> &'static str {
+        match self {
+            Self::NotCordoned => wording!(level, nothing_to_uncordon()),
+            Self::OtherDrain => wording!(level, drain_is_not_for_verdict()),
+            Self::Other(text) => text,
+        }
+    }
+}
+
 impl SchedulingState {
     /// The transition table. Returns the state after `step`, which may be unchanged, or the reason
     /// that the step is invalid.
-    pub(crate) fn next(self, step: SchedulingStep) -> Result<Self, &'static str> {
+    pub(crate) fn next(self, step: SchedulingStep) -> Result<Self, InvalidSchedulingStep> {
         match step {
             SchedulingStep::Cordon => self.cordon(),
             SchedulingStep::Uncordon => self.uncordon(),
@@ -61,7 +81,7 @@ impl SchedulingState {
                 Self::Draining(drain) if drain.for_verdict => Ok(drain.before()),
                 Self::Draining(_) => Ok(Self::Cordoned),
                 Self::Active | Self::Cordoned => Ok(self),
-                Self::Terminated => Err("is terminated"),
+                Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
             },
             SchedulingStep::Drain { deadline, for_verdict } => self.drain(deadline, for_verdict),
             SchedulingStep::AcceptDrain => {
@@ -71,36 +91,42 @@ impl SchedulingState {
                 self.draining().map(|drain| Self::Draining(Drain { drained: true, ..drain }))
             }
             SchedulingStep::RefuseDrain => match self.draining()? {
-                Drain { drained: true, .. } => Err("is drained already; uncordon it instead"),
+                Drain { drained: true, .. } => {
+                    Err(InvalidSchedulingStep::Other("is drained already; uncordon it instead"))
+                }
                 drain => Ok(drain.before()),
             },
             SchedulingStep::CancelDrain => match self.draining()? {
-                Drain { for_verdict: false, .. } => Err("drains for another reason"),
+                Drain { for_verdict: false, .. } => Err(InvalidSchedulingStep::OtherDrain),
                 drain => Ok(drain.before()),
             },
             SchedulingStep::Terminate => Ok(Self::Terminated),
         }
     }
 
-    fn cordon(self) -> Result<Self, &'static str> {
+    fn cordon(self) -> Result<Self, InvalidSchedulingStep> {
         match self {
             Self::Active | Self::Cordoned => Ok(Self::Cordoned),
             Self::Draining(drain) => Ok(Self::Draining(Drain { cordoned_before: true, ..drain })),
-            Self::Terminated => Err("is terminated"),
+            Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
         }
     }
 
     /// Uncordons the node. This also cancels a drain, because the caller wants the node to accept
     /// work.
-    fn uncordon(self) -> Result<Self, &'static str> {
+    fn uncordon(self) -> Result<Self, InvalidSchedulingStep> {
         match self {
-            Self::Active => Err("is neither cordoned nor draining nor latched unhealthy"),
+            Self::Active => Err(InvalidSchedulingStep::NotCordoned),
             Self::Cordoned | Self::Draining(_) => Ok(Self::Active),
-            Self::Terminated => Err("is terminated"),
+            Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
         }
     }
 
-    fn drain(self, deadline: Option<LogTime>, for_verdict: bool) -> Result<Self, &'static str> {
+    fn drain(
+        self,
+        deadline: Option<LogTime>,
+        for_verdict: bool,
+    ) -> Result<Self, InvalidSchedulingStep> {
         let fresh = Drain { deadline, for_verdict, ..Drain::default() };
         match self {
             Self::Active => Ok(Self::Draining(fresh)),
@@ -111,14 +137,16 @@ impl SchedulingState {
                 for_verdict: drain.for_verdict && for_verdict,
                 ..drain
             })),
-            Self::Terminated => Err("is terminated"),
+            Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
         }
     }
 
-    fn draining(self) -> Result<Drain, &'static str> {
+    fn draining(self) -> Result<Drain, InvalidSchedulingStep> {
         match self {
             Self::Draining(drain) => Ok(drain),
-            Self::Active | Self::Cordoned | Self::Terminated => Err("is not draining"),
+            Self::Active | Self::Cordoned | Self::Terminated => {
+                Err(InvalidSchedulingStep::Other("is not draining"))
+            }
         }
     }
 }

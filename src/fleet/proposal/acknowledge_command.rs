@@ -9,6 +9,7 @@ use crate::{
     model::CommandStep,
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 use super::shared;
@@ -26,9 +27,9 @@ pub(super) fn apply(
         Ok(CommandResult::Succeeded) => CommandStep::Succeed,
         Ok(CommandResult::Failed) => CommandStep::Fail,
         Ok(CommandResult::Unknown) | Err(_) => {
-            return Err(Refusal::invalid(format!(
-                "{} is no command result; give succeeded or failed",
-                proposal.result
+            return Err(Refusal::invalid(wording!(
+                state.level(),
+                invalid_command_result(proposal.result)
             )));
         }
     };
@@ -38,10 +39,7 @@ pub(super) fn apply(
         .filter(|command| command.node_id == node_id)
         .cloned()
         .ok_or_else(|| {
-            Refusal::not_found(format!(
-                "node {node_id} has no command {id}: it is another node's, was never issued, or ended so long \
-                 ago that it was dropped; do not acknowledge it again"
-            ))
+            Refusal::not_found(wording!(state.level(), command_not_found(&node_id, &id)))
         })?;
     let after = command.state.next(step);
     if after != command.state {

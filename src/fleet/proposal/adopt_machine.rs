@@ -12,6 +12,7 @@ use crate::{
     state::FleetState,
     text::stored,
     time::{LogTime, ms_or_zero},
+    wording::wording,
 };
 
 /// Records a machine that is already running. An operator's adoption must fit the pool. A machine
@@ -116,7 +117,7 @@ fn checked(
 ) -> Result<Instance, Refusal> {
     let pool = shared::pool(state, &proposal.pool)?;
     let provider_ref = ProviderRef::new(&proposal.provider_ref)?;
-    record_purchase::check_price(proposal.price_per_hour)?;
+    record_purchase::check_price(proposal.price_per_hour, state.level())?;
     shared::check_provider(state, &proposal.provider)?;
     let place = shared::checked_location(
         state,
@@ -128,13 +129,13 @@ fn checked(
     if let Some(known) = state.instances.by_ref(&proposal.provider, provider_ref.as_str())
         && known.may_have_machine()
     {
-        return Err(Refusal::already_exists(format!(
-            "machine {provider_ref} is that of instance {}, and its label says {id}",
-            known.id
+        return Err(Refusal::already_exists(wording!(
+            state.level(),
+            mislabeled_machine(&provider_ref, &known.id, id)
         )));
     }
     let reason = match proposal.reason.as_str() {
-        "" => "adopted: the snapshot did not know it",
+        "" => wording!(state.level(), adopted_after_restore()),
         given => given,
     };
     let begun = InstanceState::PendingRegistration;

@@ -1,6 +1,6 @@
 use navarch_proto::fleet::proposal::Kind;
 
-use crate::{outcome::Refusal, state::FleetState};
+use crate::{outcome::Refusal, state::FleetState, wording::wording};
 
 /// Rejects launches, terminations and failures in adopt mode or in a superseded group. The match on
 /// kinds is exhaustive, so every new kind needs a decision.
@@ -9,10 +9,9 @@ pub(super) fn check(kind: &Kind, state: &FleetState) -> Result<(), Refusal> {
         return Err(Refusal::precondition(reason));
     }
     match (required_mode(kind), state.adoption.is_some()) {
-        (RequiredMode::Normal, true) => Err(Refusal::precondition(
-            "the fleet is in adopt mode since it was restored from a snapshot: nothing is bought, given \
-             back, declared lost, replaced or scaled; look, then `navarch snapshot end-adoption`",
-        )),
+        (RequiredMode::Normal, true) => {
+            Err(Refusal::precondition(wording!(state.level(), paused_in_adopt_mode())))
+        }
         (RequiredMode::Adopt, false) => Err(Refusal::precondition(
             "the fleet is not in adopt mode; there is nothing to adopt or end",
         )),
@@ -49,8 +48,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::ActivateSpare(_)
         | Kind::SetPoolTarget(_) => RequiredMode::Normal,
         Kind::EndAdoption(_) | Kind::AdoptMachine(_) => RequiredMode::Adopt,
-        // These include operator actions. A target set in adopt mode takes effect when the mode
-        // ends.
+        // The proposals that are allowed in any mode include operator actions. A target set in
+        // adopt mode takes effect when the mode ends.
         Kind::OpenSession(_)
         | Kind::ApplyFleetSpec(_)
         | Kind::BeginAdoption(_)

@@ -10,11 +10,8 @@ use crate::{
     outcome::Refusal,
     settings::{default_settings, effective},
     state::FleetState,
+    wording::wording,
 };
-
-/// The event reason for a pool or provider that starts retiring.
-const LEFT_OUT: &str =
-    "left out of the configuration while it has machines, which are given back first";
 
 /// Replaces the fleet's configuration atomically. New pools start at their minimum. Existing pools
 /// keep their target, clamped to the new limits. Omitted pools and providers that have instances
@@ -34,7 +31,7 @@ pub(super) fn apply(
     }
     spec.providers.sort_by(|left, right| left.name.cmp(&right.name));
     spec.pools.sort_by(|left, right| left.name.cmp(&right.name));
-    spec_check::check(&spec)?;
+    spec_check::check(&spec, state.level())?;
     let spec = retirement::with_retiring(state, spec, proposal.force, context.now)?;
     spec_check::check_size(&spec)?;
     let mut pools = checked_pools(state, &spec, context)?;
@@ -49,7 +46,8 @@ pub(super) fn apply(
         cancel_replacements(state, context, &before, &spec);
         if before.policy_yaml != spec.policy_yaml {
             state.policy_revision += 1;
-            // The notices refer to the previous policy's rules.
+            // The stored notices about health rules are cleared, because they refer to the previous
+            // policy's rules.
             state.rule_remarks.clear();
         }
         state.spec_revision += 1;
@@ -85,7 +83,7 @@ fn checked_pools(
                 let size = state.instances.counts(&after.name).size();
                 match same {
                     true => pool.clone(),
-                    false => changed_pool(pool, size, known, after, context),
+                    false => changed_pool(pool, size, known, after, context, state.level()),
                 }
             }
         };
@@ -123,6 +121,7 @@ fn changed_pool(
     known: Option<&PoolSpec>,
     spec: &PoolSpec,
     context: &Context<'_>,
+    level: u32,
 ) -> Arc<Pool> {
     let revision = pool.revision.next();
     if spec.retiring {
@@ -140,15 +139,16 @@ fn changed_pool(
         });
     }
     let taken_back = known.is_some_and(|known| known.retiring);
-    // Retirement set the target to 0, so the restored pool keeps its remaining size.
+    // Retirement set the target to 0, so a pool that is added back to the configuration uses its
+    // remaining size as its target.
     let target = if taken_back { size } else { pool.target };
     let target = target.clamp(spec.min_nodes, spec.max_nodes);
     let reason = if taken_back {
-        Arc::from(format!("{} took it back into the configuration", context.actor))
+        Arc::from(wording!(level, pool_added_back(context.actor)))
     } else if target == pool.target {
         pool.reason.clone()
     } else {
-        Arc::from(format!("held to the limits that {} set", context.actor))
+        Arc::from(wording!(level, target_clamped(context.actor)))
     };
     Arc::new(Pool { target, reason, revision, ..pool.clone() })
 }
@@ -196,11 +196,16 @@ fn emit_events(
         );
         context.emit(event);
     }
-    emit_provider_events(context, before, after);
+    emit_provider_events(context, before, after, state.level());
     emit_pool_events(state, context, before, after);
 }
 
-fn emit_provider_events(context: &mut Context<'_>, before: &FleetSpec, after: &FleetSpec) {
+fn emit_provider_events(
+    context: &mut Context<'_>,
+    before: &FleetSpec,
+    after: &FleetSpec,
+    level: u32,
+) {
     for provider in &after.providers {
         let subject = Subject::Provider(&provider.name);
         match before.providers.iter().find(|known| known.name == provider.name) {
@@ -211,7 +216,7 @@ fn emit_provider_events(context: &mut Context<'_>, before: &FleetSpec, after: &F
             )),
             Some(known) if provider.retiring && !known.retiring => context.emit(
                 Event::new(EventKind::ProviderRetiring, subject)
-                    .reason(LEFT_OUT)
+                    .reason(wording!(level, retirement_began()))
                     .change("retiring", false, true),
             ),
             Some(known) if known != provider => context.emit(
@@ -251,7 +256,8 @@ fn emit_pool_events(
             Some(known) if known != pool => {
                 let target = state.pools.get(pool.name.as_str()).map_or(0, |pool| pool.target);
                 if pool.retiring {
-                    let event = Event::new(EventKind::PoolRetiring, subject).reason(LEFT_OUT);
+                    let event = Event::new(EventKind::PoolRetiring, subject)
+                        .reason(wording!(state.level(), retirement_began()));
                     context.emit(event.change("target", target, 0));
                     continue;
                 }

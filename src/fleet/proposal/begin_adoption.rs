@@ -6,6 +6,7 @@ use crate::{
     model::Adoption,
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Enters adopt mode after a restore from a snapshot. An existing machine label is kept, even from
@@ -17,7 +18,7 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     check_text("machine tag", &proposal.machine_tag)?;
     if proposal.machine_tag.is_empty() {
-        return Err(Refusal::invalid("machine tag is empty; give the id that the machines bear"));
+        return Err(Refusal::invalid(wording!(state.level(), empty_machine_tag())));
     }
     if state.machine_tag.is_empty() {
         state.machine_tag = proposal.machine_tag.into();
@@ -29,9 +30,7 @@ pub(super) fn apply(
         adopted: 0,
     };
     let event = Event::new(EventKind::AdoptionBegun, Subject::Fleet)
-        .reason(
-            "restored from a snapshot; nothing is bought or given back until an operator ends it",
-        )
+        .reason(wording!(state.level(), adopt_mode_began()))
         .change("snapshot_index", "", proposal.snapshot_index)
         .change("machine_tag", "", &state.machine_tag);
     context.emit(event);

@@ -9,24 +9,21 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::LogTime,
+    wording::wording,
 };
 
 /// Validates a proposal's breaker scope and name, and returns the key.
-pub(super) fn key(scope: i32, name: &str) -> Result<BreakerKey, Refusal> {
+pub(super) fn key(scope: i32, name: &str, level: u32) -> Result<BreakerKey, Refusal> {
     let scope = match fleet::BreakerScope::try_from(scope) {
         Ok(fleet::BreakerScope::Fleet) => BreakerScope::Fleet,
         Ok(fleet::BreakerScope::Pool) => BreakerScope::Pool,
         Ok(fleet::BreakerScope::Zone) => BreakerScope::Zone,
         Ok(fleet::BreakerScope::Unspecified) | Err(_) => {
-            return Err(Refusal::invalid(format!(
-                "{scope} is no scope of a breaker; give fleet, pool or zone"
-            )));
+            return Err(Refusal::invalid(wording!(level, invalid_breaker_scope(scope))));
         }
     };
     if scope == BreakerScope::Fleet && !name.is_empty() {
-        return Err(Refusal::invalid(format!(
-            "the breaker of the whole fleet has no name, and {name:?} was given"
-        )));
+        return Err(Refusal::invalid(wording!(level, named_fleet_breaker(name))));
     }
     if name.len() > MAX_BREAKER_NAME_BYTES {
         return Err(Refusal::invalid(format!(
@@ -47,7 +44,7 @@ pub(super) fn check_group(state: &FleetState, key: &BreakerKey) -> Result<(), Re
     let names: Vec<&str> = known.take(20).map(|one| &*one.name).collect();
     let names = if names.is_empty() { "there are none".to_owned() } else { names.join(", ") };
     let hint = match key.scope {
-        BreakerScope::Zone => "a zone is named provider/region/zone; those of nodes: ",
+        BreakerScope::Zone => wording!(state.level(), known_zones_prefix()),
         BreakerScope::Fleet | BreakerScope::Pool => "pools: ",
     };
     Err(Refusal::not_found(format!(

@@ -7,9 +7,11 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::{LogTime, ms_or_zero},
+    wording::wording,
 };
 
-/// Clears a node's loss. The heartbeat must be newer than the last one recorded with the loss.
+/// Marks a lost node as no longer lost. The heartbeat must be newer than the last heartbeat before
+/// the node was declared lost.
 pub(super) fn apply(
     proposal: &ClearLost,
     state: &mut FleetState,
@@ -30,17 +32,18 @@ pub(super) fn apply(
     state.nodes.record_heartbeat(node.number, LastSeen { at, utilization: None }, level);
     state.nodes.update(node.id.as_str(), |record| record.liveness = Liveness::Beating);
     let event = Event::new(EventKind::NodeFound, Subject::Node(node.id.as_str()))
-        .reason("a heartbeat came")
+        .reason(wording!(state.level(), heartbeat_received()))
         .change("liveness", "lost", "beating");
     context.emit(shared::with_status_change(event, state, &node));
-    // The replacement is canceled. A lasting unhealthy verdict will request a new one.
+    // The node's pending replacement is canceled. If the node stays unhealthy, a new replacement is
+    // requested.
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
     if let Some(instance) = instance.filter(|one| one.is_being_replaced()).cloned() {
         keep_instance::cancel_replacement(
             state,
             context,
             &instance,
-            "its node is heard from again",
+            wording!(state.level(), heartbeats_resumed()),
         );
     }
     Ok(shared::accepted_node(state, node.id.as_str()))

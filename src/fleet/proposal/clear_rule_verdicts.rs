@@ -11,23 +11,24 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Maximum rules listed in a rejection message.
 const MAX_LISTED_RULES: usize = 10;
 
-/// Clears all latched verdicts of one rule or check, for example after a faulty rule. Drains that
-/// those verdicts started are canceled. Operators' cordons and drains remain.
+/// Clears all active unhealthy verdicts of one rule or check, for example after a faulty rule.
+/// Drains that those verdicts started are canceled. Operators' cordons and drains remain.
 pub(super) fn apply(
     proposal: &ClearRuleVerdicts,
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     if proposal.rule.is_empty() {
-        return Err(Refusal::invalid("the rule is empty; name the rule or check that decided"));
+        return Err(Refusal::invalid(wording!(state.level(), empty_rule())));
     }
     if proposal.reason.is_empty() {
-        return Err(Refusal::invalid("the reason is empty; say why the verdicts are to go"));
+        return Err(Refusal::invalid(wording!(state.level(), empty_clear_reason())));
     }
     if !proposal.pool.is_empty() && state.nodes.count_in_pool(&proposal.pool) == 0 {
         // This distinguishes an unknown pool from a configured pool without nodes.
@@ -53,7 +54,7 @@ fn clear(
     let reason = proposal.reason.as_str();
     let health = node.health.cleared_of(&proposal.rule);
     let next = match health.latched {
-        // Another rule still latches the node, so its drain continues.
+        // Another rule still marks the node unhealthy, so the node's drain continues.
         true => node.administrative,
         // `CancelDrain` applies only to a drain that the verdict started.
         false => {
@@ -105,14 +106,11 @@ fn none_decided(proposal: &ClearRuleVerdicts, state: &FleetState) -> Refusal {
         .collect();
     let known = match known.is_empty() {
         true => "no node has an unhealthy verdict".to_owned(),
-        false => format!("those that stand are by {}", known.join(", ")),
+        false => wording!(state.level(), rules_with_verdicts(known.join(", "))),
     };
     let within = match proposal.pool.as_str() {
         "" => String::new(),
         pool => format!(" in pool {pool}"),
     };
-    Refusal::not_found(format!(
-        "no unhealthy verdict{within} stands by rule {:?}; {known}",
-        proposal.rule
-    ))
+    Refusal::not_found(wording!(state.level(), no_verdict_from_rule(within, &proposal.rule, known)))
 }

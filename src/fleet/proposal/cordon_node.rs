@@ -22,7 +22,7 @@ pub(super) fn apply(
     let next = match node.administrative {
         // At level 0, a cordon does not cancel the drain.
         SchedulingState::Draining(_) if state.level() >= 1 => SchedulingState::Cordoned,
-        _ => shared::next_administrative(&node, SchedulingStep::Cordon)?,
+        _ => shared::next_administrative(&node, SchedulingStep::Cordon, state.level())?,
     };
     let command = shared::completed_command(
         state,

@@ -28,8 +28,11 @@ pub(super) fn apply(
             node.id
         )));
     }
-    let mut next =
-        shared::next_administrative(&node, SchedulingStep::Drain { deadline, for_verdict })?;
+    let mut next = shared::next_administrative(
+        &node,
+        SchedulingStep::Drain { deadline, for_verdict },
+        state.level(),
+    )?;
     if let SchedulingState::Draining(drain) = &mut next
         && node.spare_since.is_some()
     {

@@ -9,6 +9,7 @@ use crate::{
     limits::{MAX_EXPIRED, RETAIN_COMMANDS_MS},
     model::{BackoffKey, BreakerKey, Liveness, Node, PoolMetrics},
     state::FleetState,
+    wording::wording,
 };
 
 /// Drops up to [`MAX_EXPIRED`] expired records, oldest first: finished instances with their nodes,
@@ -44,7 +45,7 @@ fn drop_instances(state: &mut FleetState, context: &mut Context<'_>, limit: usiz
         };
         let event = Event::new(EventKind::InstanceDropped, Subject::Instance(id.as_str()))
             .of_pool(Some(&instance.pool))
-            .reason("its retention is over")
+            .reason(wording!(state.level(), retention_expired()))
             .change("state", instance.state, "");
         context.emit(event);
         state.instances.remove(id.as_str());
@@ -52,7 +53,12 @@ fn drop_instances(state: &mut FleetState, context: &mut Context<'_>, limit: usiz
             && let Some(node) = state.nodes.get(node_id.as_str())
             && node.instance_id.as_ref() == Some(id)
         {
-            forget_node::remove(state, context, node_id.as_str(), "its instance was dropped");
+            forget_node::remove(
+                state,
+                context,
+                node_id.as_str(),
+                wording!(state.level(), instance_record_deleted()),
+            );
         }
     }
     due.len()
@@ -74,7 +80,12 @@ fn drop_lost_nodes(state: &mut FleetState, context: &mut Context<'_>, limit: usi
     let due: Vec<NodeId> =
         state.nodes.inactive().filter(is_over).take(limit).map(|node| node.id.clone()).collect();
     for id in &due {
-        forget_node::remove(state, context, id.as_str(), "it has been lost for too long");
+        forget_node::remove(
+            state,
+            context,
+            id.as_str(),
+            wording!(state.level(), lost_node_expired()),
+        );
     }
     due.len()
 }

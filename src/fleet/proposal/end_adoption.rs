@@ -6,6 +6,7 @@ use crate::{
     model::InstanceState,
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Ends adopt mode. Unregistered instances get a full registration timeout again, because timeouts
@@ -18,15 +19,15 @@ pub(super) fn apply(
         return Err(Refusal::precondition("the fleet is not in adopt mode"));
     };
     let event = Event::new(EventKind::AdoptionEnded, Subject::Fleet)
-        .reason(&format!("{} machines became records", adoption.adopted));
+        .reason(&wording!(state.level(), adopt_mode_ended(adoption.adopted)));
     context.emit(event);
     let waiting: Vec<InstanceId> = state
         .instances
         .in_state(InstanceState::PendingRegistration)
         .map(|instance| instance.id.clone())
         .collect();
-    // These machines were launched before the restore, so they may have work when their agents
-    // register.
+    // These machines were launched before the restore, so they may be running jobs when their
+    // agents register.
     let adopted = state.level() >= 2;
     for id in waiting {
         state.instances.update(id.as_str(), |instance| {

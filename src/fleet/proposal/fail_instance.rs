@@ -11,31 +11,24 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// Marks an instance as failed. Its machine, if any, is terminated later. A fallback is a separate
-/// launch request.
+/// Marks an instance as failed. Its machine, if any, is terminated later. Trying another provider
+/// or region takes a separate launch request.
 pub(super) fn apply(
     proposal: &FailInstance,
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let instance = shared::instance(state, &proposal.instance_id)?;
-    let kind = match FailureKind::try_from(proposal.kind) {
-        Ok(FailureKind::Unspecified) | Err(_) => {
-            return Err(Refusal::invalid(format!(
-                "{} is no failure kind; say why the instance failed",
-                proposal.kind
-            )));
-        }
-        Ok(kind) => kind,
-    };
+    let kind = failure_kind(proposal.kind, state.level())?;
     let what = format!("instance {}", instance.id);
     shared::check_revision(&what, proposal.instance_revision, instance.revision)?;
     let wanted = format!("fail ({})", word(kind));
-    let after = shared::next_instance_state(&instance, InstanceStep::Fail(kind), &wanted)?;
+    let after = shared::next_instance_state(state, &instance, InstanceStep::Fail(kind), &wanted)?;
     // These failures are inferred and may be wrong during an outage, so an open breaker blocks
     // them.
     if matches!(kind, FailureKind::NodeLost | FailureKind::NodeUnhealthy | FailureKind::Vanished) {
@@ -80,16 +73,31 @@ pub(super) fn apply(
     }
     if instance.state == InstanceState::Provisioning {
         relaunches::refund(state, &instance);
-        // A failed launch request has no machine, so a node that joined by label is unlinked.
+        // A failed launch request has no machine, so a node that was linked to the instance through
+        // its instance label is unlinked.
         if let Some(node_id) = &instance.node_id {
-            matching::undo_join(state, context, node_id, "the order failed");
+            matching::undo_join(
+                state,
+                context,
+                node_id,
+                wording!(state.level(), launch_request_failed()),
+            );
         }
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }
 
-/// Rejects the failure if the node has since recovered or been cleared. The instance's revision
-/// does not reflect that.
+fn failure_kind(value: i32, level: u32) -> Result<FailureKind, Refusal> {
+    match FailureKind::try_from(value) {
+        Ok(FailureKind::Unspecified) | Err(_) => {
+            Err(Refusal::invalid(wording!(level, invalid_failure_kind(value))))
+        }
+        Ok(kind) => Ok(kind),
+    }
+}
+
+/// Refuses to mark the instance as failed if its node has since recovered or had its verdict
+/// cleared. The instance's revision does not reflect those changes.
 fn check_node(state: &FleetState, instance: &Instance, kind: FailureKind) -> Result<(), Refusal> {
     let node = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str()));
     let recovery = match (kind, node) {
@@ -122,7 +130,8 @@ pub(super) fn fail(
         record.request_body = Bytes::new();
         record.status_message = stored(reason, MAX_REASON_BYTES);
     });
-    // At level 0, only `FailInstance` releases the replaced instance.
+    // At feature level 0, the pending replacement of the old instance is canceled only when a
+    // `FailInstance` proposal fails the new instance.
     if state.level() > 0 {
         shared::release_replaced(state, context, instance, "its replacement failed");
     }
@@ -153,8 +162,8 @@ pub(super) fn open_backoff(
         instance_type: Arc::clone(&instance.instance_type),
     };
     let before = state.backoffs.get(&key).copied();
-    // No launch starts during a backoff, so this failure is from the burst that began it and must
-    // not count again.
+    // No launch starts during a backoff, so this failure belongs to the burst of failures that
+    // started the backoff and must not extend it.
     if before.is_some_and(|backoff| backoff.until > context.now) {
         return;
     }

@@ -6,6 +6,7 @@ use crate::{
     model::status_word,
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Removes the record of a standalone or terminated node, with its commands.
@@ -18,9 +19,9 @@ pub(super) fn apply(
     if let Some(instance) = &node.instance_id
         && !node.is_gone()
     {
-        return Err(Refusal::precondition(format!(
-            "node {} runs on instance {instance}; terminate that instead of forgetting the node",
-            node.id
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            forget_of_managed_node(&node.id, instance)
         )));
     }
     remove(state, context, node.id.as_str(), "forgotten");

@@ -9,6 +9,7 @@ use crate::{
     ids::check_text,
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Releases a GPU from quarantine, because it was repaired or was never faulty.
@@ -20,12 +21,10 @@ pub(super) fn apply(
     let uuid = proposal.uuid.as_str();
     check_text("GPU UUID", uuid)?;
     if proposal.reason.is_empty() {
-        return Err(Refusal::invalid("the reason is empty; say why the GPU may come back"));
+        return Err(Refusal::invalid(wording!(state.level(), empty_forgive_reason())));
     }
     let Some(gpu) = state.given_up_gpu(uuid).cloned() else {
-        return Err(Refusal::not_found(format!(
-            "GPU {uuid:?} is not one that was given up on; `navarch gpu list` shows those that were"
-        )));
+        return Err(Refusal::not_found(wording!(state.level(), gpu_is_not_quarantined(uuid))));
     };
     // The pool is resolved here because the quarantine record is removed before the event is
     // stored.

@@ -8,6 +8,7 @@ use crate::{
     model::{CommandStep, NodeCommand},
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Delivers all open commands to a legacy agent and marks them succeeded, because such agents never
@@ -21,7 +22,7 @@ pub(super) fn apply(
     let open: Vec<Arc<NodeCommand>> = state.commands_for_agent(node.id.as_str()).cloned().collect();
     for command in &open {
         let after = command.state.next(CommandStep::HandOut);
-        let output = "handed to an agent that does not acknowledge";
+        let output = wording!(state.level(), delivered_without_acknowledgement());
         shared::finish_command(state, context, &command.id, after, output, "");
     }
     Ok(Accepted {

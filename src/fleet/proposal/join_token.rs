@@ -10,6 +10,7 @@ use crate::{
     model::{JoinTerms, Node, POOL_LABEL, Token},
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Checks that the join token permits this registration. A join token cannot take over a known node
@@ -23,9 +24,7 @@ pub(super) fn check(
     let Some((token, terms)) = joining(state, context) else { return Ok(()) };
     let (name, id) = (&token.name, &request.node_id);
     if request.secret_hash.is_empty() {
-        return Err(Refusal::invalid(format!(
-            "token {name} is to join with, and the agent of node {id} brings no secret of its own; start it with --state-dir"
-        )));
+        return Err(Refusal::invalid(wording!(state.level(), join_without_node_secret(name, id))));
     }
     if let Some(node) = known {
         let is_retry = node.secrets().any(|hash| *hash == *request.secret_hash);
@@ -34,34 +33,41 @@ pub(super) fn check(
         return if is_retry || is_reset {
             Ok(())
         } else {
-            Err(Refusal::already_exists(format!(
-                "node {id} is known already, and token {name} lets in new ones only; if it joined with such a token and its disk is new: \
-                 `navarch node reset {id}`"
-            )))
+            Err(Refusal::already_exists(wording!(state.level(), join_of_registered_node(id, name))))
         };
     }
     if !terms.has(id) {
-        return Err(Refusal::precondition(format!(
-            "token {name} lets in nodes {}, and this one is {id}",
-            terms.nodes
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            node_not_allowed_by_token(name, &terms.nodes, id)
         )));
     }
     if terms.uses_left == Some(0) {
-        return Err(Refusal::exhausted(format!(
-            "token {name} is used up; an admin makes another one"
-        )));
+        return Err(Refusal::exhausted(wording!(state.level(), token_used_up(name))));
     }
     if let Some(instance) = matching::find(state, request, None)
         && !token.scope.has(instance.pool.as_str())
     {
-        return Err(Refusal::precondition(format!(
-            "{id} is the machine of an instance that token {name} has nothing to do with"
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            instance_outside_token_scope(id, name)
         )));
     }
     match pool(request) {
-        Some(pool) if !token.scope.has(pool) => Err(Refusal::precondition(format!(
-            "token {name} lets nodes into pool {} only, and {id} names {pool}",
-            token.scope.pools().iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+        Some(pool) if !token.scope.has(pool) => Err(Refusal::precondition(wording!(
+            state.level(),
+            pool_outside_token_scope(
+                name,
+                token
+                    .scope
+                    .pools()
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>()
+                    .join(" and "),
+                id,
+                pool
+            )
         ))),
         None if token.scope.pools().len() > 1 => Err(Refusal::invalid(format!(
             "token {name} has several pools; start the agent of {id} with --pool"

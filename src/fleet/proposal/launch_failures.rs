@@ -13,6 +13,7 @@ use crate::{
     state::FleetState,
     text::stored,
     time::LogTime,
+    wording::wording,
 };
 
 /// Returns whether an instance has been ready for less than `min_ready_ms`, or never was.
@@ -63,7 +64,10 @@ pub(super) fn record_failure(
     );
     if before.is_none_or(|before| before.until != after.until) {
         let event = Event::new(EventKind::LaunchBackoff, Subject::Pool(pool.name.as_str()))
-            .reason(&format!("{} never served ({place}): {}", after.in_a_row(), after.reason))
+            .reason(&wording!(
+                state.level(),
+                never_became_ready(after.in_a_row(), &place, &after.reason)
+            ))
             .change("machines", before.map_or(0, |before| before.machines), after.machines)
             .change("pause_ms", "", after.until.as_ms() - context.now.as_ms());
         context.emit(event);

@@ -14,12 +14,14 @@ use crate::{
     model::{Instance, InstanceState, InstanceStep, Node, POOL_LABEL, SchedulingState},
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Finds the instance that a registering node runs on. The instance label is used if that instance
-/// has no other node or machine. Otherwise the node id is looked up as a machine id.
+/// has no other node or machine. Otherwise the node ID is looked up as a machine ID.
 ///
-/// An existing join is kept. The agent can name another instance only while the launch is pending.
+/// A node that is already linked to an instance keeps that link. The agent can name another
+/// instance only while the launch is pending.
 pub(super) fn find(
     state: &FleetState,
     request: &RegisterNodeRequest,
@@ -69,7 +71,8 @@ fn is_free_for(state: &FleetState, instance: &Instance, node_id: &str) -> bool {
     match &instance.node_id {
         None => true,
         Some(joined) if joined.as_str() == node_id => true,
-        // A forgotten node's id stays on the instance record, but the node is not joined.
+        // The ID of a deleted node stays on the instance record, but that node no longer counts as
+        // linked to the instance.
         Some(joined) => state
             .nodes
             .get(joined.as_str())
@@ -145,7 +148,8 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         .reason(reason)
         .change("state", instance.state, InstanceState::Running);
     context.emit(event);
-    // A machine that was still booting when the snapshot was taken may have had work ever since.
+    // A machine that was still booting when the snapshot was taken may have been running jobs ever
+    // since.
     let is_adopted = instance.adopted || (state.level() >= 2 && state.adoption.is_some());
     state.instances.update(instance.id.as_str(), |instance| {
         instance.adopted = is_adopted;
@@ -157,7 +161,8 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         state.instances.get(instance.id.as_str()).and_then(|one| one.node_id.clone())
     {
         missing_gpus::check(state, context, &node_id);
-        // Both of these cordon the node, on the assumption that it has no work yet.
+        // The preflight check and the reservation as a spare both cordon the node, on the
+        // assumption that it runs no jobs yet. Adopted machines skip both.
         if !is_adopted {
             await_preflight(state, context, &node_id);
             spares::reserve_if_surplus(state, context, node_id.as_str());
@@ -179,7 +184,7 @@ fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &
     if state.level() == 0 || name.is_empty() || node.administrative != SchedulingState::Active {
         return;
     }
-    let reason = format!("it takes work once it has passed {name}");
+    let reason = wording!(state.level(), awaiting_preflight(&name));
     shared::set_administrative(
         state,
         context,

@@ -29,7 +29,7 @@ pub(super) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &Node
     latch(state, context, &node, RULE, &reason, None);
 }
 
-/// Latches an unhealthy verdict for a problem found at registration.
+/// Marks a node unhealthy, until the verdict is cleared, for a problem found at registration.
 pub(super) fn latch(
     state: &mut FleetState,
     context: &mut Context<'_>,

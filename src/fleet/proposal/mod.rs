@@ -155,7 +155,9 @@ pub(crate) fn apply(
         Kind::ActivateSpare(proposal) => spares::activate(&proposal, state, context),
         Kind::HoldScaleDown(proposal) => hold_scale_down::apply(&proposal, state, context),
         Kind::RecordAlert(proposal) => record_alert::apply(&proposal, state, context),
-        Kind::RecordAdministration(proposal) => record_administration::apply(&proposal, context),
+        Kind::RecordAdministration(proposal) => {
+            record_administration::apply(&proposal, context, state.level())
+        }
         Kind::RecordPoolMetrics(proposal) => record_pool_metrics::apply(&proposal, state, context),
     }
 }

@@ -7,6 +7,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Clears a node's secret so that its machine can register with a new one. Requires level 1.
@@ -17,10 +18,7 @@ pub(super) fn forget(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     if node.secret.is_none() {
-        return Err(Refusal::precondition(format!(
-            "node {} has no secret of its own; there is nothing to reset",
-            node.id
-        )));
+        return Err(Refusal::precondition(wording!(state.level(), no_node_secret(&node.id))));
     }
     state.nodes.update(node.id.as_str(), |node| {
         node.secret = None;
@@ -39,16 +37,13 @@ pub(super) fn renew(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     let hash = |bytes: &[u8]| {
-        <[u8; 32]>::try_from(bytes)
-            .map(Arc::new)
-            .map_err(|_| Refusal::invalid(format!("{} bytes are no BLAKE3 hash", bytes.len())))
+        <[u8; 32]>::try_from(bytes).map(Arc::new).map_err(|_| {
+            Refusal::invalid(wording!(state.level(), invalid_node_secret_hash(bytes.len())))
+        })
     };
     let (current, next) = (hash(&proposal.secret_hash)?, hash(&proposal.next_secret_hash)?);
     if !node.secrets().any(|known| *known == *current) {
-        return Err(Refusal::precondition(format!(
-            "node {} does not speak with that secret; its agent registers again",
-            node.id
-        )));
+        return Err(Refusal::precondition(wording!(state.level(), wrong_node_secret(&node.id))));
     }
     state.nodes.update(node.id.as_str(), |node| {
         node.secret = Some(current);

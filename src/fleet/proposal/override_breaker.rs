@@ -11,6 +11,7 @@ use crate::{
     state::FleetState,
     text::stored,
     time::LogTime,
+    wording::wording,
 };
 
 /// Sets or resets an operator's breaker override. The leader also uses this to reset an expired
@@ -20,22 +21,18 @@ pub(super) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    let key = key(proposal.scope, &proposal.name)?;
+    let key = key(proposal.scope, &proposal.name, state.level())?;
     check_group(state, &key)?;
     if proposal.reason.is_empty() {
-        return Err(Refusal::invalid(format!(
-            "the reason is empty; say why the breaker of {key} is to change"
-        )));
+        return Err(Refusal::invalid(wording!(state.level(), empty_override_reason(&key))));
     }
     let before = state.breakers.get(&key).map_or_else(Breaker::default, |one| (**one).clone());
     if proposal.breaker_revision != 0 {
         check_revision(&key, proposal.breaker_revision, &before)?;
     }
-    let forced = forced(proposal, &key, &before, context)?;
+    let forced = forced(proposal, &key, &before, context, state.level())?;
     if state.breakers.len() >= MAX_BREAKERS && !state.breakers.contains_key(&key) {
-        return Err(Refusal::exhausted(format!(
-            "{MAX_BREAKERS} breakers have a record, which is the limit; those that closed go after a day"
-        )));
+        return Err(Refusal::exhausted(wording!(state.level(), breaker_limit_reached())));
     }
     let after = changed(&before, forced, context.now);
     context.emit(event(&key, &before, &after, &proposal.reason, context.now));
@@ -50,27 +47,27 @@ fn forced(
     key: &BreakerKey,
     before: &Breaker,
     context: &Context<'_>,
+    level: u32,
 ) -> Result<Option<BreakerOverride>, Refusal> {
     let open = match BreakerForce::try_from(proposal.force) {
         Ok(BreakerForce::None) if before.forced.is_some() => return Ok(None),
         Ok(BreakerForce::None) => {
-            return Err(Refusal::precondition(format!(
-                "the breaker of {key} is automatic already; `navarch breaker list` shows those that are not"
-            )));
+            return Err(Refusal::precondition(wording!(level, breaker_not_overridden(key))));
         }
         Ok(BreakerForce::Closed) => false,
         Ok(BreakerForce::Open) => true,
         Err(_) => {
-            return Err(Refusal::invalid(format!("{} is no way to force it", proposal.force)));
+            return Err(Refusal::invalid(wording!(
+                level,
+                invalid_breaker_override(proposal.force)
+            )));
         }
     };
     let duration_ms = proposal.duration_ms;
     if !(1..=LONGEST_OVERRIDE_MS).contains(&duration_ms) {
-        return Err(Refusal::invalid(format!(
-            "a breaker cannot be overridden for {} s; give more than 0 and at most {} s (a week), and \
-             override it again then",
-            duration_ms / 1000,
-            LONGEST_OVERRIDE_MS / 1000
+        return Err(Refusal::invalid(wording!(
+            level,
+            invalid_override_duration(duration_ms / 1000, LONGEST_OVERRIDE_MS / 1000)
         )));
     }
     Ok(Some(BreakerOverride {

@@ -9,6 +9,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::{LogTime, ms_or_zero},
+    wording::wording,
 };
 
 /// Pauses or resumes a pool. Operations in progress finish, but no new ones start.
@@ -22,7 +23,7 @@ pub(super) fn apply(
     shared::check_revision(&format!("pool {name}"), proposal.pool_revision, pool.revision)?;
     let until = LogTime::optional(proposal.until_ms).filter(|_| proposal.paused);
     if until.is_some_and(|until| until <= context.now) {
-        return Err(Refusal::invalid(format!("the pause of pool {name} would be over at once")));
+        return Err(Refusal::invalid(wording!(state.level(), pause_ends_in_past(name))));
     }
     if (pool.paused, pool.paused_until) != (proposal.paused, until) {
         let kind = if proposal.paused { EventKind::PoolPaused } else { EventKind::PoolResumed };

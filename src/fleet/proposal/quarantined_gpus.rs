@@ -18,6 +18,7 @@ use crate::{
     state::FleetState,
     text::stored,
     time::LogTime,
+    wording::wording,
 };
 
 /// Quarantines the GPUs of an instance's node, except those that another live node also reports.
@@ -65,7 +66,8 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
     if state.given_up_gpus.is_empty() || state.adoption.is_some() {
         return;
     }
-    // An adopted machine may have work, which a failure would end without a drain.
+    // An adopted machine may be running jobs, and failing its instance would kill them without a
+    // drain.
     let is_new = |one: &&Arc<Instance>| one.state == InstanceState::Running && !one.adopted;
     let Some(instance) = state.instances.get(id).filter(is_new) else { return };
     let instance = Arc::clone(instance);
@@ -76,9 +78,7 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
     if state.repairs_host_of(node) {
         // A reservation would return the same host again, so request a host repair instead.
         let node = Arc::clone(node);
-        let reason = format!(
-            "the host of GPU {uuid} was given back as faulty within the last 7 days, and was sold again"
-        );
+        let reason = wording!(state.level(), faulty_host_returned(&uuid));
         let action = RepairAction::RepairHost.name().to_owned();
         let event =
             DecidingEvent { gpu_index: -1, gpu_uuid: uuid, action, ..DecidingEvent::default() };
@@ -93,10 +93,7 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
     }
     let kind = FailureKind::BadGpu;
     let Ok(after) = instance.next(InstanceStep::Fail(kind)) else { return };
-    let reason = format!(
-        "GPU {uuid} was given up on with another machine within the last 7 days; if it is well, \
-         `navarch gpu forgive {uuid}` lets it back"
-    );
+    let reason = wording!(state.level(), gpu_is_quarantined(uuid));
     fail_instance::fail(state, context, &instance, kind, after, &reason);
     fail_instance::open_backoff(state, context, &instance, kind);
 }

@@ -13,6 +13,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::LogTime,
+    wording::wording,
 };
 
 /// Queues a command for a node's agent.
@@ -22,16 +23,16 @@ pub(super) fn apply(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
-    let command_type = agent_type(proposal.r#type)?;
+    let command_type = agent_type(proposal.r#type, state.level())?;
     let id = state.unused_command_id(&proposal.command_id)?;
     shared::check_parameters(&proposal.parameters)?;
     check_node(state, &node)?;
     let deadline = LogTime::optional(proposal.deadline_ms)
         .unwrap_or_else(|| context.now.plus_ms(DEFAULT_COMMAND_DEADLINE_MS));
     if deadline <= context.now {
-        return Err(Refusal::invalid(format!(
-            "the deadline of command {id}, {deadline}, is not after {}; give a later one",
-            context.now
+        return Err(Refusal::invalid(wording!(
+            state.level(),
+            command_deadline_passed(&id, deadline, context.now)
         )));
     }
     let actor = state.texts.share(context.actor);
@@ -58,7 +59,7 @@ pub(super) fn apply(
 }
 
 /// Parses a command type, accepting only the types that agents execute.
-fn agent_type(value: i32) -> Result<NodeCommandType, Refusal> {
+fn agent_type(value: i32, level: u32) -> Result<NodeCommandType, Refusal> {
     match NodeCommandType::try_from(value) {
         Ok(command_type @ (NodeCommandType::RunDiagnostic | NodeCommandType::Terminate)) => {
             Ok(command_type)
@@ -67,12 +68,9 @@ fn agent_type(value: i32) -> Result<NodeCommandType, Refusal> {
             command_type @ (NodeCommandType::Cordon
             | NodeCommandType::Drain
             | NodeCommandType::Uncordon),
-        ) => Err(Refusal::invalid(format!(
-            "{} is carried out by the control plane, never handed to an agent",
-            type_word(command_type)
-        ))),
+        ) => Err(Refusal::invalid(wording!(level, command_not_for_agent(type_word(command_type))))),
         Ok(NodeCommandType::Unknown) | Err(_) => {
-            Err(Refusal::invalid(format!("{value} is no command type; name one")))
+            Err(Refusal::invalid(wording!(level, invalid_command_type(value))))
         }
     }
 }
@@ -82,11 +80,7 @@ fn check_node(state: &FleetState, node: &Node) -> Result<(), Refusal> {
         return Err(Refusal::precondition(format!("node {} is terminated", node.id)));
     }
     if state.commands.count_open(node.id.as_str()) >= MAX_OPEN_COMMANDS {
-        return Err(Refusal::exhausted(format!(
-            "{MAX_OPEN_COMMANDS} commands wait for node {}, which is the limit; see whether its \
-             agent runs",
-            node.id
-        )));
+        return Err(Refusal::exhausted(wording!(state.level(), command_limit_reached(&node.id))));
     }
     Ok(())
 }

@@ -4,16 +4,18 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::check_text,
     outcome::Refusal,
+    wording::wording,
 };
 
 /// Emits an event for an administrative action on the replica group. Requires level 1.
 pub(super) fn apply(
     proposal: &RecordAdministration,
     context: &mut Context<'_>,
+    level: u32,
 ) -> Result<Accepted, Refusal> {
     let kind = match proposal.action() {
         AdministrativeAction::Unspecified => {
-            return Err(Refusal::invalid("the action is unknown; say what was done"));
+            return Err(Refusal::invalid(wording!(level, unspecified_action())));
         }
         AdministrativeAction::ReplicaAdded => EventKind::ReplicaAdded,
         AdministrativeAction::ReplicaPromoted => EventKind::ReplicaPromoted,

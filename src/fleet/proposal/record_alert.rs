@@ -10,6 +10,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Records that an alert started firing, resolved, or had its notification sent. Requires level 1.
@@ -46,7 +47,7 @@ pub(super) fn apply(
             state.alerts.insert(Arc::clone(&alert.key), Arc::new(alert));
         }
         (Step::Unspecified, _) => {
-            return Err(Refusal::invalid("an alert fires, is resolved, or was told"));
+            return Err(Refusal::invalid(wording!(state.level(), unspecified_alert_step())));
         }
         (Step::Firing | Step::Resolved | Step::Told, _) => {}
     }
@@ -60,7 +61,7 @@ fn begin(
 ) -> Result<(), Refusal> {
     check_text("subject of the alert", &proposal.subject)?;
     if state.alerts.len() >= MAX_ALERTS {
-        return Err(Refusal::exhausted(format!("{MAX_ALERTS} alerts stand, which is the limit")));
+        return Err(Refusal::exhausted(wording!(state.level(), alert_limit_reached())));
     }
     let alert = Alert {
         key: Arc::from(proposal.key.as_str()),

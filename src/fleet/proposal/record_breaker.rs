@@ -11,6 +11,7 @@ use crate::{
     state::FleetState,
     text::stored,
     time::LogTime,
+    wording::wording,
 };
 
 /// Opens or closes a breaker from the leader's counts, or updates an open breaker's recovery time
@@ -20,7 +21,7 @@ pub(super) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    let key = key(proposal.scope, &proposal.name)?;
+    let key = key(proposal.scope, &proposal.name, state.level())?;
     let before = state.breakers.get(&key).map_or_else(Breaker::default, |one| (**one).clone());
     check_revision(&key, proposal.breaker_revision, &before)?;
     let (counts, calm_since) = (counts(proposal), LogTime::optional(proposal.calm_since_ms));
@@ -33,10 +34,7 @@ pub(super) fn apply(
         }
         (None, true) => {
             if state.breakers.len() >= MAX_BREAKERS && !state.breakers.contains_key(&key) {
-                return Err(Refusal::exhausted(format!(
-                    "{MAX_BREAKERS} breakers have a record, which is the limit; those that closed go \
-                     after a day"
-                )));
+                return Err(Refusal::exhausted(wording!(state.level(), breaker_limit_reached())));
             }
             let reason = Arc::clone(&reason);
             after.opening = Some(BreakerTrip { at: context.now, reason, counts, calm_since });

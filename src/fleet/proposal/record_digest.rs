@@ -2,7 +2,7 @@ use navarch_proto::fleet::{Accepted, RecordDigest};
 
 use crate::{
     ids::NodeNumber, limits::MAX_DIGEST_NUMBERS, model::LastSeen, outcome::Refusal,
-    state::FleetState, time::LogTime,
+    state::FleetState, time::LogTime, wording::wording,
 };
 
 /// The sentinel value for unknown utilization in a digest.
@@ -10,7 +10,7 @@ const UNKNOWN_UTILIZATION: u8 = u8::MAX;
 
 /// Updates nodes' last heartbeat times. This clears no loss and changes no revision.
 pub(super) fn apply(proposal: &RecordDigest, state: &mut FleetState) -> Result<Accepted, Refusal> {
-    check(proposal)?;
+    check(proposal, state.level())?;
     let at = LogTime::from_ms(proposal.at_ms).min(state.log_time);
     let level = state.level();
     for (position, (number, age_ms)) in proposal.numbers.iter().zip(&proposal.ages_ms).enumerate() {
@@ -25,7 +25,7 @@ pub(super) fn apply(proposal: &RecordDigest, state: &mut FleetState) -> Result<A
     Ok(Accepted::default())
 }
 
-fn check(proposal: &RecordDigest) -> Result<(), Refusal> {
+fn check(proposal: &RecordDigest, level: u32) -> Result<(), Refusal> {
     let count = proposal.numbers.len();
     if count > MAX_DIGEST_NUMBERS {
         return Err(Refusal::invalid(format!(
@@ -34,10 +34,9 @@ fn check(proposal: &RecordDigest) -> Result<(), Refusal> {
     }
     let utilizations = proposal.utilization.len();
     if proposal.ages_ms.len() != count || (utilizations != 0 && utilizations != count) {
-        return Err(Refusal::invalid(format!(
-            "the digest has {count} nodes, {} ages and {utilizations} utilisations; give one of \
-             each a node",
-            proposal.ages_ms.len()
+        return Err(Refusal::invalid(wording!(
+            level,
+            digest_lengths_differ(count, proposal.ages_ms.len(), utilizations)
         )));
     }
     if !proposal.numbers.is_sorted_by(|left, right| left < right) {

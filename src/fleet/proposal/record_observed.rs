@@ -1,6 +1,6 @@
 use navarch_proto::fleet::{Accepted, RecordObserved};
 
-use crate::{outcome::Refusal, state::FleetState};
+use crate::{outcome::Refusal, state::FleetState, wording::wording};
 
 /// Advances the index of the last event delivered to observers. It emits no event, because that
 /// event would need delivery too.
@@ -10,9 +10,9 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let newest = state.last_event_index();
     if proposal.event_index > newest {
-        return Err(Refusal::invalid(format!(
-            "event {} was not there to be observed; the newest is {newest}",
-            proposal.event_index
+        return Err(Refusal::invalid(wording!(
+            state.level(),
+            observed_event_not_found(proposal.event_index, newest)
         )));
     }
     state.observed_event_index = state.observed_event_index.max(proposal.event_index);

@@ -9,6 +9,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Records a labeled machine that matches no instance, as a terminating instance. It counts toward
@@ -45,9 +46,7 @@ pub(super) fn apply(
         return Ok(Accepted::default());
     }
     if state.instances.get(id.as_str()).is_some() {
-        return Err(Refusal::already_exists(format!(
-            "instance {id} exists already; mint a new id for the orphan"
-        )));
+        return Err(Refusal::already_exists(wording!(state.level(), duplicate_orphan_id(&id))));
     }
     let event = Event::new(EventKind::OrphanFound, Subject::Instance(id.as_str()))
         .reason(&proposal.reason)

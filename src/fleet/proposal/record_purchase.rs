@@ -13,6 +13,7 @@ use crate::{
     state::FleetState,
     text::stored,
     time::LogTime,
+    wording::wording,
 };
 
 /// Records the machine that a provider launched. If the instance has already failed or terminated,
@@ -26,8 +27,9 @@ pub(super) fn apply(
     let provider_ref = ProviderRef::new(&proposal.provider_ref)?;
     check_text("region", &proposal.region)?;
     check_text("zone", &proposal.zone)?;
-    check_price(proposal.price_per_hour)?;
-    let after = shared::next_instance_state(&instance, InstanceStep::Launch, "be bought")?;
+    check_price(proposal.price_per_hour, state.level())?;
+    let wanted = wording!(state.level(), launch_verb());
+    let after = shared::next_instance_state(state, &instance, InstanceStep::Launch, wanted)?;
     check_machine(state, &instance, &provider_ref)?;
     if after == instance.state {
         return Ok(shared::accepted_instance(state, instance.id.as_str()));
@@ -42,13 +44,11 @@ pub(super) fn apply(
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }
 
-pub(super) fn check_price(price_per_hour: f64) -> Result<(), Refusal> {
+pub(super) fn check_price(price_per_hour: f64, level: u32) -> Result<(), Refusal> {
     if price_per_hour.is_finite() && price_per_hour >= 0.0 {
         return Ok(());
     }
-    Err(Refusal::invalid(format!(
-        "{price_per_hour} is no price; give US dollars an hour, 0 for unknown"
-    )))
+    Err(Refusal::invalid(wording!(level, invalid_price(price_per_hour))))
 }
 
 /// Checks that instances and machines map one to one.
@@ -57,20 +57,21 @@ fn check_machine(
     instance: &Instance,
     provider_ref: &ProviderRef,
 ) -> Result<(), Refusal> {
+    let wanted = wording!(state.level(), launch_verb());
     if let Some(known) = &instance.provider_ref
         && instance.may_have_machine()
         && known != provider_ref
     {
         let why = format!("its machine is {known}, not {provider_ref}");
-        return Err(shared::refused_transition(instance, "be bought", &why));
+        return Err(shared::refused_transition(instance, wanted, &why));
     }
     let other = state.instances.by_ref(instance.provider.as_str(), provider_ref.as_str());
     if let Some(other) = other
         && other.id != instance.id
         && other.may_have_machine()
     {
-        let why = format!("machine {provider_ref} is that of instance {}", other.id);
-        return Err(shared::refused_transition(instance, "be bought", &why));
+        let why = wording!(state.level(), machine_of_other_instance(provider_ref, &other.id));
+        return Err(shared::refused_transition(instance, wanted, &why));
     }
     Ok(())
 }
@@ -100,9 +101,9 @@ fn record_launch(
     after: InstanceState,
 ) {
     let (kind, reason) = if after == InstanceState::Terminating {
-        (EventKind::InstanceTerminating, "its machine turned up late")
+        (EventKind::InstanceTerminating, wording!(state.level(), machine_launched_late()))
     } else {
-        (EventKind::InstanceBought, "bought")
+        (EventKind::InstanceBought, wording!(state.level(), instance_launched()))
     };
     let before_ref = instance.provider_ref.as_ref().map_or("", ProviderRef::as_str);
     let event = Event::new(kind, Subject::Instance(instance.id.as_str()))
@@ -134,8 +135,8 @@ fn record_launch(
             record.zone = zone;
         }
         record.price_per_hour = proposal.price_per_hour;
-        // The cost up to the presumed termination is already recorded, so billing resumes from
-        // there.
+        // The machine was presumed terminated, and its cost up to that time is already recorded, so
+        // cost accounting resumes from that time.
         let rented_at = LogTime::optional(proposal.created_ms).map(|at| at.min(context.now));
         if has_bills {
             record.rented_at = rented_at.max(billed_until);
@@ -148,8 +149,9 @@ fn record_launch(
     });
 }
 
-/// Reconciles a node that registered before the launch response. A join by label is kept only if
-/// the node id matches the machine id. Otherwise a standalone node with that id is joined.
+/// Reconciles a node that registered before the provider's launch response arrived. A node that was
+/// linked to the instance through its instance label stays linked only if the node ID matches the
+/// machine ID. Otherwise a standalone node with the machine's ID is linked.
 fn settle_join(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     let Some(instance) = state.instances.get(id).cloned() else {
         return;
@@ -162,7 +164,12 @@ fn settle_join(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
         if matches {
             return matching::run(state, context, &instance);
         }
-        matching::undo_join(state, context, node_id, "the instance's machine is another one");
+        matching::undo_join(
+            state,
+            context,
+            node_id,
+            wording!(state.level(), node_is_not_the_machine()),
+        );
     }
     let Some(instance) = state.instances.get(id).map(Arc::clone) else {
         return;

@@ -8,6 +8,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Records the provider's confirmation that a machine is terminated, and terminates its node.
@@ -17,10 +18,10 @@ pub(super) fn apply(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let instance = shared::instance(state, &proposal.instance_id)?;
-    let wanted = "be recorded as gone";
-    let after = shared::next_instance_state(&instance, InstanceStep::ConfirmGone, wanted)?;
+    let wanted = wording!(state.level(), termination_verb());
+    let after = shared::next_instance_state(state, &instance, InstanceStep::ConfirmGone, wanted)?;
     if after != instance.state {
-        let reason = "the provider confirmed that its machine is gone";
+        let reason = wording!(state.level(), termination_confirmed());
         let event =
             Event::new(EventKind::InstanceTerminated, Subject::Instance(instance.id.as_str()))
                 .reason(reason)
@@ -33,7 +34,8 @@ pub(super) fn apply(
         });
         shared::terminate_node(state, context, &instance, &instance.status_message);
         if state.level() > 0 {
-            // The termination frees capacity, which in a reservation no other customer can take.
+            // Terminating a reserved machine frees capacity that no other customer can take, so the
+            // capacity backoff is cleared.
             record_purchase::clear_backoff(state, &instance, |backoff| !backoff.bad_gpu);
         }
     }

@@ -13,6 +13,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::LogTime,
+    wording::wording,
 };
 
 /// Records a health report's verdict, and adds its events to the node's history.
@@ -31,16 +32,16 @@ pub(super) fn apply(
     }
     crate::ids::check_text("request id", &proposal.request_id).map_err(Refusal::from)?;
     let report = Report {
-        checks: verdict(proposal.checks)?,
-        events: verdict(proposal.events)?,
-        verdict: verdict(proposal.verdict)?,
+        checks: verdict(proposal.checks, state.level())?,
+        events: verdict(proposal.events, state.level())?,
+        verdict: verdict(proposal.verdict, state.level())?,
         rule: &proposal.rule,
         reason: &proposal.reason,
         event: proposal.deciding_event.as_ref(),
         also: &proposal.also_found,
     };
-    let reported = reported(&proposal.reported_events, context.now)?;
-    rule_notices::check(&proposal.remarks)?;
+    let reported = reported(&proposal.reported_events, context.now, state.level())?;
+    rule_notices::check(&proposal.remarks, state.level())?;
     check_fresh(proposal, state, &node)?;
     if !reported.is_empty() {
         gpu_records::record_faults(state, context, &node, &reported);
@@ -120,13 +121,18 @@ fn check_fresh(proposal: &RecordVerdict, state: &FleetState, node: &Node) -> Res
     }
 }
 
-fn verdict(value: i32) -> Result<HealthStatus, Refusal> {
+fn verdict(value: i32, level: u32) -> Result<HealthStatus, Refusal> {
     HealthStatus::try_from(value)
-        .map_err(|_| Refusal::invalid(format!("{value} is no health status; give one of 0 to 3")))
+        .map_err(|_| Refusal::invalid(wording!(level, invalid_health_status(value))))
 }
 
-/// Converts reported events for the history, using the log time instead of the agent's clock.
-fn reported(events: &[ReportedEvent], now: LogTime) -> Result<Vec<RememberedEvent>, Refusal> {
+/// Converts reported events for the node's history, using the replicated clock instead of the
+/// agent's clock.
+fn reported(
+    events: &[ReportedEvent],
+    now: LogTime,
+    level: u32,
+) -> Result<Vec<RememberedEvent>, Refusal> {
     if events.len() > MAX_REPORTED_EVENTS {
         return Err(Refusal::invalid(format!(
             "{} events with one verdict; the limit is {MAX_REPORTED_EVENTS}",
@@ -134,10 +140,9 @@ fn reported(events: &[ReportedEvent], now: LogTime) -> Result<Vec<RememberedEven
         )));
     }
     let remembered = |event: &ReportedEvent| match HealthEventType::try_from(event.kind) {
-        Ok(HealthEventType::Unknown) | Err(_) => Err(Refusal::invalid(format!(
-            "{} is no type of health event; give one of 1 to 9",
-            event.kind
-        ))),
+        Ok(HealthEventType::Unknown) | Err(_) => {
+            Err(Refusal::invalid(wording!(level, invalid_health_event_type(event.kind))))
+        }
         Ok(kind) => Ok(RememberedEvent {
             at: now,
             identity: event.identity,

@@ -17,7 +17,7 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
-    let next = shared::next_administrative(&node, SchedulingStep::RefuseDrain)?;
+    let next = shared::next_administrative(&node, SchedulingStep::RefuseDrain, state.level())?;
     let reason = proposal.reason.as_str();
     shared::set_administrative(state, context, &node, next, reason, EventKind::NodeDrainRefused);
     if node.is_idle_as_spare() {

@@ -46,7 +46,7 @@ pub(super) fn apply(
         .map(|name| PoolName::shared(state.texts.share(name)))
         .transpose()?;
     let instance = matching::find(state, &request, known.as_deref());
-    check_instance(&id, instance.as_deref(), known.as_deref())?;
+    check_instance(&id, instance.as_deref(), known.as_deref(), state.level())?;
     let registration = Registration {
         gpu_count: u32::try_from(request.gpus.len()).unwrap_or(u32::MAX),
         inventory: take_inventory(&mut request),
@@ -274,10 +274,12 @@ fn check_instance(
     id: &NodeId,
     instance: Option<&Instance>,
     known: Option<&Node>,
+    level: u32,
 ) -> Result<(), Refusal> {
     if let Some(instance) = instance
         && let Err(why) = instance.next(crate::model::InstanceStep::Join)
     {
+        let why = why.text(level);
         return Err(Refusal::precondition(format!(
             "node {id} runs on instance {}, which is {} ({}): {why}",
             instance.id, instance.state, instance.status_message

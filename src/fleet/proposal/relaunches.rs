@@ -9,6 +9,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::LogTime,
+    wording::wording,
 };
 
 /// Returns the pool with one more launch counted. It counts as a relaunch if a machine was lost and
@@ -30,9 +31,9 @@ pub(super) fn with_launch(state: &FleetState, pool: &Pool, now: LogTime) -> Resu
         return Ok(after);
     }
     if is_used_up {
-        return Err(Refusal::exhausted(format!(
-            "pool {} has bought {limit} machines again within an hour, which is its limit",
-            pool.name
+        return Err(Refusal::exhausted(wording!(
+            state.level(),
+            relaunch_limit_reached(&pool.name, limit)
         )));
     }
     let an_hour = pool.repurchases(now);

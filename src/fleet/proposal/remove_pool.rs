@@ -8,6 +8,7 @@ use crate::{
     model::BreakerKey,
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Removes a retiring pool that has no machines left.
@@ -19,20 +20,19 @@ pub(super) fn apply(
     let pool = shared::pool(state, &proposal.pool)?;
     let name = pool.name.as_str();
     if !state.is_retiring(name) {
-        return Err(Refusal::precondition(format!(
-            "pool {name} is not being removed; leave it out of the file and apply that"
-        )));
+        return Err(Refusal::precondition(wording!(state.level(), pool_is_not_retiring(name))));
     }
     let occupancy = state.instances.counts(name).occupancy();
     if occupancy > 0 {
-        return Err(Refusal::precondition(format!(
-            "pool {name} has {occupancy} instances that are not known to be gone; it goes once they are"
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            retiring_pool_has_instances(name, occupancy)
         )));
     }
     let mut spec = state.spec.as_deref().map_or_else(FleetSpec::default, FleetSpec::clone);
     spec.pools.retain(|known| known.name != name);
     let event = Event::new(EventKind::PoolRemoved, Subject::Pool(name))
-        .reason("the last of its machines is gone");
+        .reason(wording!(state.level(), retirement_finished()));
     context.emit(event);
     state.pools.remove(name);
     state.pool_metrics.remove(name);

@@ -7,6 +7,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Removes a retiring provider that has no machines left.
@@ -18,21 +19,19 @@ pub(super) fn apply(
     let name = proposal.provider.as_str();
     shared::check_provider(state, name)?;
     if !state.provider_spec(name).is_some_and(|spec| spec.retiring) {
-        return Err(Refusal::precondition(format!(
-            "provider {name} is not being removed; leave it out of the file and apply that"
-        )));
+        return Err(Refusal::precondition(wording!(state.level(), provider_is_not_retiring(name))));
     }
     let machines = state.instances.occupying(name);
     if machines > 0 {
-        return Err(Refusal::precondition(format!(
-            "provider {name} has {machines} instances that are not known to be gone; it goes once they \
-             are"
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            retiring_provider_has_instances(name, machines)
         )));
     }
     let mut spec = state.spec.as_deref().map_or_else(FleetSpec::default, FleetSpec::clone);
     spec.providers.retain(|known| known.name != name);
     let event = Event::new(EventKind::ProviderRemoved, Subject::Provider(name))
-        .reason("the last of its machines is gone");
+        .reason(wording!(state.level(), retirement_finished()));
     context.emit(event);
     state.spec_revision += 1;
     state.spec = Some(Arc::new(spec));

@@ -11,6 +11,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Records a launch request before it is sent. The instance occupies a slot in its pool until the
@@ -22,9 +23,7 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let id = InstanceId::new(&proposal.instance_id)?;
     if state.instances.get(id.as_str()).is_some() {
-        return Err(Refusal::already_exists(format!(
-            "instance {id} exists already; one id is one order, mint a new one"
-        )));
+        return Err(Refusal::already_exists(wording!(state.level(), duplicate_instance_id(id))));
     }
     let pool = shared::pool(state, &proposal.pool)?;
     shared::check_not_retiring(state, &pool)?;
@@ -84,12 +83,12 @@ fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), R
         )));
     }
     shared::check_provider(state, &proposal.provider)?;
-    // Machines of a pool that stays are never drained, so a launch here would block the provider's
-    // removal forever.
+    // A retiring provider accepts no launches. Machines in a pool that is not retiring are never
+    // drained, so such a launch would block the provider's removal forever.
     match state.provider_spec(&proposal.provider) {
-        Some(provider) if provider.retiring => Err(Refusal::precondition(format!(
-            "provider {} is being removed; apply a file that has it to buy there",
-            provider.name
+        Some(provider) if provider.retiring => Err(Refusal::precondition(wording!(
+            state.level(),
+            launch_on_retiring_provider(&provider.name)
         ))),
         Some(_) | None => Ok(()),
     }
@@ -108,9 +107,15 @@ fn provider(
         instance_type: state.texts.share(&proposal.instance_type),
     };
     match state.backoff(&key) {
-        Some(backoff) if backoff.until > context.now => Err(Refusal::precondition(format!(
-            "provider {name} had no {} in {:?} {} times in a row; ask again after {}",
-            proposal.instance_type, proposal.region, backoff.failures, backoff.until
+        Some(backoff) if backoff.until > context.now => Err(Refusal::precondition(wording!(
+            state.level(),
+            provider_in_backoff(
+                &name,
+                &proposal.instance_type,
+                &proposal.region,
+                backoff.failures,
+                backoff.until
+            )
         ))),
         Some(_) | None => Ok(name),
     }
@@ -126,9 +131,9 @@ fn replaced(
     }
     let replaced = shared::instance(state, &proposal.replaces)?;
     if replaced.pool != *pool {
-        return Err(Refusal::invalid(format!(
-            "instance {} is of pool {}, not of {pool}",
-            replaced.id, replaced.pool
+        return Err(Refusal::invalid(wording!(
+            state.level(),
+            replaced_in_other_pool(&replaced.id, &replaced.pool, pool)
         )));
     }
     if let Some(other) = replaced.replaced_by.as_ref().filter(|_| replaced.is_being_replaced()) {
@@ -137,7 +142,8 @@ fn replaced(
             replaced.id
         )));
     }
-    // The pool already launches to fill this instance's vacancy, so a replacement would be surplus.
+    // The pool already launches a machine to make up for an instance that is not running, so a
+    // replacement would be surplus.
     if replaced.state != InstanceState::Running {
         return Err(Refusal::stale(format!(
             "instance {} is {}; only a running instance can be replaced",
@@ -172,8 +178,5 @@ fn check_room(state: &FleetState, pool: &PoolName) -> Result<(), Refusal> {
     if occupancy < limit {
         return Ok(());
     }
-    Err(Refusal::exhausted(format!(
-        "pool {pool} has {occupancy} instances that are not known to be gone, and max_nodes is \
-         {limit}; raise it or wait"
-    )))
+    Err(Refusal::exhausted(wording!(state.level(), pool_is_full(pool, occupancy, limit))))
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use navarch_proto::fleet::{FleetSpec, PoolSpec, ProviderSpec};
 
 use super::apply_fleet_spec::find_pool;
-use crate::{model::Instance, outcome::Refusal, state::FleetState, time::LogTime};
+use crate::{
+    model::Instance, outcome::Refusal, state::FleetState, time::LogTime, wording::wording,
+};
 
 /// Adds the omitted pools and providers that still have machines to `spec`, marked as retiring.
 /// Starting a retirement requires `force`.
@@ -57,11 +59,9 @@ fn retiring_pool(
         return Ok(None);
     }
     if !pool.retiring && !force {
-        return Err(Refusal::precondition(format!(
-            "pool {} has {occupancy} instances that are not known to be gone; apply with --force to drain \
-             them, give them back and remove the pool, or set its min_nodes to 0, scale it to 0 and \
-             remove it once they are gone",
-            pool.name
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            omitted_pool_has_instances(&pool.name, occupancy)
         )));
     }
     Ok(Some(PoolSpec { retiring: true, min_nodes: 0, ..pool.clone() }))
@@ -80,21 +80,18 @@ fn retiring_provider(
         return Ok(None);
     }
     if !provider.retiring && !force {
-        return Err(Refusal::precondition(format!(
-            "provider {} has {machines} instances that are not known to be gone, which nobody else can \
-             give back; remove it once they are, or apply with --force if the pools that they are of go, \
-             too",
-            provider.name
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            omitted_provider_has_instances(&provider.name, machines)
         )));
     }
     // Only retiring pools are drained, so machines in other pools would never be terminated.
     if !provider.retiring
         && let Some((pool, used)) = staying_user(state, spec, &provider.name)
     {
-        return Err(Refusal::precondition(format!(
-            "provider {} has {used} machines of pool {pool}, which stays; keep the provider in the file \
-             without naming it in the pool, drain and terminate them, and remove it once they are gone",
-            provider.name
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            omitted_provider_is_in_use(&provider.name, used, pool)
         )));
     }
     Ok(Some(ProviderSpec { retiring: true, ..provider.clone() }))
@@ -128,13 +125,9 @@ fn check_same_cloud(
     if machines == 0 || endpoint(before) == endpoint(after) {
         return Ok(());
     }
-    Err(Refusal::precondition(format!(
-        "provider {} has {machines} instances that are not known to be gone, at {}; at {} nobody would \
-         give them back, or find what was ordered: give the other cloud a name of its own, or, if it is the \
-         same one under another address, apply with --force",
-        before.name,
-        endpoint(before),
-        endpoint(after)
+    Err(Refusal::precondition(wording!(
+        state.level(),
+        provider_endpoint_changed(&before.name, machines, endpoint(before), endpoint(after))
     )))
 }
 

@@ -11,18 +11,19 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Validates each notice's kind and rule name.
-pub(super) fn check(remarks: &[Remark]) -> Result<(), Refusal> {
+pub(super) fn check(remarks: &[Remark], level: u32) -> Result<(), Refusal> {
     for remark in remarks {
         crate::ids::check_text("rule", &remark.rule).map_err(Refusal::from)?;
         match RuleRemarkKind::try_from(remark.kind) {
             Ok(RuleRemarkKind::Shadowed | RuleRemarkKind::Failed) => {}
             Ok(RuleRemarkKind::Unspecified) | Err(_) => {
-                return Err(Refusal::invalid(format!(
-                    "{} is no kind of remark on rule {:?}; give 1 or 2",
-                    remark.kind, remark.rule
+                return Err(Refusal::invalid(wording!(
+                    level,
+                    invalid_rule_notice_kind(remark.kind, &remark.rule)
                 )));
             }
         }
@@ -48,7 +49,8 @@ pub(super) fn make(
         if state.has_rule_remark(&key, context.now) {
             continue;
         }
-        // Only shadow matches need a limit, because they are per node while failures are per rule.
+        // Only notices about shadow rule matches need a limit, because they are logged per node.
+        // Rule failures are logged once per rule.
         if !is_failure(kind) && state.rule_remarks.len() >= MAX_RULE_REMARKS {
             drop_expired(state, context, MAX_RULE_REMARKS);
             if state.rule_remarks.len() >= MAX_RULE_REMARKS {

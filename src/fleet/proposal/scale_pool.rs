@@ -11,6 +11,7 @@ use crate::{
     state::FleetState,
     text::stored,
     time::{LogTime, ms_or_zero},
+    wording::wording,
 };
 
 /// Sets a pool's target for an operator, optionally suspending the autoscaler until a given time.
@@ -22,7 +23,7 @@ pub(super) fn apply(
     let pool = check(state, &proposal.pool, proposal.target)?;
     let hold_until = LogTime::optional(proposal.hold_until_ms);
     let why = if proposal.reason.is_empty() { "" } else { ": " };
-    let reason = format!("{} scaled it{why}{}", context.actor, proposal.reason);
+    let reason = wording!(state.level(), scaled_manually(context.actor, why, &proposal.reason));
     let after = Pool {
         target: proposal.target,
         reason: stored(&reason, MAX_REASON_BYTES),

@@ -5,6 +5,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 /// Raises the group's feature level for all later entries. The level never decreases, because the
@@ -16,13 +17,13 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let (level, next) = (proposal.level, state.level + 1);
     if level != next {
-        return Err(Refusal::precondition(format!(
-            "the group is at level {}, and goes to level {next} next, not to {level}",
-            state.level
+        return Err(Refusal::precondition(wording!(
+            state.level(),
+            level_is_not_next(state.level, next, level)
         )));
     }
     let event = Event::new(EventKind::LevelRaised, Subject::Fleet)
-        .reason("every replica runs a build that knows it")
+        .reason(wording!(level, level_raised()))
         .change("level", state.level, level);
     context.emit(event);
     state.level = level;

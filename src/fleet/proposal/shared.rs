@@ -14,6 +14,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Returns the node, or a not-found rejection.
@@ -31,7 +32,7 @@ pub(super) fn instance(state: &FleetState, id: &str) -> Result<Arc<Instance>, Re
         .instances
         .get(id.as_str())
         .cloned()
-        .ok_or_else(|| Refusal::not_found(format!("instance {id} is not on record")))
+        .ok_or_else(|| Refusal::not_found(wording!(state.level(), instance_not_found(&id))))
 }
 
 /// Returns the pool, or a not-found rejection.
@@ -47,10 +48,9 @@ pub(super) fn check_not_retiring(state: &FleetState, pool: &Pool) -> Result<(), 
     if !state.is_retiring(pool.name.as_str()) {
         return Ok(());
     }
-    Err(Refusal::precondition(format!(
-        "pool {} is being removed, {} of its machines are left; apply a file that has it to keep it",
-        pool.name,
-        state.instances.counts(pool.name.as_str()).occupancy()
+    Err(Refusal::precondition(wording!(
+        state.level(),
+        pool_is_retiring(&pool.name, state.instances.counts(pool.name.as_str()).occupancy())
     )))
 }
 
@@ -91,10 +91,12 @@ pub(super) fn accepted_pool(state: &FleetState, name: &str) -> Accepted {
 pub(super) fn next_administrative(
     node: &Node,
     step: SchedulingStep,
+    level: u32,
 ) -> Result<SchedulingState, Refusal> {
-    node.administrative
-        .next(step)
-        .map_err(|why| Refusal::precondition(format!("node {} {why}", node.id)))
+    node.administrative.next(step).map_err(|why| {
+        let why = why.text(level);
+        Refusal::precondition(format!("node {} {why}", node.id))
+    })
 }
 
 /// Sets a node's scheduling state and reason, and emits an event.
@@ -118,7 +120,8 @@ pub(super) fn set_administrative(
         record.administrative = administrative;
         record.administrative_reason = reason.clone();
         record.awaits_preflight = false;
-        // `waits_for` described the previous drain.
+        // `waits_for` is cleared, because it lists the work that the node's previous drain was
+        // waiting for.
         record.scheduler = record.scheduler.take().and_then(|status| status.waiting_for_nothing());
     });
     let event = Event::new(kind, Subject::Node(node.id.as_str())).reason(&reason).change(
@@ -156,11 +159,12 @@ pub(super) fn terminate_node(
 
 /// Returns the instance's state after `step`. An invalid step is rejected and logged.
 pub(super) fn next_instance_state(
+    state: &FleetState,
     instance: &Instance,
     step: InstanceStep,
     wanted: &str,
 ) -> Result<InstanceState, Refusal> {
-    instance.next(step).map_err(|why| refused_transition(instance, wanted, why))
+    instance.next(step).map_err(|why| refused_transition(instance, wanted, why.text(state.level())))
 }
 
 /// Builds the rejection and event for an invalid instance transition.
@@ -275,16 +279,17 @@ pub(super) fn finish_command(
     });
 }
 
-/// Expires a node's open repair commands, which would kill its work once it is back in service.
-/// Does nothing at level 0.
+/// Expires a node's open repair commands, which would otherwise kill the node's jobs once it is
+/// back in service. Does nothing at feature level 0.
 pub(super) fn cancel_repairs(state: &mut FleetState, context: &mut Context<'_>, node_id: &str) {
     let open = state.commands.open(node_id).filter(|command| command.repair().is_some());
     let open: Vec<Arc<NodeCommand>> = open.filter(|_| state.level() > 0).cloned().collect();
+    let reason = wording!(state.level(), repair_cancelled());
     for command in open {
         state.commands.update(command.id.as_str(), |record| {
             record.state = CommandState::Expired;
             record.finished_at = Some(context.now);
-            record.error = stored("the node takes work again", MAX_REASON_BYTES);
+            record.error = stored(reason, MAX_REASON_BYTES);
         });
         context.emit(command_event(EventKind::CommandExpired, &command, CommandState::Expired));
     }

@@ -12,6 +12,7 @@ use crate::{
     model::{Instance, InstanceState, Node, SchedulingState},
     outcome::Refusal,
     state::FleetState,
+    wording::wording,
 };
 
 pub(super) fn reserve(
@@ -28,8 +29,8 @@ pub(super) fn reserve(
     Ok(shared::accepted_node(state, id.as_str()))
 }
 
-/// Makes an active node a spare if its pool does not need it in service. Entries that make a node
-/// active call this, so that no scheduler sees the node active in between.
+/// Makes an active node a spare if its pool does not need the node in service. Proposals that make
+/// a node active call this function, so that no scheduler briefly sees the node as active.
 pub(super) fn reserve_if_surplus(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -86,12 +87,8 @@ pub(super) fn activate(
             )));
         }
     };
-    let reason = format!(
-        "the spare steps in: pool {} had {} of {} nodes in service",
-        pool.name,
-        pool.target - vacancies,
-        pool.target
-    );
+    let reason =
+        wording!(state.level(), spare_activated(&pool.name, pool.target - vacancies, pool.target));
     shared::set_administrative(
         state,
         context,
@@ -120,7 +117,8 @@ fn count_activation(state: &mut FleetState, node: &Node, pool: &str) {
     if let Some(totals) = state.spare_totals_mut(node) {
         totals.activations = totals.activations.saturating_add(1);
         totals.activated_ms.push(now.as_ms());
-        // A pool that grew to its maximum waits for no new spare.
+        // A pool that has grown to its maximum size has no room to replenish its activated spares,
+        // so those activations are no longer tracked.
         totals.activated_ms.truncate(lacking);
     }
 }

@@ -10,25 +10,26 @@ use crate::{
     limits::{MAX_POOL_NODES, MAX_POOLS, MAX_PROVIDERS, MAX_SPEC_BYTES},
     outcome::Refusal,
     settings::effective,
+    wording::wording,
 };
 
 /// The valid provider selection strategies. Empty means `priority`.
 const STRATEGIES: [&str; 5] = ["", "priority", "cost", "availability", "round-robin"];
 
 /// Validates a specification whose providers and pools are sorted by name.
-pub(super) fn check(spec: &FleetSpec) -> Result<(), Refusal> {
+pub(super) fn check(spec: &FleetSpec, level: u32) -> Result<(), Refusal> {
     check_size(spec)?;
     if let Some(settings) = &spec.settings {
-        check_settings(&effective(settings))?;
+        check_settings(&effective(settings), level)?;
     }
     for provider in &spec.providers {
         check_provider(provider)?;
     }
-    unique("provider", spec.providers.iter().map(|provider| &provider.name))?;
+    unique("provider", spec.providers.iter().map(|provider| &provider.name), level)?;
     for pool in &spec.pools {
-        check_pool(pool, spec)?;
+        check_pool(pool, spec, level)?;
     }
-    unique("pool", spec.pools.iter().map(|pool| &pool.name))
+    unique("pool", spec.pools.iter().map(|pool| &pool.name), level)
 }
 
 /// Checks only the specification's size limits.
@@ -46,23 +47,29 @@ fn at_most(what: &str, is: usize, limit: usize) -> Result<(), Refusal> {
 }
 
 /// Checks that sorted names contain no duplicates.
-fn unique<'a>(what: &str, names: impl Iterator<Item = &'a String>) -> Result<(), Refusal> {
+fn unique<'a>(
+    what: &str,
+    names: impl Iterator<Item = &'a String>,
+    level: u32,
+) -> Result<(), Refusal> {
     let mut before: Option<&String> = None;
     for name in names {
         if before == Some(name) {
-            return Err(Refusal::invalid(format!("{what} {name} comes twice; rename one")));
+            return Err(Refusal::invalid(wording!(level, duplicate_name(what, name))));
         }
         before = Some(name);
     }
     Ok(())
 }
 
-fn check_settings(settings: &Settings) -> Result<(), Refusal> {
+fn check_settings(settings: &Settings, level: u32) -> Result<(), Refusal> {
     if settings.heartbeat_timeout_ms <= settings.heartbeat_interval_ms {
-        return Err(Refusal::invalid(format!(
-            "heartbeat_timeout, {} ms, is not longer than heartbeat_interval, {} ms; every node \
-             would be lost between two beats",
-            settings.heartbeat_timeout_ms, settings.heartbeat_interval_ms
+        return Err(Refusal::invalid(wording!(
+            level,
+            heartbeat_timeout_too_short(
+                settings.heartbeat_timeout_ms,
+                settings.heartbeat_interval_ms
+            )
         )));
     }
     Ok(())
@@ -79,14 +86,15 @@ fn check_provider(provider: &ProviderSpec) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Builds the rejection for a configuration that sets `retiring`, which only apply may set.
+/// Builds the rejection for a configuration that sets `retiring`, which only the state machine may
+/// set.
 fn retires_itself(what: &str, name: &str) -> Refusal {
     Refusal::invalid(format!(
         "{what} {name} is marked as retiring; leave it out of the file instead"
     ))
 }
 
-fn check_pool(pool: &PoolSpec, spec: &FleetSpec) -> Result<(), Refusal> {
+fn check_pool(pool: &PoolSpec, spec: &FleetSpec, level: u32) -> Result<(), Refusal> {
     PoolName::new(&pool.name)?;
     let invalid = |why: &dyn Display| Err(Refusal::invalid(format!("pool {}: {why}", pool.name)));
     if pool.retiring {
@@ -96,10 +104,7 @@ fn check_pool(pool: &PoolSpec, spec: &FleetSpec) -> Result<(), Refusal> {
         return invalid(&"instance_type is missing");
     }
     if pool.max_nodes == 0 || pool.max_nodes > MAX_POOL_NODES {
-        return invalid(&format_args!(
-            "max_nodes is {}; give 1 to {MAX_POOL_NODES}",
-            pool.max_nodes
-        ));
+        return invalid(&wording!(level, invalid_max_nodes(pool.max_nodes)));
     }
     if pool.min_nodes > pool.max_nodes {
         return invalid(&format_args!(
@@ -108,13 +113,10 @@ fn check_pool(pool: &PoolSpec, spec: &FleetSpec) -> Result<(), Refusal> {
         ));
     }
     if !STRATEGIES.contains(&pool.strategy.as_str()) {
-        return invalid(&format_args!(
-            "strategy {:?} is not known; give priority, cost, availability or round-robin",
-            pool.strategy
-        ));
+        return invalid(&wording!(level, invalid_strategy(&pool.strategy)));
     }
     if pool.providers.is_empty() {
-        return invalid(&"no provider is named");
+        return invalid(&wording!(level, pool_without_provider()));
     }
     let known =
         |name: &String| spec.providers.binary_search_by(|provider| provider.name.cmp(name)).is_ok();

@@ -5,23 +5,27 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::LogTime,
+    wording::wording,
 };
 
-/// Records that a later restore of this fleet has taken over its machines, as a machine's label
-/// shows. This group then stops launching and terminating.
+/// Records that another replica group, restored later from a snapshot of this fleet, has taken over
+/// the machines, as a machine's label shows. This group then stops launching and terminating
+/// machines.
 pub(super) fn apply(
     proposal: &StandDown,
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     if proposal.restored_ms <= state.restored_ms {
-        return Err(Refusal::precondition("no group was restored later than this one"));
+        return Err(Refusal::precondition(wording!(state.level(), not_superseded())));
     }
     if state.superseded_ms < proposal.restored_ms {
-        let event = Event::new(EventKind::FleetSuperseded, Subject::Fleet).reason(&format!(
-            "machine {} was bought by a group that was restored from a snapshot at {}",
-            proposal.machine,
-            LogTime::from_ms(proposal.restored_ms).to_timestamp()
+        let event = Event::new(EventKind::FleetSuperseded, Subject::Fleet).reason(&wording!(
+            state.level(),
+            launched_by_restored_group(
+                &proposal.machine,
+                LogTime::from_ms(proposal.restored_ms).to_timestamp()
+            )
         ));
         context.emit(event);
         state.superseded_ms = proposal.restored_ms;

@@ -8,6 +8,7 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
 /// Marks an instance for termination, before the provider is called.
@@ -19,7 +20,8 @@ pub(super) fn apply(
     let instance = shared::instance(state, &proposal.instance_id)?;
     let what = format!("instance {}", instance.id);
     shared::check_revision(&what, proposal.instance_revision, instance.revision)?;
-    let after = shared::next_instance_state(&instance, InstanceStep::Terminate, "be terminated")?;
+    let after =
+        shared::next_instance_state(state, &instance, InstanceStep::Terminate, "be terminated")?;
     if after != instance.state {
         let event =
             Event::new(EventKind::InstanceTerminating, Subject::Instance(instance.id.as_str()))
@@ -31,7 +33,12 @@ pub(super) fn apply(
             record.status_message = stored(&proposal.reason, MAX_REASON_BYTES);
         });
         relaunches::shrink(state, &instance);
-        shared::release_replaced(state, context, &instance, "its replacement is given back");
+        shared::release_replaced(
+            state,
+            context,
+            &instance,
+            wording!(state.level(), replacement_terminating()),
+        );
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }

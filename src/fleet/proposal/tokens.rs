@@ -16,6 +16,7 @@ use crate::{
     scope::Scope,
     state::FleetState,
     time::{LogTime, ms_or_zero},
+    wording::wording,
 };
 
 /// Creates a token from the hash of its secret.
@@ -24,37 +25,29 @@ pub(super) fn create(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    let name = checked_name(&proposal.name)?;
-    let role = role(proposal.role)?;
-    let scope = scope(&proposal.pools, role)?;
+    let name = checked_name(&proposal.name, state.level())?;
+    let role = role(proposal.role, state.level())?;
+    let scope = scope(&proposal.pools, role, state.level())?;
     check_text("token id", &proposal.id)?;
     if proposal.id.is_empty() {
-        return Err(Refusal::invalid(
-            "the token's id is empty; give the public part of its secret",
-        ));
+        return Err(Refusal::invalid(wording!(state.level(), empty_token_id())));
     }
     if by_name(state, name).is_some() {
-        return Err(Refusal::already_exists(format!(
-            "there is a token {name:?} already; `navarch token rotate {name}` gives it another secret"
-        )));
+        return Err(Refusal::already_exists(wording!(state.level(), duplicate_token_name(name))));
     }
     if state.tokens.contains_key(proposal.id.as_str()) {
-        return Err(Refusal::already_exists(
-            "there is a token of that id already; make another secret",
-        ));
+        return Err(Refusal::already_exists(wording!(state.level(), duplicate_token_id())));
     }
     if state.tokens.len() >= MAX_TOKENS {
-        return Err(Refusal::exhausted(format!(
-            "there are {MAX_TOKENS} tokens, which is the limit; revoke what nobody uses"
-        )));
+        return Err(Refusal::exhausted(wording!(state.level(), token_limit_reached())));
     }
-    let expires_at = expiry(proposal.expires_ms, context.now)?;
+    let expires_at = expiry(proposal.expires_ms, context.now, state.level())?;
     let token = Token {
         id: Arc::from(proposal.id.as_str()),
         name: Arc::from(name),
         role,
         scope,
-        join: join_terms(proposal, role)?,
+        join: join_terms(proposal, role, state.level())?,
         hash: hash(&proposal.secret_hash)?,
         old: None,
         expires_at,
@@ -81,7 +74,7 @@ pub(super) fn rotate(
     let expires_at = match (proposal.keep_end, proposal.keep_lifetime) {
         (true, _) => token.expires_at,
         (false, true) => token.renewed_until(context.now),
-        (false, false) => expiry(proposal.expires_ms, context.now)?,
+        (false, false) => expiry(proposal.expires_ms, context.now, state.level())?,
     };
     let until = context.now.plus_ms(proposal.keep_old_ms);
     let rotated = Token {
@@ -115,26 +108,28 @@ pub(super) fn revoke(
 }
 
 /// Validates a token name, which appears as `token:<name>` in events and commands.
-fn checked_name(name: &str) -> Result<&str, Refusal> {
+fn checked_name(name: &str, level: u32) -> Result<&str, Refusal> {
     let is_plain = |sign: char| sign.is_alphanumeric() || "-_.@".contains(sign);
     if name.is_empty() || name.len() > MAX_TOKEN_NAME_BYTES || !name.chars().all(is_plain) {
-        return Err(Refusal::invalid(format!(
-            "{name:?} is no name of a token; take 1 to {MAX_TOKEN_NAME_BYTES} bytes of letters, digits and - _ . @"
-        )));
+        return Err(Refusal::invalid(wording!(level, invalid_token_name(name))));
     }
     Ok(name)
 }
 
-fn role(value: i32) -> Result<TokenRole, Refusal> {
+fn role(value: i32, level: u32) -> Result<TokenRole, Refusal> {
     match TokenRole::try_from(value) {
-        Ok(TokenRole::Unknown) | Err(_) => Err(Refusal::invalid(format!(
-            "{value} is no role; give viewer, operator, admin or join"
-        ))),
+        Ok(TokenRole::Unknown) | Err(_) => {
+            Err(Refusal::invalid(wording!(level, invalid_role(value))))
+        }
         Ok(role) => Ok(role),
     }
 }
 
-fn join_terms(proposal: &CreateToken, role: TokenRole) -> Result<Option<JoinTerms>, Refusal> {
+fn join_terms(
+    proposal: &CreateToken,
+    role: TokenRole,
+    level: u32,
+) -> Result<Option<JoinTerms>, Refusal> {
     check_text("nodes of the token", &proposal.nodes)?;
     if role == TokenRole::Join {
         let nodes = if proposal.nodes.is_empty() { "*" } else { &proposal.nodes };
@@ -144,21 +139,16 @@ fn join_terms(proposal: &CreateToken, role: TokenRole) -> Result<Option<JoinTerm
     if proposal.nodes.is_empty() && proposal.uses == 0 {
         return Ok(None);
     }
-    Err(Refusal::invalid("only a token of role join names nodes and how many may join"))
+    Err(Refusal::invalid(wording!(level, join_terms_without_join_role())))
 }
 
 /// Builds a token's scope. The pools need not be configured yet.
-fn scope(names: &[String], role: TokenRole) -> Result<Scope, Refusal> {
+fn scope(names: &[String], role: TokenRole, level: u32) -> Result<Scope, Refusal> {
     if role == TokenRole::Admin && !names.is_empty() {
-        return Err(Refusal::invalid(
-            "an admin is one of the whole group; leave the pools out, or give viewer or operator",
-        ));
+        return Err(Refusal::invalid(wording!(level, admin_token_with_pools())));
     }
     if names.len() > MAX_TOKEN_POOLS {
-        return Err(Refusal::invalid(format!(
-            "the token names {} pools, and {MAX_TOKEN_POOLS} is the limit; without any it admits to all",
-            names.len()
-        )));
+        return Err(Refusal::invalid(wording!(level, too_many_token_pools(names.len()))));
     }
     let pools = names.iter().map(|name| PoolName::new(name)).collect::<Result<Vec<_>, _>>()?;
     Ok(Scope::new(pools))
@@ -170,10 +160,10 @@ fn hash(bytes: &[u8]) -> Result<[u8; 32], Refusal> {
     })
 }
 
-fn expiry(expires_ms: u64, now: LogTime) -> Result<Option<LogTime>, Refusal> {
+fn expiry(expires_ms: u64, now: LogTime, level: u32) -> Result<Option<LogTime>, Refusal> {
     let expires_at = LogTime::optional(expires_ms);
     if expires_at.is_some_and(|at| at <= now) {
-        return Err(Refusal::invalid("the token would have expired already; give a later time"));
+        return Err(Refusal::invalid(wording!(level, token_expiry_in_past())));
     }
     Ok(expires_at)
 }
@@ -183,7 +173,7 @@ fn by_name<'a>(state: &'a FleetState, name: &str) -> Option<&'a Arc<Token>> {
 }
 
 fn named(state: &FleetState, name: &str) -> Result<Arc<Token>, Refusal> {
-    by_name(state, name).cloned().ok_or_else(|| {
-        Refusal::not_found(format!("there is no token {name:?}; `navarch token list` shows all"))
-    })
+    by_name(state, name)
+        .cloned()
+        .ok_or_else(|| Refusal::not_found(wording!(state.level(), token_not_found(name))))
 }

@@ -11,10 +11,11 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
+    wording::wording,
 };
 
-/// Returns a node to service: removes its cordon, cancels its drain, and clears a latched verdict
-/// unless `keep_verdict` is set.
+/// Returns a node to service: removes its cordon, cancels its drain, and clears its unhealthy
+/// verdict unless `keep_verdict` is set.
 pub(super) fn apply(
     proposal: UncordonNode,
     state: &mut FleetState,
@@ -23,16 +24,13 @@ pub(super) fn apply(
     let node = shared::node(state, &proposal.node_id)?;
     let clears = node.health.latched && !proposal.keep_verdict;
     if node.spare_since.is_some() && !clears {
-        return Err(Refusal::precondition(format!(
-            "node {} is a spare, and steps in by itself; to use it now, raise the target with `navarch pool scale`",
-            node.id
-        )));
+        return Err(Refusal::precondition(wording!(state.level(), uncordon_of_spare(&node.id))));
     }
     let step = match proposal.keep_cordon {
         true => SchedulingStep::Restore,
         false => SchedulingStep::Uncordon,
     };
-    let next = match shared::next_administrative(&node, step) {
+    let next = match shared::next_administrative(&node, step, state.level()) {
         Ok(next) => next,
         Err(_) if clears && node.administrative == SchedulingState::Active => {
             SchedulingState::Active
@@ -49,8 +47,9 @@ pub(super) fn apply(
     )?;
     state.end_spare(&node);
     uncordon(state, context, &node, next, &proposal.reason, clears);
-    // These nodes have no jobs, so they can become spares. A manually uncordoned node may have
-    // jobs, so the controller picks an idle one.
+    // A node that was just repaired, was awaiting its preflight check or was already a spare has no
+    // jobs, so it can become a spare. A manually uncordoned node may have jobs, so the spares
+    // controller picks an idle node instead.
     if proposal.keep_cordon || node.awaits_preflight || node.is_idle_as_spare() {
         spares::reserve_if_surplus(state, context, node.id.as_str());
     }

@@ -31,7 +31,7 @@ impl<K: Ord + Clone, V: Ord + Clone> Index<K, V> {
         }
     }
 
-    /// The key's ids, in order.
+    /// Returns the IDs stored under `key`, in sorted order.
     pub(crate) fn get<'a, Q>(
         &'a self,
         key: &Q,
@@ -43,7 +43,7 @@ impl<K: Ord + Clone, V: Ord + Clone> Index<K, V> {
         self.0.get(key).into_iter().flat_map(OrdSet::iter)
     }
 
-    /// How many ids the key has.
+    /// Returns the number of IDs stored under `key`.
     pub(crate) fn count<Q>(&self, key: &Q) -> usize
     where
         K: Borrow<Q>,
@@ -57,7 +57,7 @@ impl<K: Ord + Clone, V: Ord + Clone> Index<K, V> {
         self.0.keys()
     }
 
-    /// How many ids all keys have together.
+    /// Returns the total number of IDs under all keys.
     pub(crate) fn len(&self) -> usize {
         self.0.values().map(OrdSet::len).sum()
     }
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn index_removes_a_key_with_its_last_id() {
+    fn secondary_index_drops_a_key_when_its_last_id_is_removed() {
         let mut index: Index<u8, u8> = Index::default();
         index.insert(&1, 7);
         index.insert(&1, 5);

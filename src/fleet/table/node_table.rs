@@ -212,8 +212,9 @@ impl NodeTable {
         self.last_seen.iter().map(|(number, seen)| (*number, *seen))
     }
 
-    /// Records a heartbeat, unless it is outdated or from an unknown node. Below level 2, an
-    /// unknown utilization keeps the previous value, which then appears fresh.
+    /// Records a heartbeat, unless it is outdated or from an unknown node. Below feature level 2, a
+    /// heartbeat with unknown utilization keeps the previous utilization, which then appears to be
+    /// recent.
     pub(crate) fn record_heartbeat(&mut self, number: NodeNumber, seen: LastSeen, level: u32) {
         if let Some(known) = self.last_seen.get_mut(&number) {
             if known.at <= seen.at {

@@ -155,7 +155,8 @@ fn action_from_driver_message(message: &str) -> Option<Action> {
 fn recovery(number: u32) -> Action {
     match number {
         0 => Action::None,
-        // These values mean reset, drain peer-to-peer traffic and reset, and reset the bus.
+        // NVML's recovery actions 1, 4 and 6 mean, respectively: reset the GPU; drain peer-to-peer
+        // traffic and reset; reset the bus.
         1 | 4 | 6 => Action::ResetGpu,
         2 | 7 => Action::Reboot,
         // Peer-to-peer traffic must stop before the driver can recommend another action.
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn action_of_nvlink_and_recovery_xids_comes_from_the_message() {
+    fn repair_action_for_nvlink_and_gpu_recovery_xids_is_parsed_from_the_xid_message() {
         let none = XidActions::new();
         let changed = |to| format!("XID 154: GPU recovery action changed from 0x0 (None) to {to}");
         for (code, message, expected) in [
@@ -218,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn policy_xid_actions_override_the_catalog() {
+    fn xid_actions_in_health_policy_override_the_built_in_xid_catalog() {
         let actions = XidActions::from([(63, Action::ResetGpu), (154, Action::None)]);
         assert_eq!(action("63", "", &actions), "reset-gpu");
         assert_eq!(action("154", "changed from 0x0 (None) to 0x1 (x)", &actions), "none");

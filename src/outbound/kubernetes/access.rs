@@ -191,8 +191,8 @@ fn trust(cluster: &Cluster, user: &User, folder: &Path) -> Result<Trust, String>
         (None, None) => Ok(None),
     };
     if cluster.insecure_skip_tls_verify {
-        let message =
-            "insecure-skip-tls-verify is not supported; give the cluster's certificate-authority";
+        let message = "insecure-skip-tls-verify is not supported; set certificate-authority for the \
+             cluster in the kubeconfig";
         return Err(message.to_owned());
     }
     let ca_pem =

@@ -78,9 +78,9 @@ impl CredentialProgram {
             return Ok(token.clone());
         }
         let status = self.run(clock).await?;
-        let token = status
-            .token
-            .ok_or("it returned no token; client certificates from plugins are not supported")?;
+        let token = status.token.ok_or(
+            "the plugin returned no token; client certificates from plugins are not supported",
+        )?;
         let ends = status.expiration_timestamp.and_then(|at| at.parse::<Timestamp>().ok());
         let ends = ends.map(|at| u64::try_from(at.as_millisecond()).unwrap_or(0));
         let until =
@@ -104,16 +104,21 @@ impl CredentialProgram {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let ended = run_program(clock, command, LIMIT, ANSWER_LIMIT).await;
-        let ended = ended.map_err(|error| format!("it cannot be started: {error}"))?;
-        let ended = ended.map_err(|_| format!("it ran longer than {} s", LIMIT.as_secs()))?;
+        let ended = ended.map_err(|error| format!("the plugin cannot be started: {error}"))?;
+        let ended =
+            ended.map_err(|_| format!("the plugin ran longer than {} s", LIMIT.as_secs()))?;
         if !ended.status.success() {
-            return Err(format!("it exited with {}: {}", ended.status, quote(&ended.errors)));
+            return Err(format!(
+                "the plugin exited with {}: {}",
+                ended.status,
+                quote(&ended.errors)
+            ));
         }
         // The output is left out of the error because it may contain the token.
         let credential: Option<Credential> = serde_json::from_slice(&ended.output).ok();
         credential
             .and_then(|credential| credential.status)
-            .ok_or_else(|| "its output is not an ExecCredential".to_owned())
+            .ok_or_else(|| "the plugin's output is not an ExecCredential".to_owned())
     }
 
     /// Returns the plugin's command.

@@ -124,8 +124,8 @@ mod tests {
             (503, "RequestLimitExceeded", "rate limited"),
             (403, "UnauthorizedOperation", "refused"),
             (400, "InvalidAMIID.NotFound", "invalid request"),
-            (500, "InternalError", "unknown whether it took effect"),
-            (503, "Unavailable", "unknown whether it took effect"),
+            (500, "InternalError", "the request may or may not have taken effect"),
+            (503, "Unavailable", "the request may or may not have taken effect"),
         ];
         for (status, code, expected) in table {
             let error_text = error_text(status, code, None);

@@ -70,7 +70,7 @@ impl AwsProvider {
             regions.extend(environment_region.filter(|region| !region.is_empty()));
         }
         if regions.is_empty() {
-            return Err("it has no region; set `region: us-east-1` or another one".to_owned());
+            return Err("no region is configured; set e.g. `region: us-east-1`".to_owned());
         }
         let credentials = Credentials::find(options, environment)?;
         let ec2 = Ec2::new(spec, &regions, credentials, caller);
@@ -128,7 +128,7 @@ impl AwsProvider {
                 return Ok(machines);
             }
         }
-        Err(ProviderError::Unanswered(format!("the listing of {region} has too many pages")))
+        Err(ProviderError::Unanswered(format!("the list for {region} has too many pages")))
     }
 
     async fn tagged(
@@ -171,7 +171,7 @@ impl AwsProvider {
         let found = self.tagged(region, (labels::INSTANCE, &order.instance_id)).await;
         let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
         found.into_iter().next().ok_or_else(|| {
-            ProviderError::Ambiguous(format!("{why}, and no machine has its tag yet"))
+            ProviderError::Ambiguous(format!("{why}, and no machine has the launch tag yet"))
         })
     }
 
@@ -352,7 +352,7 @@ impl Provider for AwsProvider {
             // EC2 reports a successful dry run as this error.
             Err(error) if has_code(&error, &["DryRunOperation"]) => Some(Ok(())),
             Err(error) => Some(Err(error)),
-            Ok(_) => Some(Err(ProviderError::Unanswered("DryRun is unsupported".to_owned()))),
+            Ok(_) => Some(Err(ProviderError::Unanswered("EC2 ignored DryRun".to_owned()))),
         }
     }
 

@@ -6,8 +6,8 @@ use super::{
 };
 use crate::ProviderError;
 
-/// Tags a running instance. EC2 would tag a stopped one, too, but its pool would then replace it as
-/// lost.
+/// Tags a running instance. EC2 can also tag a stopped instance, but that is not allowed here,
+/// because the pool would consider the machine lost and replace it.
 pub(super) async fn create(
     ec2: &Ec2,
     region: &str,

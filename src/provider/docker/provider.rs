@@ -52,7 +52,8 @@ impl DockerProvider {
         let options = CloudOptions(spec);
         let image = options.text("image").to_owned();
         if image.is_empty() {
-            return Err("it has no image; deploy/image.sh builds navarch:dev".to_owned());
+            return Err("no image is configured; set `image` (deploy/image.sh builds navarch:dev)"
+                .to_owned());
         }
         let socket = options.text("socket");
         let socket = if socket.is_empty() { SOCKET } else { socket };
@@ -168,7 +169,7 @@ impl Provider for DockerProvider {
             return Ok(found.into());
         }
         if let Some(why) = self.start(name, &ca, session).await.map_err(after_acceptance)? {
-            // The refusal is final only once the container is removed.
+            // A failure to start counts as final only after the container has been removed.
             self.remove(name).await.map_err(after_acceptance)?;
             return Err(ProviderError::Invalid(format!("the container cannot start: {why}")));
         }

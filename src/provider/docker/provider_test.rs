@@ -1,10 +1,7 @@
 //! Tests against the local Docker daemon. They are skipped if there is no daemon or no static
 //! busybox to build an image from.
 
-use std::{
-    path::Path,
-    process::{Command, Stdio, id},
-};
+use std::process::{Command, Stdio, id};
 
 use navarch_host::Clock;
 use navarch_proto::fleet::ProviderSpec;
@@ -16,7 +13,8 @@ use crate::{
     labels,
 };
 
-const BUSYBOX: &str = "/bin/busybox";
+/// The folder with a statically linked busybox.
+const BUSYBOX_FOLDER: &str = "target/peers/kubernetes/bin";
 const IMAGE: &str = "navarch-test:busybox";
 
 fn docker(arguments: &[&str]) -> Result<String, String> {
@@ -28,12 +26,14 @@ fn docker(arguments: &[&str]) -> Result<String, String> {
 
 /// Builds an image that contains only busybox, so that no registry is needed.
 fn make_image() -> Result<(), String> {
-    docker(&["version"])?;
-    if !Path::new(BUSYBOX).exists() {
-        return Err(format!("{BUSYBOX} does not exist; install busybox-static"));
+    docker(&["version"]).map_err(|error| format!("no Docker daemon: {error}"))?;
+    let folder = navarch_testing::workspace_path(BUSYBOX_FOLDER);
+    if !folder.join("busybox").exists() {
+        return Err("busybox is missing; run tests/peers/install.sh".to_owned());
     }
     let mut tar = Command::new("tar")
-        .args(["-c", "-C", "/bin", "busybox"])
+        .args(["-c", "busybox"])
+        .current_dir(folder)
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -85,9 +85,9 @@ fn order(name: &str, cluster: &str) -> Order {
 }
 
 #[tokio::test]
-async fn docker_container_is_launched_once_listed_and_terminated() {
+async fn docker_provider_launches_without_duplicates_and_lists_and_terminates_the_container() {
     if let Err(why) = make_image() {
-        navarch_testing::skip(&format!("cannot run Docker containers: {why}"));
+        navarch_testing::skip(&why);
         return;
     }
     let cluster = format!("navarch-test-{}", id());

@@ -47,7 +47,7 @@ fn machine_state_follows_boot_and_shutdown_delays() {
 }
 
 #[test]
-fn idempotency_key_returns_same_machine_after_termination() {
+fn reusing_an_idempotency_key_returns_the_original_machine_even_after_termination() {
     let mut cloud = SimulatedCloud::new(options());
     let first = cloud.order("k", &body("p", "l4-1x"), 0).unwrap().machine;
     cloud.terminate(&first.id, 10);
@@ -64,7 +64,7 @@ fn idempotency_key_returns_same_machine_after_termination() {
 }
 
 #[test]
-fn vanished_machine_is_hidden_but_its_key_stays_reserved() {
+fn vanished_machine_is_not_listed_but_its_idempotency_key_stays_reserved() {
     let mut cloud = SimulatedCloud::new(options());
     let id = cloud.order("k", &body("p", "l4-1x"), 0).unwrap().machine.id;
     assert!(matches!(cloud.vanish(&id, 500), Terminated::Now(_)));
@@ -145,7 +145,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 proptest! {
     #[test]
-    fn each_key_launches_one_machine_and_live_counts_stay_consistent(steps in proptest::collection::vec(step(), 1..60)) {
+    fn each_idempotency_key_launches_one_machine_and_machine_counts_stay_consistent(steps in proptest::collection::vec(step(), 1..60)) {
         let mut cloud = SimulatedCloud::new(options());
         let mut launched: HashMap<u8, Machine> = HashMap::new();
         for (now_ms, step) in (0_u64..).step_by(40).zip(steps) {

@@ -87,8 +87,9 @@ impl Access {
             || environment("GOOGLE_APPLICATION_CREDENTIALS").filter(|path| !path.is_empty());
         let path = if file.is_empty() { named() } else { Some(file.to_owned()) };
         let path = path.ok_or(
-            "it has no credentials: set `credentials_file`, or GOOGLE_APPLICATION_CREDENTIALS in the environment of each replica, to \
-             the key file of a service account, or `credentials: instance` to use the account of the replica's machine",
+            "no credentials are configured: set `credentials_file` (or \
+             GOOGLE_APPLICATION_CREDENTIALS on each replica) to a service account key file, or \
+             set `credentials: instance` to use the service account of the replica's machine",
         )?;
         let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
         let source =

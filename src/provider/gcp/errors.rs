@@ -85,8 +85,8 @@ mod tests {
             (403, "forbidden", "refused"),
             (401, "authError", "refused"),
             (404, "notFound", "invalid request"),
-            (409, "alreadyExists", "unknown whether it took effect"),
-            (503, "backendError", "unknown whether it took effect"),
+            (409, "alreadyExists", "the request may or may not have taken effect"),
+            (503, "backendError", "the request may or may not have taken effect"),
         ];
         for (status, reason, expected) in table {
             let body = format!(

@@ -65,7 +65,9 @@ impl GcpProvider {
         let project = projects.into_iter().find(|project| !project.is_empty());
         let project = project.unwrap_or_default().to_owned();
         if project.is_empty() {
-            return Err("it has no project; set `project` to the project's id".to_owned());
+            return Err(
+                "no project is configured; set `project` to the Google Cloud project ID".to_owned()
+            );
         }
         Ok(Self {
             api: CloudApi::new(spec, URL, caller).map_err(|error| error.to_string())?,
@@ -121,7 +123,8 @@ impl GcpProvider {
             if !page.unreachables.is_empty() {
                 let zones = page.unreachables.join(", ");
                 let message = format!(
-                    "the listing is incomplete, because these zones are unreachable: {zones}"
+                    "the list of machines is incomplete, because these zones are unreachable: \
+                     {zones}"
                 );
                 return Err(ProviderError::Unanswered(message));
             }
@@ -131,7 +134,7 @@ impl GcpProvider {
                 return Ok(found);
             }
         }
-        Err(ProviderError::Unanswered("the listing has too many pages".to_owned()))
+        Err(ProviderError::Unanswered("the list response has too many pages".to_owned()))
     }
 
     async fn machines(&self, filter: &str) -> Result<Vec<Machine>, ProviderError> {

@@ -50,14 +50,14 @@ impl HttpOptions {
         };
         let url = Url::parse(&self.url).map_err(|error| refuse(&error.to_string()))?;
         if !matches!(url.scheme(), "http" | "https") || url.cannot_be_a_base() {
-            return Err(refuse("it must start with http:// or https://"));
+            return Err(refuse("the URL must start with http:// or https://"));
         }
         if !url.username().is_empty() || url.password().is_some() {
             // This error omits the URL, because it may contain a password.
             return Err(HttpOptionsError::UrlWithCredentials);
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(refuse("it must not have a query or a fragment"));
+            return Err(refuse("the URL must not have a query or a fragment"));
         }
         Ok(url)
     }
@@ -82,7 +82,7 @@ fn load_root_store(path: &PathBuf) -> Result<RootCertStore, HttpOptionsError> {
         roots.add(certificate).map_err(|error| refuse(error.to_string()))?;
     }
     if roots.is_empty() {
-        return Err(refuse("it holds no certificate".to_owned()));
+        return Err(refuse("the file contains no certificate".to_owned()));
     }
     Ok(roots)
 }

@@ -213,8 +213,8 @@ impl Provider for HttpProvider {
             if !tokens.insert(token.clone()) || tokens.len() >= PAGE_LIMIT {
                 let token = quote(token.as_bytes());
                 return Err(ProviderError::Unanswered(format!(
-                    "the listing does not end: page token {token:?} was repeated, or there are \
-                     more than {PAGE_LIMIT} pages"
+                    "pagination of the machine list does not end: page token {token:?} was \
+                     repeated, or there are more than {PAGE_LIMIT} pages"
                 )));
             }
         }
@@ -296,7 +296,8 @@ fn check_key(machine: &Machine, order: &Order) -> Result<(), ProviderError> {
         return Ok(());
     }
     Err(ProviderError::Ambiguous(format!(
-        "launched with key {:?}, but the response is machine {:?} with key {:?}",
+        "the launch request had idempotency key {:?}, but the provider returned machine {:?} \
+         with key {:?}",
         order.instance_id,
         machine.id,
         quote(machine.idempotency_key.as_bytes())

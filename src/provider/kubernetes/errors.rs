@@ -52,7 +52,7 @@ mod tests {
             (404, "namespaces \"gpus\" not found", "refused"),
             (422, "Pod \"i-1\" is invalid", "invalid request"),
             (429, "too many requests", "rate limited"),
-            (500, "etcdserver: request timed out", "unknown whether it took effect"),
+            (500, "etcdserver: request timed out", "the request may or may not have taken effect"),
         ];
         for (status, message, expected) in table {
             let body = serde_json::json!({ "kind": "Status", "message": message }).to_string();

@@ -112,8 +112,8 @@ impl PodDefaults {
                     pairs.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())),
                 );
             }
-            // Only a native type can match the node label. An abstract type determines just the GPU
-            // count.
+            // Only a provider-specific instance type can match the Kubernetes node label. An
+            // abstract type determines only the GPU count.
             None if abstract_type(kind).is_none() => {
                 selector.insert(NODE_TYPE.to_owned(), kind.clone());
             }
@@ -215,7 +215,9 @@ impl Pod {
     /// Returns the scheduler's explanation of why the Pod has no node.
     pub(super) fn waits_for(&self) -> &str {
         let found = self.status.conditions.iter().find(|one| one.kind == "PodScheduled");
-        found.map_or("the scheduler has not processed it yet", |condition| &condition.message)
+        found.map_or("the Kubernetes scheduler has not processed the Pod yet", |condition| {
+            &condition.message
+        })
     }
 
     /// Returns the Pod's `resourceVersion`, which changes on every update.

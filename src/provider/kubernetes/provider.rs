@@ -57,7 +57,10 @@ impl KubernetesProvider {
             prices: options.prices(),
         };
         if defaults.image.is_empty() {
-            return Err("it has no image; set `image` to one that starts the agent".to_owned());
+            return Err(
+                "no image is configured; set `image` to a container image that starts the agent"
+                    .to_owned(),
+            );
         }
         let timeout = options.text("schedule_timeout").parse().map(Duration::from_millis);
         Ok(Self {
@@ -135,7 +138,8 @@ impl KubernetesProvider {
                 Ok(Some(pod)) if is_late => {
                     let version = Some(pod.version()).filter(|version| !version.is_empty());
                     if self.delete(name, version, session).await.map_err(after_acceptance)? {
-                        let why = format!("no node for the Pod: {}", pod.waits_for());
+                        let why =
+                            format!("the Pod cannot be scheduled on any node: {}", pod.waits_for());
                         return Err(ProviderError::Capacity(why));
                     }
                 }
@@ -203,7 +207,7 @@ impl Provider for KubernetesProvider {
                 return Ok(machines);
             }
         }
-        Err(ProviderError::Unanswered("the listing has too many pages".to_owned()))
+        Err(ProviderError::Unanswered("the list of Pods has too many pages".to_owned()))
     }
 
     async fn terminate(

@@ -70,8 +70,8 @@ mod tests {
             (404, "global/object-does-not-exist", "invalid request"),
             (401, "global/invalid-api-key", "refused"),
             (403, "global/account-inactive", "refused"),
-            (400, "provider/internal-unavailable", "unknown whether it took effect"),
-            (500, "global/internal-error", "unknown whether it took effect"),
+            (400, "provider/internal-unavailable", "the request may or may not have taken effect"),
+            (500, "global/internal-error", "the request may or may not have taken effect"),
             (429, "global/rate-limited", "rate limited"),
         ];
         for (status, code, expected) in table {

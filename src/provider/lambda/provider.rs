@@ -71,7 +71,8 @@ impl LambdaProvider {
     async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
         let mut listed: Vec<Instance> = self.read(&["instances"]).await?;
         let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
-        // Sort known machines first, so that they keep their names if there are duplicates.
+        // Machines that are already in the ID cache are sorted first, so that they keep their IDs
+        // if another machine has the same name.
         listed.sort_by_key(|one| {
             let name = one.name.as_deref().unwrap_or_default();
             (ids.get(name) != Some(&one.id), one.id.clone())

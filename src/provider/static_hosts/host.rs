@@ -137,7 +137,7 @@ mod tests {
 
     /// A truncated report could make a claimed host appear free.
     #[test]
-    fn host_report_is_parsed_only_if_complete() {
+    fn static_host_status_output_is_parsed_only_if_it_has_the_end_marker() {
         let claim = r#"navarch claim {"order":"i-1","labels":{"a":"b"}}"#;
         assert_eq!(HostReport::read(claim), None);
         let whole = HostReport::read(&format!("Welcome!\n{claim}\nnavarch leaving\nnavarch end\n"))

@@ -63,7 +63,8 @@ impl ManagementController {
             "" => String::new(),
             variable => environment(variable).filter(|text| !text.is_empty()).ok_or_else(|| {
                 format!(
-                    "this replica's environment lacks {variable}, the password for {}; set it and restart the replica",
+                    "the environment variable {variable} (the password for {}) is not set on \
+                     this replica; set it and restart the replica",
                     host.bmc_url
                 )
             })?,
@@ -123,8 +124,8 @@ impl ManagementController {
                 [only] => self.at(&only.id)?,
                 several => {
                     return Err(ProviderError::Unauthorized(format!(
-                        "the management controller has {} machines; specify one of them in \
-                         bmc_url, like {}",
+                        "the baseboard management controller manages {} machines; specify one of \
+                         them in bmc_url, like {}",
                         several.len(),
                         several.first().map_or(SYSTEMS, |one| one.id.as_str())
                     )));

@@ -81,7 +81,8 @@ impl StaticProvider {
     fn fitting(&self, order: &Order, spec: &OrderSpec) -> Result<Vec<&Host>, ProviderError> {
         let is_plain = |one: u8| one.is_ascii_alphanumeric() || b"-_".contains(&one);
         if order.instance_id.is_empty() || !order.instance_id.bytes().all(is_plain) {
-            let message = format!("{:?} is not usable as a file name", order.instance_id);
+            let message =
+                format!("instance ID {:?} is not usable as a file name", order.instance_id);
             return Err(ProviderError::Invalid(message));
         }
         if !spec.user_data.is_empty() && !spec.user_data.starts_with("#!") {
@@ -101,7 +102,7 @@ impl StaticProvider {
                 format!(" in zone {}", spec.zone)
             };
             let message =
-                format!("no host in service is of type {}{zone_suffix}", spec.instance_type);
+                format!("no host in service has instance type {}{zone_suffix}", spec.instance_type);
             return Err(ProviderError::Capacity(message));
         }
         Ok(fitting)
@@ -120,8 +121,8 @@ impl StaticProvider {
             }
             Err(TransportError::NotSent(why) | TransportError::Lost(why)) => {
                 Err(ProviderError::Ambiguous(format!(
-                    "{} may have been claimed for this launch, and does not respond: {why}; repair \
-                 it, or set out_of_service: true for it",
+                    "host {} does not respond, and may already be claimed for this launch: \
+                     {why}; repair the host, or set out_of_service: true for it",
                     host.name()
                 )))
             }
@@ -152,7 +153,10 @@ impl StaticProvider {
                 let at = self.rack.hosts.iter().position(|one| std::ptr::eq(one, host));
                 let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
                 lost.extend(at.map(|at| (order.to_owned(), at)));
-                Err(ProviderError::Ambiguous(format!("claiming {}: {why}", host.name())))
+                Err(ProviderError::Ambiguous(format!(
+                    "lost the connection while claiming host {}: {why}",
+                    host.name()
+                )))
             }
         }
     }
@@ -174,7 +178,10 @@ impl StaticProvider {
             };
             match woken {
                 Some((whose, _)) if whose == order => {
-                    return ProviderError::Unreachable(format!("{} is starting", host.name()));
+                    return ProviderError::Unreachable(format!(
+                        "host {} was powered on and is still booting",
+                        host.name()
+                    ));
                 }
                 Some(_) => continue,
                 None => {}
@@ -183,7 +190,10 @@ impl StaticProvider {
             {
                 let mut woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
                 woken.insert(host.name(), (order.to_owned(), now));
-                return ProviderError::Unreachable(format!("{} was powered on", host.name()));
+                return ProviderError::Unreachable(format!(
+                    "host {} was powered on; waiting for it to boot",
+                    host.name()
+                ));
             }
         }
         let (count, kind) = (fitting.len(), &fitting[0].spec.instance_type);
@@ -200,7 +210,7 @@ impl StaticProvider {
         let Some(controller) = &host.controller else { return Ok(()) };
         if controller.is_off().await? {
             controller.switch_on(session).await?;
-            let message = format!("{} was powered on so that it can be released", host.name());
+            let message = format!("host {} was powered on so that it can be released", host.name());
             return Err(ProviderError::Unreachable(message));
         }
         Ok(())
@@ -227,7 +237,8 @@ impl Provider for StaticProvider {
                 return Ok(machine);
             }
             if is_older(id, MAX_REQUEST_AGE, &self.rack.clock) {
-                let message = "the launch request is too old to resend, and no host has its claim";
+                let message =
+                    "the launch request is too old to resend, and no host is claimed for it";
                 return Err(ProviderError::Invalid(message.to_owned()));
             }
             let Some(reservation) = self.rack.choose(&fitting, id) else {
@@ -268,7 +279,8 @@ impl Provider for StaticProvider {
         if machine.state == MachineState::Terminated {
             return Ok(Termination::Gone);
         }
-        // Use the name, because the ID of a duplicate claim differs from its instance ID.
+        // The machine's name is used as the instance ID. Its machine ID would be wrong if the same
+        // launch claimed two hosts.
         let order = machine.name.as_str();
         let action = Action::Release { order, wipe_command: &self.wipe_command };
         let report =
@@ -276,7 +288,8 @@ impl Provider for StaticProvider {
         match (report.claim, report.failed) {
             (Some(claim), Some(why)) if claim.order == order => {
                 Err(ProviderError::Unauthorized(format!(
-                    "{} stays claimed, because {why}; the release is retried every 10 minutes",
+                    "host {} stays claimed, because {why}; the release is retried every 10 \
+                     minutes",
                     host.name()
                 )))
             }

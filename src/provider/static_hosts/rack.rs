@@ -60,7 +60,7 @@ impl Rack {
     ) -> Result<HostReport, TransportError> {
         let answer = self.ssh.run(&host.spec, &action.script()).await.and_then(|stdout_text| {
             HostReport::read(&stdout_text)
-                .ok_or_else(|| TransportError::Lost("its response was truncated".to_owned()))
+                .ok_or_else(|| TransportError::Lost("the host's response was truncated".to_owned()))
         });
         let mut known = host.known();
         match &answer {
@@ -88,9 +88,9 @@ impl Rack {
         *polled_at = Some(now);
     }
 
-    /// Finds the claims of earlier leaders, once per session. Returns `true` if this call polled
-    /// the hosts. Failed polls are retried, because a missed claim would give its launch a second
-    /// host.
+    /// Polls the hosts for claims made by earlier leaders, once per leadership term. Returns `true`
+    /// if this call polled the hosts. Failed polls are retried, because missing a claim could make
+    /// one launch claim a second host.
     pub(super) async fn take_over(&self, session: u64) -> bool {
         let mut known = self.session.lock().await;
         if *known == session {
@@ -197,7 +197,10 @@ impl Rack {
             if let Err(TransportError::NotSent(why) | TransportError::Lost(why)) =
                 self.run_action(host, Action::Status).await
             {
-                let message = format!("{}, which has {id}, does not respond: {why}", host.name());
+                let message = format!(
+                    "host {}, which is claimed as machine {id}, does not respond: {why}",
+                    host.name()
+                );
                 return Err(ProviderError::Unanswered(message));
             }
             if let Some(found) = self.find(id) {
@@ -245,8 +248,8 @@ fn unreachable_error(silent: &[(&Host, String)]) -> Result<(), ProviderError> {
         more => format!(" and {more} more"),
     };
     Err(ProviderError::Unanswered(format!(
-        "the claims of these hosts are unknown, because they do not respond: {}{more}; repair \
-         them, or set out_of_service: true for them",
+        "cannot determine whether these hosts are in use, because they do not respond: {}{more}; \
+         repair them, or set out_of_service: true for them",
         named.collect::<Vec<_>>().join(", ")
     )))
 }

@@ -20,7 +20,7 @@ use crate::{Autoscalers, Sample};
 pub struct Heartbeats {
     liveness: Arc<Liveness>,
     histories: Histories,
-    /// The means that were precomputed for the current autoscaler pass.
+    /// The mean utilization of each pool, precomputed for the current run of the autoscaler.
     means: Mutex<UtilizationMeans>,
 }
 
@@ -30,8 +30,9 @@ impl Heartbeats {
         Self { liveness, histories: Histories::default(), means: Mutex::default() }
     }
 
-    /// Records a sample on a follower for each pool whose strategy needs history. It uses only the
-    /// replicated digests, because heartbeats from an earlier leadership are older.
+    /// On a follower, records a utilization sample for each pool whose strategy needs history. Only
+    /// the replicated heartbeat digests are used, because any heartbeats that this replica received
+    /// as an earlier leader are older.
     pub fn follow(&self, fleet: &FleetState, autoscalers: &Autoscalers) {
         let now_ms = fleet.log_time_ms();
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
@@ -48,13 +49,14 @@ impl Heartbeats {
     /// Records the mean as a sample and returns the pool's history.
     fn history(&self, query: MetricsQuery<'_>, mean: TimedValue<f64>) -> Vec<Sample> {
         let sample = Sample { at_ms: query.now_ms, utilization: mean.value };
-        // The minimum spacing skips samples from extra passes that events trigger.
+        // The minimum spacing between samples keeps extra, event-triggered runs of the autoscaler
+        // from adding samples.
         let min_gap_ms = query.fleet.settings().autoscale_interval_ms / 2;
         self.histories.record(&query.pool.name, sample, min_gap_ms)
     }
 
-    /// Reads a value from the current pass's means, or computes the pool's mean if it was not
-    /// precomputed.
+    /// Reads a value from the utilization means that were precomputed for this autoscaler run, or
+    /// computes the pool's mean if it was not precomputed.
     fn read<T>(
         &self,
         MetricsQuery { fleet, pool, now_ms, .. }: MetricsQuery<'_>,
@@ -100,7 +102,9 @@ impl MetricsSource for Heartbeats {
                 }
             }
             None if self.utilization_ceiling(query).is_some() => PoolMetricValues {
-                utilization: MetricValue::missing("the GPUs report no utilization, as with MIG"),
+                utilization: MetricValue::missing(
+                    "the GPUs do not report utilization (for example, because MIG is enabled)",
+                ),
                 ..PoolMetricValues::default()
             },
             None => PoolMetricValues {

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_enforces_sample_spacing_count_and_retention() {
+    fn metric_history_enforces_sample_spacing_count_and_retention() {
         let histories = Histories::default();
         let record = |pool: &str, at_ms: u64, min_gap_ms: u64| {
             let sample = Sample { at_ms, utilization: 50.0 };

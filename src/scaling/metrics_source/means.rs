@@ -38,8 +38,8 @@ pub fn in_service(node: &Node) -> bool {
 }
 
 impl UtilizationMeans {
-    /// Computes the means for the pools of a pass. `received` holds the heartbeats that the leader
-    /// received directly.
+    /// Computes the mean utilization of each pool in an autoscaler run. `received` holds the
+    /// heartbeats that the leader received directly.
     pub(super) fn of(pass: AutoscalerPass<'_>, received: Option<&Liveness>) -> Self {
         let AutoscalerPass { fleet, pools, now_ms } = pass;
         let mean = Mean { oldest_ms: now_ms, ..Mean::default() };

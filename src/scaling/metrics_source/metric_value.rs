@@ -3,13 +3,13 @@ use crate::Sample;
 /// The value of one metric, as returned by a source.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum MetricValue<T> {
-    /// The source does not provide this metric for the pool.
+    /// The metrics source does not provide this metric for the pool.
     #[default]
     NotTold,
-    /// The source provides the metric but has no data. The reason should be short and contain no
-    /// changing numbers.
+    /// The metrics source provides the metric but has no data. The reason should be short and
+    /// contain no changing numbers.
     Missing(String),
-    /// The source has a value.
+    /// The metrics source has a value.
     Known(TimedValue<T>),
 }
 
@@ -18,7 +18,7 @@ pub enum MetricValue<T> {
 pub struct TimedValue<T> {
     /// The measured value.
     pub value: T,
-    /// The log time of the measurement, in milliseconds since the Unix epoch.
+    /// The time of the measurement on the replicated clock, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 

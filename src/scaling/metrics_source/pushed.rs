@@ -14,8 +14,11 @@ pub struct Pushed {
 fn metric_value<T>(reported: Option<ReportedValue<T>>, now: LogTime) -> MetricValue<T> {
     match reported.filter(|reported| reported.holds_at(now)) {
         Some(reported) => MetricValue::known(reported.value, reported.at.as_ms()),
-        // The reason is the same whether or not retention has deleted the expired report.
-        None => MetricValue::missing("no unexpired report"),
+        // The reason for the missing data is the same whether or not the expired metrics report has
+        // been deleted yet.
+        None => MetricValue::missing(
+            "no value was pushed for this metric, or the last pushed value has expired",
+        ),
     }
 }
 

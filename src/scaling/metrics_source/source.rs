@@ -14,7 +14,7 @@ pub struct MetricsQuery<'a> {
     pub pool: &'a PoolSpec,
     /// The requested metrics. Any others in the response are ignored.
     pub needs: Needs,
-    /// The current log time, in milliseconds since the Unix epoch.
+    /// The current time on the replicated clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
@@ -25,7 +25,7 @@ pub struct AutoscalerPass<'a> {
     pub fleet: &'a FleetState,
     /// The pools whose utilization will be requested.
     pub pools: &'a [&'a PoolSpec],
-    /// The current log time, in milliseconds since the Unix epoch.
+    /// The current time on the replicated clock, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
@@ -38,16 +38,16 @@ pub trait MetricsSource: Send + Sync {
     /// reasons.
     fn name(&self) -> &str;
 
-    /// Precomputes values before the queries of one pass, which all use the same fleet state and
-    /// time. A source that scans the nodes of many pools can do so here, once.
+    /// Precomputes values before the queries of one autoscaler run, which all use the same fleet
+    /// state and time. A metrics source that scans the nodes of many pools can do so here, once.
     fn prepare(&self, _pass: AutoscalerPass<'_>) {}
 
     /// Returns the pool's metrics. A failure is returned as a missing value with its reason.
     async fn figures(&self, query: MetricsQuery<'_>) -> PoolMetricValues;
 
-    /// Returns the highest value that the pool's utilization can have, in percent, if the source
-    /// lacks it for some nodes. The pool shrinks only if it would also shrink at this value. It
-    /// must not block.
+    /// Returns the highest value that the pool's utilization can have, in percent, if this metrics
+    /// source lacks the utilization of some nodes. The pool shrinks only if it would also shrink at
+    /// this value. This method must not block.
     fn utilization_ceiling(&self, _query: MetricsQuery<'_>) -> Option<f64> {
         None
     }

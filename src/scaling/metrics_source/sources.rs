@@ -58,7 +58,8 @@ impl Sources {
     /// Lets every source precompute its values for this autoscaler pass.
     pub fn prepare(&self, pass: AutoscalerPass<'_>) {
         for (name, source) in &self.sources {
-            // A source that panics here is still queried, so that it can report what is missing.
+            // A metrics source that panics while precomputing is still queried, so that it can
+            // report which metrics are missing.
             let prepared = catch_unwind(AssertUnwindSafe(|| source.prepare(pass)));
             if let Err(panic) = prepared {
                 tracing::warn!(
@@ -91,14 +92,20 @@ impl Sources {
                 break;
             }
             let Some((_, source)) = self.sources.iter().find(|(known, _)| known == name) else {
-                search.take(name, all_missing("the leader's binary has no such source"));
+                search.take(
+                    name,
+                    all_missing(
+                        "this metrics source is not built into the binary that the leader runs",
+                    ),
+                );
                 continue;
             };
             search.take(name, self.query_source(&**source, MetricsQuery { needs, ..query }).await);
             if needs.utilization {
                 let source_ceiling =
                     catch_unwind(AssertUnwindSafe(|| source.utilization_ceiling(query)));
-                // The source that provides the value decides whether it is complete.
+                // The upper bound on utilization comes from the same metrics source as the value,
+                // because only that source knows whether the value covers every node.
                 ceiling =
                     source_ceiling.ok().flatten().or(ceiling.filter(|_| search.open().utilization));
             }
@@ -115,7 +122,7 @@ impl Sources {
     ) -> PoolMetricValues {
         let result = async { source.figures(query).await };
         let result = guarded(&self.clock, SOURCE_LIMIT, result).await;
-        result.unwrap_or_else(|mishap| all_missing(&format!("it {mishap}")))
+        result.unwrap_or_else(|mishap| all_missing(&format!("the metrics source {mishap}")))
     }
 
     fn order<'a>(&'a self, pool: &'a PoolSpec) -> Vec<&'a str> {
@@ -184,7 +191,9 @@ impl<T> ValueSearch<T> {
         match self.found {
             Some((value, origin)) => (Some(value), origin),
             None if !needed => (None, String::new()),
-            None if self.missing.is_empty() => (None, "no source provides it".to_owned()),
+            None if self.missing.is_empty() => {
+                (None, "no metrics source provides this metric".to_owned())
+            }
             None => (None, self.missing.join("; ")),
         }
     }

@@ -74,7 +74,7 @@ fn sample(utilization: f64) -> Vec<Sample> {
 }
 
 #[test]
-fn each_metric_comes_from_the_first_source_that_has_it() {
+fn each_pool_metric_comes_from_the_first_metrics_source_that_provides_it() {
     let fixture = Fixture::new();
     let first = fixture.stub(
         "x-first",
@@ -111,17 +111,17 @@ fn each_metric_comes_from_the_first_source_that_has_it() {
     let alone = ask(&sources, &pool(&["x-first"]), ALL);
     assert_eq!((alone.utilization, alone.history.len()), (None, 0));
     assert_eq!(alone.origins.utilization, "x-first: asleep");
-    assert_eq!(alone.origins.pending_jobs, "no source provides it");
+    assert_eq!(alone.origins.pending_jobs, "no metrics source provides this metric");
     let typo = ask(&sources, &pool(&["x-frist", "x-second"]), ALL);
     assert_eq!(typo.queue_depth, Some(1));
     assert_eq!(
         typo.origins.pending_jobs,
-        "x-frist: the leader's binary has no such source; x-second: no such job"
+        "x-frist: this metrics source is not built into the binary that the leader runs; x-second: no such job"
     );
 }
 
 #[test]
-fn sources_are_queried_only_for_required_missing_metrics() {
+fn metrics_sources_are_queried_only_for_required_metrics_that_are_still_missing() {
     let fixture = Fixture::new();
     let both = PoolMetricValues {
         utilization: MetricValue::known(50.0, NOW_MS),
@@ -145,7 +145,7 @@ fn sources_are_queried_only_for_required_missing_metrics() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn invalid_values_long_reasons_and_timeouts_of_a_source_are_contained() {
+async fn invalid_metric_or_source_timeout_yields_no_data_and_long_error_text_is_truncated() {
     let fixture = Fixture::new();
     for value in [f64::NAN, f64::INFINITY, -0.1, 100.1] {
         let values = PoolMetricValues {
@@ -179,11 +179,14 @@ async fn invalid_values_long_reasons_and_timeouts_of_a_source_are_contained() {
         asking.ask(MetricsQuery { fleet: &fleet, pool: &pool, needs: ALL, now_ms: NOW_MS }).await
     });
     fixture.time.advance(SOURCE_LIMIT).await;
-    assert_eq!(task.await.unwrap().origins.queue_depth, "x-hung: it did not answer within 2 s");
+    assert_eq!(
+        task.await.unwrap().origins.queue_depth,
+        "x-hung: the metrics source did not answer within 2 s"
+    );
 }
 
 #[test]
-fn panicking_source_yields_no_data_and_others_still_run() {
+fn panicking_metrics_source_yields_no_data_and_other_sources_still_run() {
     struct PanickingSource;
 
     #[async_trait]
@@ -206,5 +209,5 @@ fn panicking_source_yields_no_data_and_others_still_run() {
     let sources = Sources::new(fixture.clock.clone()).with(Arc::new(PanickingSource)).with(other);
     let found = ask(&sources, &pool(&[]), ALL);
     assert_eq!(found.queue_depth, Some(7));
-    assert_eq!(found.origins.pending_jobs, "x-breaks: it panicked, no luck");
+    assert_eq!(found.origins.pending_jobs, "x-breaks: the metrics source panicked, no luck");
 }

@@ -281,12 +281,14 @@ pub(super) fn refused(reply: &Reply) -> SchedulerError {
         )),
         // Admission webhooks also return 403, but only RBAC denials contain "cannot".
         StatusCode::FORBIDDEN if detail.contains(" cannot ") => SchedulerError::Refused(format!(
-            "{detail}; apply deploy/kubernetes/scheduler.yaml, with the namespace of that account in its last line"
+            "{detail}; to grant the permission, set the service account's namespace in the last \
+             line of deploy/kubernetes/scheduler.yaml and apply that file"
         )),
         StatusCode::NOT_FOUND if status.code == 0 => SchedulerError::Refused(format!(
             "the server is not a Kubernetes API server ({detail}); correct `server` in the kubeconfig"
         )),
-        // These codes mean a concurrent change or an overloaded server, so a retry may succeed.
+        // These HTTP status codes mean a concurrent change or an overloaded server, so a retry may
+        // succeed.
         StatusCode::CONFLICT | StatusCode::GONE | StatusCode::TOO_MANY_REQUESTS => {
             SchedulerError::Failed(detail)
         }

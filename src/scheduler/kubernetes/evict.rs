@@ -21,8 +21,9 @@ enum Outcome {
 /// Evicts Pods from a node.
 ///
 /// The caller completes a drain when this call succeeds and the last snapshot shows no work on the
-/// node. Small Pods count as work only while terminating, and that snapshot may predate their
-/// eviction. This call therefore fails while such a Pod is terminating.
+/// node. A snapshot lists a reschedulable Pod without GPUs only while that Pod is terminating, and
+/// the last snapshot may predate the eviction. This call therefore fails while such a Pod is
+/// terminating.
 pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
     let has_to_leave = |pod: Pod| {
         let leaves = match (eviction, pod.role()) {
@@ -44,7 +45,8 @@ pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(
         match outcome {
             Outcome::Gone => {}
             Outcome::Refused(why) => refusals.push(format!("{}: {why}", pod.id())),
-            // The drain already waits for this Pod, because every snapshot lists it as work.
+            // The drain already waits for this Pod, because every scheduler snapshot lists the Pod
+            // as a running workload.
             Outcome::Terminating if pod.is_always_work() => {}
             // A Pod that is stuck terminating must not block a drain whose deadline has passed.
             Outcome::Terminating if was_terminating && eviction == Eviction::Everything => {}
@@ -56,7 +58,7 @@ pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(
     }
     if !terminating.is_empty() {
         return Err(SchedulerError::Failed(format!(
-            "still terminating: {}",
+            "these Pods are still terminating: {}",
             first_of(&terminating, ", ")
         )));
     }
@@ -81,8 +83,8 @@ async fn evict_pod(api: &Api, pod: &Pod, eviction: Eviction) -> Result<Outcome, 
         Outcome::Refused(why) if eviction == Eviction::Everything => why,
         outcome => return Ok(outcome),
     };
-    // The machine is terminated anyway, and a deleted Pod at least gets its grace period. The
-    // source above recommends deleting Pods that cannot be evicted, as
+    // The machine will be terminated anyway, and a deleted Pod at least gets its grace period. The
+    // Kubernetes documentation recommends deleting Pods that cannot be evicted, as
     // `kubectl drain --disable-eviction` does.
     let reply = api.delete(&path, &this_pod).await?;
     Ok(match outcome(&reply)? {
@@ -100,7 +102,8 @@ fn outcome(reply: &Reply) -> Result<Outcome, SchedulerError> {
         code if code.is_success() => Outcome::Terminating,
         StatusCode::UNAUTHORIZED => return Err(refused(reply)),
         StatusCode::NOT_FOUND if status.is_missing("pods") => Outcome::Gone,
-        // A different Pod has taken this name. The next list shows whether it is on the node.
+        // A different Pod has taken this name. The next Pod listing shows whether the new Pod is on
+        // this node.
         StatusCode::CONFLICT => Outcome::Terminating,
         // The namespace is being deleted along with its Pods. `kubectl drain` also waits for them.
         StatusCode::FORBIDDEN if status.cause("NamespaceTerminating").is_some() => {

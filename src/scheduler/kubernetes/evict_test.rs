@@ -34,15 +34,16 @@ async fn evict(eviction: Eviction, answers: &[(u16, Value)]) -> (String, Vec<Str
 }
 
 #[tokio::test]
-async fn eviction_waits_for_terminating_small_pods_until_the_deadline() {
-    let terminating = "still terminating: Pod web/a";
+async fn eviction_waits_for_terminating_non_gpu_pods_until_the_deadline() {
+    let terminating = "these Pods are still terminating: Pod web/a";
     let done = || (201, json!({}));
     for (eviction, answers, error_text) in [
         (Graceful, vec![pods(0, false), done()], terminating),
         (Graceful, vec![pods(0, true)], terminating),
         (Everything, vec![pods(0, false), done()], terminating),
         (Everything, vec![pods(0, true)], ""),
-        // The eviction does not wait for a GPU Pod, because the snapshot lists it as work.
+        // The eviction does not wait for a GPU Pod to exit, because the drain already waits for
+        // every GPU Pod in the scheduler snapshot.
         (Graceful, vec![pods(8, false), done()], ""),
         (Graceful, vec![(200, json!({ "items": [] }))], ""),
     ] {

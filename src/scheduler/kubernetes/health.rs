@@ -57,7 +57,8 @@ fn condition(current: Option<&Condition>, why: &str, now: &str) -> Option<Value>
     let mut condition = json!({
         "type": CONDITION, "status": status, "reason": reason, "message": why, "lastHeartbeatTime": now,
     });
-    // Omitting the field keeps its old value, because a new message alone is not a transition.
+    // Omitting the transition time keeps its old value. A new message alone does not count as a
+    // transition.
     if !current.is_some_and(same) {
         condition["lastTransitionTime"] = json!(now);
     }

@@ -10,7 +10,7 @@
 //!
 //! # Which Pods count as work
 //!
-//! A machine is kept for Pods whose progress would be lost, and for Pods that use GPUs. Small Pods,
+//! A machine is kept for Pods whose progress would be lost, and for Pods that use GPUs. Other Pods,
 //! such as those of `CoreDNS`, are rescheduled elsewhere. If they counted as work, no pool would
 //! ever scale down.
 //!
@@ -23,7 +23,7 @@
 //! | owned by a `Job` or another kind, or without an owner | yes | no, it may finish |
 //! | annotated `safe-to-evict: "false"` or `do-not-disrupt: "true"` | yes | no, it may finish |
 //!
-//! A node without work may therefore still have small Pods to evict. [`Scheduler::evict`] fails
+//! A node without work may therefore still have other Pods to evict. [`Scheduler::evict`] fails
 //! with their names until they are gone or, after the deadline, until they are terminating.
 //! [`Eviction::Everything`] evicts all Pods except those in the first and third rows.
 
@@ -111,7 +111,8 @@ fn entry(
     if pod.spec.node_name.is_empty() {
         return MachineRequest::of(pod).map(PodEntry::Waits);
     }
-    // A node that joined after the nodes were listed appears in the next snapshot.
+    // If the Pod's node joined after the nodes were listed, the Pod is skipped. The node and the
+    // Pod appear in the next snapshot.
     let index = *names.get(pod.spec.node_name.as_str())?;
     let node = &nodes[index];
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();

@@ -17,9 +17,9 @@ const HOST: &str = "kubernetes.io/hostname";
 /// `taints` of cluster-autoscaler; "Disruption", Karpenter documentation. Karpenter used the last
 /// taint before release 1.0.
 const OTHERS: [(&str, &str); 3] = [
-    ("ToBeDeletedByClusterAutoscaler", "cluster-autoscaler is removing it"),
-    ("karpenter.sh/disrupted", "Karpenter is removing it"),
-    ("karpenter.sh/disruption", "Karpenter is removing it"),
+    ("ToBeDeletedByClusterAutoscaler", "cluster-autoscaler is removing the node"),
+    ("karpenter.sh/disrupted", "Karpenter is removing the node"),
+    ("karpenter.sh/disruption", "Karpenter is removing the node"),
 ];
 
 /// The fields of a Kubernetes Node that Navarch reads.
@@ -104,7 +104,7 @@ impl Node {
         let has = |key: &str| spec.taints.iter().any(|taint| taint.key == key);
         let others = OTHERS.iter().find(|(key, _)| has(key)).map(|(_, why)| (*why).to_owned());
         let manual = spec.unschedulable.then(|| match annotations.description.as_str() {
-            "" => "it is cordoned in Kubernetes".to_owned(),
+            "" => "the node is cordoned in Kubernetes".to_owned(),
             reason => reason.to_owned(),
         });
         let machine = machine_of(&spec.provider_id);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn machine_ids_come_from_provider_id_label_and_node_name() {
+    fn kubernetes_node_is_identified_by_its_provider_id_its_label_and_its_name() {
         let node = describe(json!({
             "metadata": { "name": "a", "labels": { "navarch.dev/instance": "i-1", "kubernetes.io/hostname": "host" } },
             "spec": { "providerID": "aws:///eu-1a/i-0abc" },
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_responding_unless_ready_condition_is_unknown_or_missing() {
+    fn kubernetes_node_counts_as_responding_unless_ready_condition_is_unknown_or_missing() {
         for (ready, expected) in [("True", true), ("False", true), ("Unknown", false)] {
             let conditions = json!([
                 { "type": "NavarchHealthy", "status": "True" },
@@ -206,9 +206,9 @@ mod tests {
         assert_eq!(held(json!({ "taints": taint("nvidia.com/gpu") })), (None, None));
         assert_eq!(held(json!({ "taints": taint(TAINT) })), (others("XID 79"), None));
         let manual = held(json!({ "unschedulable": true }));
-        assert_eq!(manual, (None, others("it is cordoned in Kubernetes")));
+        assert_eq!(manual, (None, others("the node is cordoned in Kubernetes")));
         let removed =
             held(json!({ "unschedulable": true, "taints": taint("karpenter.sh/disrupted") }));
-        assert_eq!(removed, (None, others("Karpenter is removing it")));
+        assert_eq!(removed, (None, others("Karpenter is removing the node")));
     }
 }

@@ -198,7 +198,7 @@ impl Pod {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// Returns whether the Pod counts as work for as long as it runs.
+    /// Returns whether a drain or scale-down must wait for the Pod for as long as the Pod runs.
     pub(super) fn is_always_work(&self) -> bool {
         match self.role() {
             Role::NodeBound => false,
@@ -207,8 +207,9 @@ impl Pod {
         }
     }
 
-    /// Returns the Pod as work, or `None` if it does not count. A small reschedulable Pod counts
-    /// only while it terminates on a cordoned node.
+    /// Returns the Pod as a workload that keeps its node busy, or `None` if the Pod does not keep
+    /// the node busy. A reschedulable Pod without GPUs counts only while it terminates on a
+    /// cordoned node.
     pub(super) fn work(&self, node_is_held: bool, now_ms: u64) -> Option<Work> {
         let is_leaving =
             node_is_held && self.is_terminating() && self.role() == Role::Reschedulable;

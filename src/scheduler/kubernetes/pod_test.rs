@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::{pod::*, waiting::MachineRequest};
 
-/// 2026-11-27T10:00:00Z.
+/// The current time in these tests: 2026-11-27T10:00:00Z.
 const NOW_MS: u64 = 1_795_773_600_000;
 
 fn pod(owner: &str, annotations: Value, spec: Value, status: Value) -> Pod {
@@ -21,7 +21,7 @@ fn container(gpus: u32) -> Value {
 }
 
 #[test]
-fn only_gpu_pods_and_non_reschedulable_pods_count_as_work() {
+fn only_gpu_pods_and_non_reschedulable_pods_make_a_node_busy() {
     let small = || json!({ "containers": [{ "resources": {} }] });
     let with_gpus = || json!({ "containers": [container(8)] });
     let part =
@@ -62,7 +62,7 @@ fn only_gpu_pods_and_non_reschedulable_pods_count_as_work() {
 
 /// The machine must not be terminated while an evicted Pod is still saving its state.
 #[test]
-fn terminating_small_pod_is_work_only_on_a_cordoned_node() {
+fn terminating_non_gpu_pod_makes_a_node_busy_only_if_the_node_is_cordoned() {
     let mut pod = json!({
         "metadata": { "namespace": "web", "name": "one", "deletionTimestamp": "2026-11-27T10:00:30Z",
             "ownerReferences": [{ "kind": "ReplicaSet", "controller": true }] },
@@ -107,7 +107,7 @@ fn waits(reason: &str, message: &str) -> Value {
 }
 
 #[test]
-fn only_gpu_pods_unschedulable_for_lack_of_nodes_create_demand() {
+fn only_gpu_pods_unschedulable_for_lack_of_nodes_count_as_autoscaling_demand() {
     let full = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu.";
     let volume = "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.";
     let need = |spec: Value, status: Value| {
@@ -132,7 +132,7 @@ fn only_gpu_pods_unschedulable_for_lack_of_nodes_create_demand() {
 
 /// Each new node gets another DaemonSet Pod, so counting them would grow the pool without bound.
 #[test]
-fn daemon_set_and_node_pinned_pods_create_no_demand() {
+fn daemon_set_pods_and_pods_pinned_to_a_node_do_not_count_as_autoscaling_demand() {
     let full = || waits("Unschedulable", "Insufficient nvidia.com/gpu.");
     let spec = json!({ "containers": [container(1)] });
     assert_eq!(MachineRequest::of(&pod("DaemonSet", json!({}), spec.clone(), full())), None);

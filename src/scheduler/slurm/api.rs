@@ -243,8 +243,8 @@ fn decode<T: DeserializeOwned>(reply: &Reply) -> Result<T, SchedulerError> {
 
 fn no_token(detail: &[u8]) -> SchedulerError {
     SchedulerError::Refused(format!(
-        "Slurm rejected the token ({}): it is not signed with Slurm's `jwt_key`, it has expired, \
-         or the clocks of the two hosts differ",
+        "Slurm rejected the token ({}): the token is not signed with Slurm's `jwt_key` or has \
+         expired, or the clocks of the two hosts differ",
         quote(detail)
     ))
 }
@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn api_version_is_parsed_only_from_nodes_paths() {
+    fn slurm_api_version_is_parsed_only_from_the_nodes_endpoint_path() {
         assert_eq!(version_of("/slurm/v0.0.42/nodes/"), Some(42));
         assert_eq!(version_of("/slurm/v0.0.45/nodes"), Some(45));
         for other in ["/slurm/v0.0.42/node/{node_name}", "/slurmdb/v0.0.42/nodes/", "/slurm/nodes"]

@@ -96,9 +96,13 @@ impl Slurm {
                 Placement::Ended => {}
                 Placement::On(list) => {
                     let names_of_job = host_list::expand(list).map_err(|why| {
-                        SchedulerError::Failed(format!("{} runs on {list:?}: {why}", job.name()))
+                        SchedulerError::Failed(format!(
+                            "cannot parse the node list of {} ({list:?}): {why}",
+                            job.name()
+                        ))
                     })?;
-                    // A node that joined after the nodes were listed appears in the next snapshot.
+                    // A node that joined after the nodes were listed is skipped here, and appears
+                    // in the next snapshot.
                     for at in names_of_job.iter().filter_map(|name| names.get(name.as_str())) {
                         snapshot.nodes[*at].work.push(job.work());
                     }
@@ -132,8 +136,8 @@ impl Scheduler for Slurm {
         self.add_jobs(jobs, &mut snapshot)?;
         for (node, is_busy) in snapshot.nodes.iter_mut().zip(busy) {
             if is_busy && node.work.is_empty() {
-                // The job finished between the two requests, or `PrivateData` hides other users'
-                // jobs.
+                // The node is busy but no job is listed for it. Either the job finished between the
+                // node and job requests, or Slurm's `PrivateData` setting hides other users' jobs.
                 node.work
                     .push(Work { id: "a job that Slurm does not list".into(), ..Work::default() });
             }
@@ -193,7 +197,7 @@ impl Scheduler for Slurm {
         };
         self.change(node, "DOWN", &reason).await?;
         Err(SchedulerError::Failed(
-            "its jobs are terminating; the node will be removed afterwards".to_owned(),
+            "the node's jobs are still terminating; the node will be removed afterwards".to_owned(),
         ))
     }
 }

@@ -69,8 +69,8 @@ impl Node {
         }
         SchedulerNode {
             is_there,
-            // The flag appears before `SlurmdTimeout` sets the node DOWN. Source: "Node state
-            // codes" in sinfo(1).
+            // Slurm sets the `NOT_RESPONDING` flag before `SlurmdTimeout` sets the node DOWN.
+            // Source: "Node state codes" in sinfo(1).
             is_responding: is_there && !self.is(&["NOT_RESPONDING"]),
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn cordon_owner_is_derived_from_node_state_and_reason() {
+    fn slurm_node_state_and_reason_determine_who_cordoned_the_node() {
         let of = |state: &[&str], reason: &str| {
             let node = describe(state, reason);
             (node.cordoned_by_us, node.cordoned_by_others)
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_responding_unless_flagged_not_responding() {
+    fn slurm_node_counts_as_responding_unless_it_has_the_not_responding_flag() {
         assert!(describe(&["ALLOCATED"], "").is_responding);
         assert!(describe(&["MIXED", "DRAIN"], "navarch: no heartbeat").is_responding);
         assert!(!describe(&["ALLOCATED", "NOT_RESPONDING"], "").is_responding);
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn future_and_powered_down_nodes_have_no_machine() {
+    fn slurm_nodes_in_future_or_powered_down_state_have_no_machine() {
         assert!(describe(&["IDLE", "DYNAMIC_NORM"], "").is_there);
         for state in [&["FUTURE"][..], &["IDLE", "CLOUD", "POWERED_DOWN"]] {
             assert!(!describe(state, "").is_there, "{state:?}");

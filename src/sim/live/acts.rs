@@ -199,7 +199,7 @@ mod tests {
     use crate::live::configuration::SIMULATED;
 
     #[test]
-    fn steps_select_only_simulated_nodes() {
+    fn live_scenario_steps_select_only_simulated_nodes() {
         let node = |id: &str, labels: &[(&str, &str)]| NodeInfo {
             node_id: id.to_owned(),
             provider: "cloud".to_owned(),

@@ -28,7 +28,7 @@ pub(super) async fn clear(
     options: &LiveOptions,
 ) -> Result<(), SimError> {
     operator.apply(&applied.at_zero(), ApplyMode::Plain).await?;
-    // A retiring pool terminates its machines automatically and cannot be scaled.
+    // A pool that is being removed terminates its machines automatically and cannot be scaled.
     for pool in operator.pools().await?.into_iter().filter(|pool| !pool.retiring) {
         let request =
             ScalePoolRequest { name: pool.name, nodes: 0, hold_ms: None, ..Default::default() };

@@ -68,8 +68,9 @@ impl ExistingResources {
         Ok(true)
     }
 
-    /// Returns the scenario's configuration that contains every pool with machines, ignoring
-    /// retiring pools. A killed run may have left any of the scenario's configurations applied.
+    /// Returns the scenario's configuration that contains every pool with machines, ignoring pools
+    /// that are being removed. A run that was killed may have left any of the scenario's
+    /// configurations applied.
     ///
     /// # Errors
     ///
@@ -141,8 +142,9 @@ fn with_machines(pool: &PoolInfo) -> String {
     }
 }
 
-/// Returns whether an instance record may have a machine. A rejected launch request leaves a record
-/// without one. An unanswered request is detected through its pool, which cannot be removed.
+/// Returns whether an instance record may have a machine. The record of a rejected launch request
+/// has none. A launch request that got no response is detected separately, because it prevents its
+/// pool from being removed.
 fn has_machine(instance: &InstanceInfo) -> bool {
     match instance.state() {
         InstanceState::Terminated => false,
@@ -224,7 +226,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn live_run_rejects_group_with_real_machines_even_with_force() {
+    fn live_simulation_refuses_a_cluster_with_real_machines_even_with_force_flag() {
         let found = ExistingResources {
             pools: vec![pool("training", 2)],
             instances: vec![instance("i-1", true), instance("i-2", false)],
@@ -249,7 +251,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn existing_config_without_real_machines_requires_force() {
+    fn live_simulation_requires_force_flag_on_a_configured_cluster_without_real_machines() {
         let table = [
             ExistingResources { pools: vec![pool("training", 0)], ..ExistingResources::default() },
             ExistingResources {
@@ -283,7 +285,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn live_run_accepts_new_group_without_force() {
+    fn live_simulation_runs_on_an_unconfigured_cluster_without_force_flag() {
         let lines = [
             "instance_manager.orphans: unset -> terminate",
             "instance_manager.stale_check_interval: 1s -> 1m",
@@ -296,7 +298,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn cleanup_accepts_only_leftover_pools_from_the_same_scenario() {
+    fn live_simulation_cleanup_accepts_only_pools_left_by_the_scenario_being_cleaned_up() {
         let scenario = parse(SCENARIO, "s.yaml").unwrap();
         let retiring = |name| PoolInfo { retiring: true, ..pool(name, 1) };
         let table = [

@@ -65,8 +65,10 @@ fn when(section: &Section<'_>, duration_ms: u64) -> Option<When> {
         let until_ms = at_ms.saturating_add(ms);
         if until_ms > duration_ms {
             let end = format_millis(duration_ms);
-            let message =
-                format!("reaches beyond the end of the scenario, whose duration is {end}");
+            let message = format!(
+                "the assertion's time extends beyond the end of the scenario, whose duration \
+                     is {end}"
+            );
             section.problem(key, message);
             return None;
         }
@@ -77,7 +79,10 @@ fn when(section: &Section<'_>, duration_ms: u64) -> Option<When> {
         (true, false) => Some(When::Within(at_ms, until("within")?)),
         (false, true) => Some(When::Throughout(at_ms, until("throughout")?)),
         (true, true) => {
-            section.problem("throughout", "`within` is given too; leave one of them out");
+            section.problem(
+                "throughout",
+                "`throughout` cannot be combined with `within`; keep one of them",
+            );
             None
         }
     }
@@ -86,7 +91,11 @@ fn when(section: &Section<'_>, duration_ms: u64) -> Option<When> {
 fn at_no_time(section: &Section<'_>, duration_ms: u64) -> Option<When> {
     for key in ["within", "throughout"] {
         if section.has(key) {
-            section.problem(key, "counts from `at`, which is missing; write for example `at: 30s`");
+            section.problem(
+                key,
+                "this key requires a start time in `at`, which is missing; write for example \
+                 `at: 30s`",
+            );
             return None;
         }
     }
@@ -99,7 +108,10 @@ fn claim(section: &Section<'_>, names: &Names) -> Option<Condition> {
         // An unknown key has already been reported, so a second error is not needed.
         if section.entries().all(|entry| KEYS.contains(&entry.key.as_str())) {
             let expected = CLAIMS.join(", ");
-            let message = format!("expected one claim, found {}: {expected}", claims.len());
+            let message = format!(
+                "an assertion needs exactly one condition, found {}; valid conditions: {expected}",
+                claims.len()
+            );
             section.report.problem(&section.path, section.at.clone(), message);
         }
         return None;
@@ -121,13 +133,15 @@ fn claim(section: &Section<'_>, names: &Names) -> Option<Condition> {
             }
             Some(Condition::Peak { max: peak.whole("max", 0..=u32::MAX)?, pool: pool? })
         }
-        _ => match section.flag(key)? {
-            true => Some(Condition::NoDuplicateLaunches),
-            false => {
-                section.problem(key, "only `true` can be asserted; leave it out otherwise");
-                None
+        _ => {
+            match section.flag(key)? {
+                true => Some(Condition::NoDuplicateLaunches),
+                false => {
+                    section.problem(key, "this condition accepts only `true`; to skip the check, remove the assertion");
+                    None
+                }
             }
-        },
+        }
     }
 }
 
@@ -135,7 +149,10 @@ fn pool(section: &Section<'_>, names: &Names) -> Option<Condition> {
     let pool = section.section("pool", &["name", "target", "size", "healthy"])?;
     let name = names.pool(&pool, "name");
     if !["target", "size", "healthy"].into_iter().any(|key| pool.has(key)) {
-        pool.problem("name", "nothing is asserted of it; add `target`, `size` or `healthy`");
+        pool.problem(
+            "name",
+            "the pool assertion has no condition; add `target`, `size` or `healthy`",
+        );
         return None;
     }
     let read = |key| if pool.has(key) { range(&pool, key).map(Some) } else { Some(None) };
@@ -202,7 +219,7 @@ fn range(section: &Section<'_>, key: &str) -> Option<Range> {
     let range = Range { min: min?, max: max? };
     match range {
         Range { min: None, max: None } => {
-            section.problem(key, "no limit; add `min` or `max`");
+            section.problem(key, "the range has no limit; add `min` or `max`");
             None
         }
         Range { min: Some(min), max: Some(max) } if min > max => {

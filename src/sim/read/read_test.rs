@@ -46,9 +46,9 @@ const INVALID_SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "timeline:\n  - {at: 1m, fail: {pool: training, nodes: 1, percent: 3, how: silent}}\n",
-        "leave one of them out",
+        "keep one of them",
     ),
-    ("timeline:\n  - {at: 1m}\n", "expected one step beside `at`, found 0"),
+    ("timeline:\n  - {at: 1m}\n", "exactly one step besides `at`, found 0"),
     ("timeline:\n  - {load: {pool: training, to: 5}}\n", "write for example `at: 30s`"),
     ("timeline:\n  - {at: -1m, load: {pool: training, to: 5}}\n", "timeline[0].at"),
     (
@@ -63,12 +63,15 @@ const INVALID_SCENARIOS: &[(&str, &str)] = &[
         "min 4 is above max 2, so the assertion can never pass",
     ),
     ("assertions:\n  - machines_bought: {}\n", "no limit; add `min` or `max`"),
-    ("assertions:\n  - {at: 4m, within: 2m, lost_nodes: 0}\n", "reaches beyond the end"),
-    ("assertions:\n  - {within: 2m, lost_nodes: 0}\n", "counts from `at`"),
-    ("assertions:\n  - {at: 1m, lost_nodes: 0, replacements: 0}\n", "expected one claim, found 2"),
-    ("assertions:\n  - pool: {name: training}\n", "nothing is asserted of it"),
+    ("assertions:\n  - {at: 4m, within: 2m, lost_nodes: 0}\n", "extends beyond the end"),
+    ("assertions:\n  - {within: 2m, lost_nodes: 0}\n", "requires a start time in `at`"),
+    (
+        "assertions:\n  - {at: 1m, lost_nodes: 0, replacements: 0}\n",
+        "exactly one condition, found 2",
+    ),
+    ("assertions:\n  - pool: {name: training}\n", "the pool assertion has no condition"),
     ("assertions:\n  - pool: {name: train, size: 1}\n", "there is no pool `train`"),
-    ("assertions:\n  - nothing_bought_twice: false\n", "only `true` can be asserted"),
+    ("assertions:\n  - nothing_bought_twice: false\n", "this condition accepts only `true`"),
     ("assertions:\n  - lost_node: 0\n", "did you mean `lost_nodes`?"),
     (
         "assertions:\n  - event: {kind: node-cordonned, count: 0}\n",
@@ -118,7 +121,7 @@ fn inline_config_is_validated_and_real_providers_are_rejected() {
 }
 
 #[test]
-fn steps_can_reference_pools_from_later_configurations() {
+fn scenario_steps_can_reference_pools_from_later_configurations() {
     let rest = "\
 timeline:
   - at: 1m

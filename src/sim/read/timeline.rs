@@ -68,7 +68,10 @@ pub(super) fn time(section: &Section<'_>, key: &str, duration_ms: u64) -> Option
     let at_ms = section.duration_ms(key, Zero::Allowed)?;
     if at_ms > duration_ms {
         let end = format_millis(duration_ms);
-        section.problem(key, format!("after the end of the scenario, whose duration is {end}"));
+        section.problem(
+            key,
+            format!("this time is after the end of the scenario, whose duration is {end}"),
+        );
         return None;
     }
     Some(at_ms)
@@ -81,8 +84,11 @@ fn step(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
         // An unknown key has already been reported, so a second error is not needed.
         if mark.entries().all(|entry| KEYS.contains(&entry.key.as_str())) {
             let expected = KEYS[1..].join(", ");
-            let message =
-                format!("expected one step beside `at`, found {}: {expected}", steps.len());
+            let message = format!(
+                "a timeline entry needs exactly one step besides `at`, found {}; valid \
+                     steps: {expected}",
+                steps.len()
+            );
             mark.problem("at", message);
         }
         return None;
@@ -161,7 +167,7 @@ fn fail(mark: &Section<'_>, names: &Names) -> Option<Step> {
     let how = fail.choice("how", &FAILURES)?;
     for (key, of) in [("xid", "xid"), ("mended_by", "xid"), ("check", "check")] {
         if fail.has(key) && of != how {
-            fail.problem(key, format!("has no effect with `how: {how}`; leave it out"));
+            fail.problem(key, format!("this key has no effect with `how: {how}`; remove the key"));
         }
     }
     let failure = match how.as_str() {
@@ -227,7 +233,8 @@ fn read_choice(section: &Section<'_>, names: &Names) -> Option<Choice> {
     let percent = section.number("percent", 0.1..=100.0);
     let count = match (section.has("nodes"), section.has("percent")) {
         (true, true) => {
-            section.problem("percent", "`nodes` is given too; leave one of them out");
+            section
+                .problem("percent", "`percent` cannot be combined with `nodes`; keep one of them");
             return None;
         }
         (true, false) => Count::Nodes(nodes?),

@@ -21,7 +21,7 @@ pub(super) fn read(file: &Section<'_>, fleet: &mut FleetSpec) -> Option<Training
         {
             file.problem(
                 key,
-                "needs `jobs`; write for example `jobs: [{pool: training, machines: 4}]`",
+                "this key needs `jobs`; write for example `jobs: [{pool: training, machines: 4}]`",
             );
         }
         return None;
@@ -57,7 +57,10 @@ fn read_jobs(sections: &[Section<'_>], pool: &PoolSpec) -> Option<Vec<JobPlan>> 
         if section.text("pool").is_some_and(|other| other != pool.name) {
             section.problem(
                 "pool",
-                format!("all jobs run in one pool; write `{}`, as the first does", pool.name),
+                format!(
+                    "all jobs must run in one pool; write `{}`, the pool of the first job",
+                    pool.name
+                ),
             );
         }
         if !section.has("machines") {

@@ -55,7 +55,7 @@ fn summary(run: &Run) -> Markup {
     html! {
         p {
             span class=(class) { (word) }
-            ": " (passed) " of " (run.assertions.len()) " assertions held. "
+            ": " (passed) " of " (run.assertions.len()) " assertions passed. "
             (run.mode) " mode, seed " (run.seed) ", " (format_millis(run.duration_ms)) " long; "
             (run.machines_bought) " machines launched for "
             (format!("{:.2}", run.dollars_spent)) " dollars; " (run.events) " events."
@@ -155,8 +155,10 @@ fn event_log(run: &Run) -> Markup {
     html! {
         h2 { "Event log" }
         p {
-            "Routine events of each machine are not shown. " (run.journal_left_out)
-            " more events from the middle of the run are omitted."
+            "Routine events of each machine are not shown."
+            @if run.journal_left_out > 0 {
+                " Other events omitted from the middle of the run: " (run.journal_left_out) "."
+            }
         }
         table {
             (header(&["Time", "Event", "Subject", "Actor", "Reason and changes"]))

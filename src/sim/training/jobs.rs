@@ -16,7 +16,7 @@ pub(super) struct Jobs {
     slots: Vec<Slot>,
     /// Slots whose node has failed or is gone, oldest first.
     vacancies: Vec<Vacancy>,
-    /// The time at which each spare became a spare, as of the last fleet change.
+    /// The time at which each spare node became a spare. Updated whenever the fleet changes.
     spares: BTreeMap<String, u64>,
     /// The time up to which losses have been counted.
     counted_ms: u64,
@@ -123,8 +123,8 @@ impl Jobs {
                 self.vacancies.push(Vacancy { slot, since_ms: self.counted_ms, node });
             }
         }
-        // A vacancy closes if its machine was repaired manually before the control plane detected
-        // the failure.
+        // A job's slot stops being vacant if its machine was repaired manually before the control
+        // plane detected the failure.
         self.vacancies
             .retain(|one| self.slots[one.slot].node.is_none() || hardware.is_faulty(&one.node));
         if !self.vacancies.is_empty() {

@@ -75,8 +75,8 @@ pub struct Losses {
     pub gpu_hours_of_jobs: f64,
     /// GPU-hours that ready spares spent idle.
     pub gpu_hours_of_spares: f64,
-    /// The longest time from a failure until a spare filled the slot. Only spares that were ready
-    /// at the time of the failure count.
+    /// The longest time from a machine's failure until a spare node replaced it in its job. Only
+    /// spares that were ready at the time of the failure count.
     pub(crate) longest_spare_delay_ms: u64,
 }
 

@@ -24,13 +24,13 @@ struct OutcomeState {
 /// The consecutive backup failures since the last success.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failing {
-    /// The log time of the first failure.
+    /// The time of the first failure, on the replicated clock.
     pub since_ms: u64,
     /// The number of failed attempts.
     pub attempts: u32,
     /// The error of the latest attempt.
     pub error: String,
-    /// The log time of the next attempt.
+    /// The time of the next attempt, on the replicated clock.
     pub next_ms: u64,
 }
 

@@ -23,9 +23,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backup_slots_are_aligned_to_unix_epoch() {
+    fn backup_intervals_are_aligned_to_unix_epoch() {
         const HOUR: Duration = Duration::from_secs(3_600);
-        // 2023-11-14T22:13:20Z.
+        // This timestamp is 2023-11-14T22:13:20Z.
         let now_ms = 1_700_000_000_000;
         for (every, begin_ms) in [
             (HOUR, 1_699_999_200_000),

@@ -17,13 +17,13 @@ pub trait Controller: Send + 'static {
     /// Returns the controller's name, as shown in reports, the event log and metrics.
     fn name(&self) -> &'static str;
 
-    /// Returns the interval between the starts of two passes. An event can trigger a pass earlier.
-    /// `now_ms` is the current log time.
+    /// Returns the interval between the starts of two reconciliation passes. An event can trigger a
+    /// pass earlier. `now_ms` is the current time on the replicated clock.
     fn period(&self, fleet: &FleetState, now_ms: u64) -> Duration;
 
-    /// Returns the kinds of fleet events that trigger an early pass. Events caused by this
-    /// controller are ignored. An event is only a hint: its contents are not passed to the
-    /// controller.
+    /// Returns the kinds of fleet events that make the controller run before its interval has
+    /// elapsed. Events caused by this controller are ignored. An event is only a hint: its contents
+    /// are not passed to the controller.
     fn trigger_events(&self) -> &'static [EventKind] {
         &[]
     }

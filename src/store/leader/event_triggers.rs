@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn deprecated_wakes_on_is_still_honored() {
+    fn controller_using_deprecated_wakes_on_method_is_still_triggered_by_events() {
         let mut triggers = EventTriggers::default();
         triggers.subscribe(&Legacy);
         let matches = |kind: &str| {

@@ -16,8 +16,8 @@ use tokio_util::sync::CancellationToken;
 use super::{Report, crash_point};
 use crate::{Author, Committed, FleetStore, ProposeError, View};
 
-/// How long a controller waits for a proposal. After this timeout the outcome is unknown, and the
-/// next pass resolves it first.
+/// How long a controller waits for a proposal to be applied. After this timeout the outcome is
+/// unknown, and the controller resolves the outcome before it runs again.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of in-flight proposals per controller.
 const MAX_IN_FLIGHT: usize = 64;
@@ -25,7 +25,7 @@ const MAX_IN_FLIGHT: usize = 64;
 /// The replica cannot confirm that it is still the leader, so it must not cause external side
 /// effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("no quorum acknowledged this leader recently; not acting")]
+#[error("no quorum acknowledged this leader recently, so the action was skipped")]
 pub struct LeaseUnconfirmed;
 
 /// A controller's handle to the leader session. Proposals made through the handle are fenced: the
@@ -71,7 +71,7 @@ impl LeaderSession {
         self.store.view()
     }
 
-    /// Returns the current log time, in milliseconds since the Unix epoch.
+    /// Returns the current time on the replicated clock, in milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> u64 {
         self.store.log_time_ms()
     }
@@ -90,8 +90,8 @@ impl LeaderSession {
     pub async fn propose(&self, kind: Kind) -> Result<Committed, ProposeError> {
         let deadline = self.store.clock().now() + PROPOSE_TIMEOUT;
         let author = Author::controller(self.controller, self.session);
-        // The name is computed only for crash points, because formatting it can take longer than
-        // the proposal.
+        // The proposal's name is formatted only if crash points are enabled, because formatting can
+        // take longer than the proposal itself.
         let verb = if crash_point::is_enabled() { verb(&kind) } else { String::new() };
         self.crash_point(&verb, "before");
         let proposed = self.store.propose(kind, &author, deadline).await;
@@ -117,8 +117,8 @@ impl LeaderSession {
 
     /// Proposes independent `steps` concurrently, so that they share Raft round trips, and records
     /// each outcome in `report`. After an error that would also affect the remaining steps, no new
-    /// step is started. In-flight steps are still awaited, so that the next pass sees their
-    /// effects.
+    /// step is started. In-flight steps are still awaited, so that the controller's next run sees
+    /// their effects.
     pub async fn apply_steps_concurrently(
         &self,
         steps: impl IntoIterator<Item = Kind, IntoIter: Send> + Send,

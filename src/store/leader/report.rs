@@ -38,7 +38,7 @@ impl Report {
         };
         let next = match (&error, error.rejection_code()) {
             // The record changed after the controller read it. This conflict is not a failure,
-            // because the next pass rereads the record.
+            // because the controller rereads the record on its next run.
             (_, Some(RejectionCode::Stale)) => {
                 self.overtaken += 1;
                 return ControlFlow::Continue(());

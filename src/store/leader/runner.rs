@@ -9,8 +9,9 @@ use super::{Controller, LeaderSession, Report, Reports, event_triggers::EventTri
 /// Minimum delay between two passes of a controller, so that a burst of events triggers only one
 /// pass.
 const MIN_PASS_DELAY: Duration = Duration::from_millis(100);
-/// Maximum delay before an event-triggered pass. The delay doubles with each consecutive such pass,
-/// so that two controllers that undo each other's work cannot keep the leader busy.
+/// Maximum delay before an event makes a controller run. The delay doubles with each consecutive
+/// event-triggered run, so that two controllers that undo each other's work cannot keep the leader
+/// busy.
 const MAX_PASS_DELAY: Duration = Duration::from_secs(2);
 
 /// Minimum interval between polls of the event log for events that trigger a controller.
@@ -62,8 +63,8 @@ async fn run(
     reports: Reports,
 ) {
     let ended = leader.ended().clone();
-    // Cancelling a pass midway is safe: each intent is committed to the log before its side effect,
-    // and the next session resumes unfinished work.
+    // Canceling a controller in the middle of a run is safe: each intent is committed to the Raft
+    // log before its side effect, and the next leader session resumes unfinished work.
     let passes = passes(&mut *controller, &wake, &leader, &reports);
     ended.run_until_cancelled_owned(passes).await;
 }
@@ -77,7 +78,8 @@ async fn passes(
     let clock = leader.store().clock().clone();
     let mut delay = MIN_PASS_DELAY;
     loop {
-        // Pending wake-ups are cleared, because this pass sees the events that caused them.
+        // Pending wake-ups are cleared, because the controller run that starts now sees the events
+        // that caused them.
         let _ = wake.notified().now_or_never();
         let started = clock.now();
         let report = pass(controller, leader).await;
@@ -91,8 +93,8 @@ async fn passes(
         let took = clock.now().since(started);
         reports.record(controller.name(), clock.wall_ms(), took, &report);
 
-        // The period is measured from the start of a pass, so that slow passes do not shift the
-        // schedule.
+        // The interval is measured from the start of a controller run, so that slow runs do not
+        // shift the schedule.
         let ended = clock.now();
         let period = controller.period(&leader.view().fleet, leader.now_ms());
         let due = (started + period).max(ended + MIN_PASS_DELAY);
@@ -119,7 +121,9 @@ async fn pass(controller: &mut dyn Controller, leader: &LeaderSession) -> Report
     }
     if let Err(error) = leader.settle().await {
         let mut report = Report::default();
-        report.fail(format!("the outcome of an earlier step is still unknown: {error}"));
+        report.fail(format!(
+            "the outcome of an earlier write by this controller is still unknown: {error}"
+        ));
         return report;
     }
     let reconciled = AssertUnwindSafe(controller.reconcile(leader)).catch_unwind().await;

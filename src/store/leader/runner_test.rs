@@ -11,7 +11,7 @@ use crate::{
     testing::{TestGroup, propose},
 };
 
-/// The behavior of the test controller in each pass.
+/// What the test controller does each time it runs.
 #[derive(Clone, Copy, PartialEq)]
 enum Action {
     Nothing,
@@ -82,7 +82,7 @@ impl Fixture {
         ControllerRunner::start(vec![Box::new(scripted)], &self.leader, &self.reports, &spawner)
     }
 
-    /// Returns the start time of each pass, in milliseconds since the first pass.
+    /// Returns the start time of each controller run, in milliseconds since the first run.
     fn passes_ms(&self) -> Vec<u128> {
         let passes = self.passes.lock().unwrap();
         passes.iter().map(|at| at.since(passes[0]).as_millis()).collect()
@@ -98,7 +98,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn controller_period_is_measured_from_start_of_pass() {
+async fn controller_period_is_measured_from_the_start_of_a_reconcile() {
     let table = [
         (1_000, Action::Nothing, vec![0, 1_000, 2_000, 3_000]),
         (1_000, Action::Take(Duration::from_millis(400)), vec![0, 1_000, 2_000, 3_000]),
@@ -114,7 +114,7 @@ async fn controller_period_is_measured_from_start_of_pass() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn event_triggers_pass_and_event_bursts_are_throttled() {
+async fn event_triggers_a_controller_reconcile_and_event_bursts_are_throttled() {
     let fixture = Fixture::new();
     fixture.start(Duration::from_secs(60), Action::Nothing, true);
     fixture.group.advance(10).await;
@@ -145,7 +145,7 @@ async fn controller_is_not_triggered_by_events_it_caused() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn controller_panic_is_reported_as_failed_pass() {
+async fn controller_panic_is_reported_as_a_failed_reconcile() {
     let fixture = Fixture::new();
     fixture.start(Duration::from_secs(1), Action::Panic, false);
     fixture.group.advance(2).await;
@@ -155,7 +155,7 @@ async fn controller_panic_is_reported_as_failed_pass() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn controllers_pause_in_adopt_mode_and_resume_when_it_ends() {
+async fn controllers_pause_during_post_restore_instance_adoption_and_resume_afterward() {
     let fixture = Fixture::new();
     let operator = Author::caller("operator");
     let begin = BeginAdoption { machine_tag: "c".to_owned(), ..BeginAdoption::default() };
@@ -176,7 +176,7 @@ async fn controllers_pause_in_adopt_mode_and_resume_when_it_ends() {
 
 /// Planning while an earlier proposal may still be applied could make the same decision twice.
 #[tokio::test(flavor = "current_thread")]
-async fn next_pass_waits_for_proposal_with_unknown_outcome() {
+async fn next_reconcile_waits_until_a_proposal_with_unknown_outcome_is_resolved() {
     let fixture = Fixture::new();
     fixture.group.group.fault([LocalFault::Lose, LocalFault::Lose, LocalFault::Refuse]);
     fixture.start(Duration::from_secs(1), Action::Propose, false);
@@ -191,7 +191,7 @@ async fn next_pass_waits_for_proposal_with_unknown_outcome() {
     assert!(
         fixture.reports.all()[0]
             .last_error
-            .starts_with("the outcome of an earlier step is still unknown")
+            .starts_with("the outcome of an earlier write by this controller is still unknown")
     );
     fixture.group.advance(1).await;
     assert_eq!(fixture.passes_ms(), [0, 3_000]);
@@ -200,7 +200,7 @@ async fn next_pass_waits_for_proposal_with_unknown_outcome() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn closing_session_cancels_running_pass() {
+async fn ending_a_leadership_period_cancels_a_running_reconcile() {
     let fixture = Fixture::new();
     let runner =
         fixture.start(Duration::from_secs(1), Action::Take(Duration::from_secs(3_600)), false);
@@ -211,7 +211,7 @@ async fn closing_session_cancels_running_pass() {
 }
 
 #[test]
-fn stale_rejection_is_not_counted_as_failure() {
+fn proposal_rejected_as_stale_is_not_counted_as_a_controller_failure() {
     use navarch_proto::fleet::{Rejection, RejectionCode};
 
     use crate::ProposeError;

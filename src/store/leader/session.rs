@@ -34,8 +34,8 @@ pub struct LeaderParts {
     pub controllers: ControllerSet,
     /// Receives the result of each controller's latest pass.
     pub reports: Reports,
-    /// Spawns controller tasks. Use a dedicated spawner, because planning can block other tasks on
-    /// it.
+    /// Spawns controller tasks. Use a dedicated spawner, because a controller's planning can block
+    /// other tasks on the same spawner.
     pub spawner: Arc<dyn Spawner>,
     /// This replica's name, as recorded in the event log.
     pub name: String,
@@ -117,7 +117,7 @@ impl Leader {
     /// Runs the session's controllers until leadership is lost.
     async fn serve(&self, leader: &LeaderSession, term: u64, stop: &CancellationToken) {
         let session = leader.session();
-        tracing::info!(session, "session opened");
+        tracing::info!(session, "leader session opened");
         let controllers = (self.parts.controllers)();
         let runner =
             ControllerRunner::start(controllers, leader, &self.parts.reports, &self.parts.spawner);
@@ -131,11 +131,12 @@ impl Leader {
         self.parts.ledger.set_leadership_state(LeadershipState::Following);
         runner.join().await;
         self.parts.reports.clear();
-        tracing::info!(session, "session ended");
+        tracing::info!(session, "leader session ended");
     }
 
-    /// Commits the entry that opens the session. The entry is also a barrier: once this replica has
-    /// applied it, it has applied every write acknowledged by earlier leaders.
+    /// Commits the Raft log entry that opens the leader session. The entry is also a barrier: once
+    /// this replica has applied the entry, the replica has applied every write acknowledged by
+    /// earlier leaders.
     async fn open(&self) -> Option<LeaderSession> {
         let store = &self.parts.ledger;
         store.set_leadership_state(LeadershipState::Opening);

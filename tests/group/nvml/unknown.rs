@@ -38,7 +38,7 @@ async fn until_healthy(turn: &Turn, client: &Client, id: &str, gpus: usize) {
 }
 
 #[tokio::test]
-async fn node_with_late_gpu_driver_is_held_back_but_not_replaced() {
+async fn node_whose_gpu_driver_loads_late_stays_cordoned_but_is_not_replaced() {
     let turn = Turn::take().await;
     let health = ", health: {auto_replace: true, preflight: check-gpus}";
     let (group, client, program, id) = one_machine_with(&turn, FREQUENT_CHECKS, health).await;
@@ -80,7 +80,7 @@ async fn node_without_gpus_is_healthy_when_nvml_fails_to_initialize() {
 }
 
 #[tokio::test]
-async fn unavailable_gpu_metrics_are_unknown_and_reset_needs_process_list() {
+async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_requires_a_readable_process_list() {
     let turn = Turn::take().await;
     let (group, client, program, id) = one_machine(&turn).await;
     let folder = prepare(&group, "hidden 0\n");

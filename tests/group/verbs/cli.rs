@@ -38,7 +38,7 @@ impl<'a> Cli<'a> {
         self.folder.path()
     }
 
-    /// Runs a verb whose effect is its output, which must match `expected`.
+    /// Runs a CLI command and checks that its output matches `expected`.
     pub(super) async fn shows(&self, line: &str, expected: Value) -> Value {
         let output = self.output(line).await;
         assert!(matches(&output, &expected), "`{line}` does not show {expected}: {output:#}");
@@ -46,23 +46,26 @@ impl<'a> Cli<'a> {
         output
     }
 
-    /// Runs a verb that makes the output of `probe` match `expected`. It must not match before.
+    /// Runs a CLI command and checks its effect: the output of the `probe` command must match
+    /// `expected` afterward, but not before.
     pub(super) async fn causes(&self, line: &str, probe: &str, expected: Value) -> Value {
         self.changes(line, (probe, &expected), true).await
     }
 
-    /// Runs a verb that makes the output of `probe` stop matching `present`. It must match before.
+    /// Runs a CLI command and checks its effect: the output of the `probe` command must match
+    /// `present` before, but not afterward.
     pub(super) async fn removes(&self, line: &str, probe: &str, present: Value) {
         self.changes(line, (probe, &present), false).await;
     }
 
-    /// Checks the effect of a verb that runs in the background.
+    /// Checks the effect of a CLI command that runs in the background.
     pub(super) async fn serves(&self, verb: &str, probe: &str, expected: Value) {
         self.wait(probe, expected).await;
         self.verbs.record(verb);
     }
 
-    /// Starts a verb in the background. It is killed when the result is dropped.
+    /// Starts a CLI command in the background. The process is killed when the returned value is
+    /// dropped.
     pub(super) fn start(&self, arguments: &[&str]) -> Process {
         let log = self.folder().join(format!("{}.log", arguments[0]));
         let words = arguments.iter().map(|word| (*word).to_owned()).collect();
@@ -71,7 +74,7 @@ impl<'a> Cli<'a> {
         process
     }
 
-    /// Stops a verb that runs in the background, which must exit with code 0.
+    /// Stops a background CLI command, which must exit with code 0.
     pub(super) async fn stop(&self, mut process: Process) {
         let ended = process.terminate(self.host(), LIMIT).await.unwrap();
         assert_eq!(ended, "ended with code 0", "{}", process.log_tail());
@@ -82,7 +85,8 @@ impl<'a> Cli<'a> {
         self.wait_until((probe, &expected), true).await
     }
 
-    /// Returns the output of a command that must succeed. This does not count as a run of its verb.
+    /// Returns the output of a CLI command that must succeed. The command does not count as covered
+    /// by this call.
     pub(super) async fn output(&self, line: &str) -> Value {
         self.try_output(line).await.unwrap_or_else(|error| panic!("{error}"))
     }

@@ -21,7 +21,7 @@ pub(super) async fn run(cli: &Cli<'_>, group: &Group) {
     breakers_and_tokens(cli).await;
 }
 
-/// Launches a machine at the fake cloud without the group, and returns its id.
+/// Launches a machine directly at the fake cloud, bypassing Navarch, and returns its ID.
 async fn launch_elsewhere(group: &Group) -> String {
     let body = json!({"name": "own", "instance_type": "p5.48xlarge", "zone": "us-east-1a"});
     let body = body.to_string();
@@ -53,7 +53,7 @@ async fn adopt(cli: &Cli<'_>, group: &Group) -> String {
     let tags = machine(cli, group, &id).await["labels"].clone();
     assert_eq!(tags["navarch.instance"], adopted["instance_id"]);
     assert_eq!(tags["navarch.cluster"], cli.output("status").await["cluster_id"]);
-    // The cloud finds both machines by the cluster's tag.
+    // Listing the cloud's machines by the cluster's tag must return both machines.
     let listed = json!([{"topic": "list machines", "text": "2 in this group", "passed": true}]);
     cli.shows("provider check cloud", listed).await;
     let [launched, terminated] = launches_and_terminations(cli.host(), group).await;

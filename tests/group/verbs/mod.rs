@@ -28,7 +28,7 @@ pools:
 async fn every_cli_command_succeeds_and_takes_effect() {
     let turn = Turn::take().await;
     let verbs = VerbTree::of_binary();
-    // Benchmarks leave silent nodes behind, so they use a separate group.
+    // Benchmarks leave behind nodes that send no heartbeats, so they use a separate group.
     tokio::join!(Box::pin(with_a_fleet(&turn, &verbs)), Box::pin(bench::run(&turn, &verbs)),);
     let missing = verbs.without_a_run();
     assert!(missing.is_empty(), "add a run to tests/group/verbs for each of: {missing:?}");
@@ -36,7 +36,8 @@ async fn every_cli_command_succeeds_and_takes_effect() {
 
 async fn with_a_fleet(turn: &Turn, verbs: &VerbTree) {
     let keys = tempfile::tempdir().unwrap();
-    // No node may be declared lost because the machine that runs the test is busy.
+    // The heartbeat timeout is long, so that a busy test machine does not cause nodes to be
+    // declared lost.
     let server = ["heartbeat_interval: 1s", "heartbeat_timeout: 10m", "autoscale_interval: 1s"];
     let sections = format!(
         "{}providers:\n  cloud: {{{}, launches_per_minute: 600}}{POOLS}",

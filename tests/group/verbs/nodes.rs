@@ -16,7 +16,7 @@ pub(super) async fn run(cli: &Cli<'_>) {
     let agent = ["agent", "--node-id", "own", "--fake-gpus", "2", "--diagnostic", &touch];
     let agent = cli.start(&[&agent[..], &["--server", &cli.servers]].concat());
     cli.serves("agent", "get own", status("ACTIVE")).await;
-    // These verbs exist both at the top level and below `node`.
+    // These commands exist both at the top level and as subcommands of `node`.
     for prefix in ["", "node "] {
         let line = |rest: &str| format!("{prefix}{rest}");
         cli.shows(&line("get own"), status("ACTIVE")).await;

@@ -45,7 +45,8 @@ async fn restore(cli: &Cli<'_>, group: &mut Group) {
     cli.shows(&line, json!({"cluster_id": cluster_id})).await;
     group.start_replica(0).unwrap();
     cli.wait("status", saved).await;
-    // The group refuses to leave adopt mode until it has listed the cloud.
+    // After a restore, the group refuses to leave adopt mode until it has listed the cloud's
+    // instances.
     cli.wait("snapshot end-adoption --dry-run", json!({"objections": []})).await;
     cli.causes("snapshot end-adoption --yes", "status", json!({"adopt_mode": null})).await;
 }

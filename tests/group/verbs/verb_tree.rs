@@ -9,16 +9,16 @@ const ROOT: &str = "navarch";
 
 /// The binary's command tree, and the commands that the test has run.
 pub(super) struct VerbTree {
-    /// Maps a command and a word to the subcommand. An alias leads to the same subcommand as its
-    /// verb.
+    /// Maps a command and the next word on the command line to a subcommand. An alias maps to the
+    /// same subcommand as the full name.
     edges: BTreeMap<(String, String), String>,
     run: RefCell<BTreeSet<String>>,
 }
 
 impl VerbTree {
-    /// Reads the tree from the bash completion script. Unlike `--help`, it also names hidden verbs:
-    /// `all_subcommands` in `aot/shells/bash.rs` of `clap_complete` writes `PARENT,WORD)` and
-    /// `cmd="CHILD"` for every subcommand.
+    /// Reads the command tree from the bash completion script, which, unlike `--help`, also lists
+    /// hidden commands. `all_subcommands` in `aot/shells/bash.rs` of `clap_complete` writes
+    /// `PARENT,WORD)` and `cmd="CHILD"` for every subcommand.
     pub(super) fn of_binary() -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
         let script = command.args(["completion", "bash"]).output().unwrap().stdout;
@@ -32,7 +32,7 @@ impl VerbTree {
         Self { edges: edges.collect(), run: RefCell::default() }
     }
 
-    /// Records that the verb at the start of `line` was run and checked.
+    /// Records that the CLI command at the start of `line` was run and checked.
     pub(super) fn record(&self, line: &str) {
         let mut command = ROOT;
         for word in line.split_whitespace() {
@@ -43,13 +43,13 @@ impl VerbTree {
         self.run.borrow_mut().insert(command.to_owned());
     }
 
-    /// Returns the verbs that were never recorded.
+    /// Returns the CLI commands that the test never ran and checked.
     pub(super) fn without_a_run(&self) -> Vec<String> {
         let (mut missing, mut open) = (Vec::new(), vec![(ROOT, ROOT.to_owned())]);
         while let Some((command, typed)) = open.pop() {
             let before = open.len();
-            // Clap repeats the whole tree below each `help`, which is one verb that all commands
-            // share.
+            // Clap repeats the whole command tree below each `help` subcommand, so all `help`
+            // subcommands count as a single command.
             let children = self.children(command).filter(|(word, _)| *word != "help");
             open.extend(children.map(|(word, child)| (child, format!("{typed} {word}"))));
             if open.len() == before && !self.run.borrow().contains(command) {
@@ -66,7 +66,7 @@ impl VerbTree {
 }
 
 #[test]
-fn cli_command_counts_as_uncovered_until_it_or_an_alias_is_run() {
+fn coverage_check_lists_a_cli_command_as_untested_until_the_command_or_an_alias_runs() {
     let verbs = VerbTree::of_binary();
     let is_missing = |verb: &str| verbs.without_a_run().contains(&format!("navarch {verb}"));
     assert!(is_missing("gpu forgive") && is_missing("man-pages") && !is_missing("gpu"));

@@ -29,8 +29,8 @@ use crate::{
 const WRITE_LIMIT: Duration = Duration::from_secs(25);
 /// Timeout for a read. It is short because the replica may be down.
 const READ_LIMIT: Duration = Duration::from_secs(2);
-/// One in this many calls of a register's first client is an exclusive read, at which the history
-/// can be split for searching.
+/// A register's first client makes one in this many calls an exclusive read, which overlaps no
+/// other call. The linearizability checker splits the history at these reads.
 const EXCLUSIVE_READ_EVERY: u64 = 200;
 
 /// A client that reads and writes one register sequentially.
@@ -42,7 +42,8 @@ pub(super) struct RegisterClient {
     pub(super) recorder: ClientRecorder,
     /// The number of writes to the register by all of its clients.
     pub(super) writes: Arc<AtomicU64>,
-    /// A lock that ordinary calls hold shared and the periodic exclusive read holds exclusively.
+    /// A read-write lock that keeps the periodic exclusive read from overlapping other calls.
+    /// Ordinary calls take the read lock, and the exclusive read takes the write lock.
     pub(super) calls: Arc<RwLock<()>>,
     /// The index of this client among the register's clients.
     pub(super) number: usize,

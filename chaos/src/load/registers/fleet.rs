@@ -4,8 +4,8 @@ use crate::proc::FleetFile;
 
 /// The largest allowed pool target.
 const MAX_NODES: u64 = 200_000;
-/// Number of distinct values of the configuration register. It is small so that some applies change
-/// nothing.
+/// Number of distinct values written to the configuration register. The number is small, so that
+/// some writes apply an unchanged configuration.
 const SPECS: u64 = 16;
 
 /// A fleet configuration in which pool targets, and one pool's `max_nodes`, act as registers.
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn register_configurations_differ_only_in_max_nodes() {
+    fn linearizability_test_configs_for_two_register_values_differ_only_in_max_nodes() {
         let fleet = RegisterFleet::new(FleetFile::quiet(), 2);
         let [seven, eight] =
             [7, 8].map(|value| navarch_config::parse_fleet(&fleet.yaml(value), "").unwrap());

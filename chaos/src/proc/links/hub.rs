@@ -164,7 +164,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(10);
 
     #[tokio::test]
-    async fn stall_holds_one_direction_until_rule_is_removed() {
+    async fn proxy_stall_fault_blocks_traffic_in_one_direction_until_the_fault_is_removed() {
         let host = Host::system();
         let (mut links, mut client, echo) = linked(&host).await;
         assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn half_open_rule_silences_and_reset_rule_closes_connection() {
+    async fn half_open_rule_drops_traffic_silently_and_reset_rule_closes_the_connection() {
         let host = Host::system();
         let (mut links, mut client, echo) = linked(&host).await;
         assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));

@@ -29,8 +29,8 @@ pub(super) struct Pump {
 }
 
 impl Pump {
-    /// Forwards data according to the active rules until the source closes, then shuts down the
-    /// target.
+    /// Forwards data according to the active rules until the sending socket closes, then shuts down
+    /// the receiving socket.
     pub(super) async fn run(self, source: ReadHalf<'_>, target: WriteHalf<'_>) -> io::Result<()> {
         let (send, receive) = mpsc::channel(CHUNKS);
         futures::try_join!(self.take(source, send), self.forward(receive, target)).map(drop)

@@ -56,9 +56,9 @@ impl NavarchSubject {
         .await
     }
 
-    /// Returns when the leader's first controller pass finished, in milliseconds since the Unix
-    /// epoch. The API reports only each controller's latest pass, but some run rarely enough that
-    /// it is still their first.
+    /// Returns when a controller on the new leader first finished reconciling, in milliseconds
+    /// since the Unix epoch. The API reports only each controller's latest run, but some
+    /// controllers run so rarely that their latest run is still their first.
     async fn first_pass(&self, since_ms: u64) -> Result<u64, ChaosError> {
         until(&self.host, "a controller's first pass", LIMIT, || async {
             // The leader is looked up on every poll, because a second election can follow the

@@ -59,6 +59,7 @@ pub(super) struct Phases {
     pub(super) detect: Option<Duration>,
     /// The time from the start of the election until a new leader was elected.
     pub(super) elect: Option<Duration>,
-    /// The time from the fault until a controller on the new leader completed its first pass.
+    /// The time from the fault until a controller on the new leader completed its first
+    /// reconciliation.
     pub(super) first_act: Option<Duration>,
 }

@@ -52,7 +52,8 @@ impl Tally {
             return None;
         }
         let dips: Vec<_> = self.samples.iter().filter_map(|sample| sample.dip).collect();
-        // Trials without an observed recovery are excluded, which the spread's count reveals.
+        // Trials in which throughput did not recover are excluded. The sample count shows how many
+        // trials remain.
         let recovery = self.spread(|sample| sample.dip?.recovered);
         let mut lowest: Vec<_> = dips.iter().map(|dip| dip.lowest_percent).collect();
         lowest.sort_unstable();
@@ -82,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trial_without_throughput_recovery_is_excluded_from_count() {
+    fn trial_whose_throughput_never_recovers_is_excluded_from_recovery_statistics() {
         let sample = |recovered| Sample {
             first_write: Duration::from_millis(700),
             dip: Some(Dip { lowest_percent: 0, recovered }),

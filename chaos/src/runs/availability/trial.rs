@@ -78,7 +78,8 @@ impl<S: Subject> Arm<S> {
         turns: Range<usize>,
     ) -> Result<(), ChaosError> {
         let stream = self.subject.stream(plan.load.clients(plan.kind, plan.many))?;
-        // The time spent on the other system must not count as downtime.
+        // Navarch and etcd are measured in turn, and the time spent measuring the other system must
+        // not count as downtime.
         self.recorded_until = self.host.clock.now();
         for turn in turns {
             self.run_trial(plan, &stream, turn).await?;
@@ -178,8 +179,8 @@ impl<S: Subject> Arm<S> {
         }
     }
 
-    /// Heals the fault and waits until the victim is ready. Returns the time at which it was
-    /// healed.
+    /// Heals the fault and waits until the affected replica is ready. Returns the time at which the
+    /// fault was healed.
     async fn heal(
         &mut self,
         plan: Plan<'_>,

@@ -77,8 +77,8 @@ pub struct Share {
     pub replaced_after: usize,
     /// The number of instances launched beyond the pool's target.
     pub surplus: usize,
-    /// The seconds from the end of the partition until all nodes had a recorded heartbeat.
-    /// Heartbeat digests add up to five seconds.
+    /// The seconds from the end of the partition until all nodes had a recorded heartbeat. This
+    /// includes up to five seconds for the leader to share heartbeat times with the followers.
     #[serde(rename = "beating_after_s")]
     pub heartbeats_after_s: f64,
     /// Whether all breakers were closed at the end of the run.
@@ -132,8 +132,8 @@ async fn one(
     pool.wait_for_heartbeats(nodes, healed_ms, LIMIT).await?;
     let reconnect_time = host.clock.now().since(healed);
     let back = pool.read(silent).await?;
-    // The breaker closes after its quiet period, and any wave of losses would follow within two
-    // timeouts.
+    // The wait covers the quiet period after which the breaker closes, plus the two heartbeat
+    // timeouts within which nodes could then be declared lost.
     host.clock.sleep(WINDOW + TIMEOUT * 3).await;
     let after = pool.read(back).await?;
     Ok(Share {
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cutoff_limits_and_breaker_failures_are_reported() {
+    fn partition_test_reports_excess_node_replacements_and_a_stuck_circuit_breaker() {
         let cut = Duration::from_secs(30);
         let few = Share {
             percent: 30,

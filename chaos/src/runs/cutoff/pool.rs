@@ -41,8 +41,9 @@ pub(super) struct EventCounts {
 }
 
 impl Pool<'_> {
-    /// Waits until `nodes` nodes have sent a heartbeat after wall time `since_ms` and none is lost.
-    /// Followers learn of heartbeats through digests, up to five seconds late.
+    /// Waits until `nodes` nodes have sent a heartbeat after wall time `since_ms` and no node is
+    /// lost. Followers learn of heartbeats up to five seconds late, through periodic summaries from
+    /// the leader.
     pub(super) async fn wait_for_heartbeats(
         &self,
         nodes: u32,
@@ -117,7 +118,8 @@ impl Pool<'_> {
         Ok(())
     }
 
-    /// Returns whether a breaker is open, which stops losses and replacements.
+    /// Returns whether a breaker is open. While a breaker is open, nodes are neither declared lost
+    /// nor replaced.
     pub(super) async fn is_stopped(&self) -> Result<bool, ChaosError> {
         let request = api::GetFleetStatusRequest::default();
         let answer =
@@ -178,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replacements_with_open_breaker_are_counted_separately() {
+    fn node_replacements_made_while_the_circuit_breaker_is_open_are_counted_separately() {
         let event = |index: u64, kind: &str, field: &str| api::FleetEvent {
             index,
             kind: kind.to_owned(),

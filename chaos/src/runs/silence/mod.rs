@@ -122,7 +122,8 @@ pub async fn silence(
     network.heal();
     wait_for_return(host, &agents, &network, healed, options).await?;
     let all_back = host.clock.now().since(healed);
-    // This delay lets the next loss check run, in case it would declare a late node lost.
+    // This delay lets the leader check for lost nodes once more, in case it would declare a
+    // late-reconnecting node lost.
     host.clock.sleep(options.interval * 3).await;
     progress::print_progress(4, STEPS, "back");
     let peak_ratio = agents.answered(healed, ticks(options.interval * 3));

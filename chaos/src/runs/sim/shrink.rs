@@ -5,7 +5,8 @@ use crate::{
     sim::{Entropy, FaultFilter, SeedOptions, SeedOutcome},
 };
 
-/// Removes faults one at a time, keeping each removal after which the seed still fails.
+/// Minimizes a failing seed's faults by removing them one at a time. A fault stays removed if the
+/// seed still fails without it.
 ///
 /// # Errors
 ///

@@ -193,7 +193,8 @@ impl Run<'_> {
         self.run_points(options).await?;
         let mut idle = Vec::new();
         for (point, armed_at) in std::mem::take(&mut self.armed) {
-            // If the marker file is already gone, a leader has taken it and is about to crash.
+            // A leader removes the marker file when it reaches the crash point, so a missing file
+            // means that the leader is about to crash.
             if self.points.disarm(&point)? {
                 idle.push(CrashPointResult { point, after_ms: None });
             } else {
@@ -285,8 +286,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Enables cloud faults once the pools reach their minimum size. Without idempotency keys, no
-    /// launch completes while leaders keep crashing.
+    /// Enables cloud faults once the pools reach their minimum size. The wait is needed because, on
+    /// a cloud without idempotency keys, no launch completes while leaders keep crashing.
     async fn begin_faults(&self, churn: &Churn) -> Result<(), ChaosError> {
         until(self.host, "launch of three instances", LIMIT * 2, || async {
             let running = churn.running().await.len();

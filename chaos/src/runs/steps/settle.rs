@@ -21,8 +21,8 @@ use crate::{
     wait::until,
 };
 
-/// Timeout for the fleet to converge. Backoffs after capacity errors last minutes, and an instance
-/// missing from a listing is doubted for over a minute.
+/// Timeout for the fleet to converge. Backoffs after capacity errors last minutes, and Navarch
+/// waits over a minute before it treats an instance missing from the cloud's list as terminated.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(400);
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);

@@ -29,8 +29,8 @@ impl RequestFaults {
         self.faults.iter().find(|(met, _)| *met == kind).map(|(_, ms)| *ms)
     }
 
-    /// Returns the error for a request without a response. As in the HTTP provider, writes are
-    /// ambiguous and reads are just unanswered.
+    /// Returns the error for a request that got no response. As in the HTTP provider, a write is
+    /// reported as having an unknown outcome, and a read as a plain failure to respond.
     fn unanswered(&self, why: &str) -> ProviderError {
         match self.operation {
             Operation::Order | Operation::Terminate => ProviderError::Ambiguous(why.to_owned()),

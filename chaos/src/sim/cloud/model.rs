@@ -211,8 +211,9 @@ impl CloudModel {
         self.lock().cloud.types()
     }
 
-    /// Reclaims an instance without a request from Navarch. Usually it is listed as terminated for
-    /// a while. Sometimes it vanishes, which Navarch accepts only after a minute.
+    /// Terminates an instance on the cloud's initiative, without a request from Navarch. Usually
+    /// the instance is listed as terminated for a while. Sometimes it disappears from the list, and
+    /// Navarch then waits a minute before treating it as terminated.
     pub(in crate::sim) fn reclaim(&self, id: &str) {
         let mut inner = self.lock();
         let ended = match inner.rng.share() < VANISHING {

@@ -104,7 +104,7 @@ async fn gpu_events_are_reported_before_the_next_check_interval() {
 }
 
 #[tokio::test]
-async fn retried_report_keeps_its_events_and_request_id() {
+async fn retried_health_report_keeps_its_events_and_request_id() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
     let mock = MockReplica::start(&script);

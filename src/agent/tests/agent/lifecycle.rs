@@ -142,7 +142,7 @@ async fn agent_uses_heartbeat_interval_from_control_plane() {
 }
 
 #[tokio::test]
-async fn agent_registers_again_exactly_once_after_node_is_forgotten() {
+async fn agent_registers_again_exactly_once_when_control_plane_no_longer_knows_its_node() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
     let mock = MockReplica::start(&script);
@@ -203,7 +203,7 @@ async fn redelivered_command_runs_once() {
 }
 
 #[tokio::test]
-async fn restarted_agent_acknowledges_stored_result_without_rerunning() {
+async fn restarted_agent_sends_the_saved_command_result_without_rerunning_the_command() {
     let directory = tempfile::tempdir().unwrap();
     let script = Script::new();
     let mock = MockReplica::start(&script);

@@ -13,7 +13,7 @@ pub(super) fn explain(
 ) -> Result<ExplainResponse, Status> {
     let instance = fleet.find_instance(id).ok_or_else(|| {
         Status::not_found(format!(
-            "there is no instance {id:?}; `navarch instance list` shows them"
+            "there is no instance {id:?}; `navarch instance list` shows all instances"
         ))
     })?;
     let since = when(instance.state_since, now);
@@ -22,8 +22,12 @@ pub(super) fn explain(
         || format!("not known yet; requested from {}", instance.provider),
         |reference| format!("{reference} at {}", instance.provider),
     );
-    let location =
-        format!("{} in {:?} {:?}", instance.instance_type, &*instance.region, &*instance.zone);
+    let mut location = instance.instance_type.to_string();
+    for (label, name) in [("region", &*instance.region), ("zone", &*instance.zone)] {
+        if !name.is_empty() {
+            location += &format!(", {label} {name:?}");
+        }
+    }
     let mut findings = vec![
         finding("waits for", waits_for(fleet, instance, now)),
         finding("machine", machine),
@@ -73,7 +77,8 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
         InstanceState::PendingRegistration => registration(fleet, instance, now),
         InstanceState::Running => "nothing".to_owned(),
         InstanceState::Terminating => {
-            "the provider to confirm the termination; the request is repeated until it does"
+            "the provider to confirm the termination; the request is repeated until the provider \
+             confirms"
                 .to_owned()
         }
         InstanceState::Failed if instance.may_have_machine() => {
@@ -95,7 +100,7 @@ fn registration(fleet: &FleetState, instance: &Instance, now: LogTime) -> String
     }
     let deadline = when(instance.state_since.plus_ms(fleet.boot_timeout_ms(instance)), now);
     format!(
-        "its agent to register, within {} s of the provider reporting it as running; \
+        "its agent to register, within {} s of the provider reporting the machine as running; \
          boot_timeout expires {deadline}",
         timeout_ms / 1_000
     )

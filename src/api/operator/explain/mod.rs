@@ -66,9 +66,9 @@ fn breakers(
         let breaker = fleet.breaker(&key)?;
         let forced = breaker.force(now);
         let word = match (breaker.is_open(now), forced.is_some()) {
-            (true, false) => "stopped by the breaker of",
-            (true, true) => "stopped by an operator, who forced open the breaker of",
-            (false, true) => "not stopped: an operator forced closed the breaker of",
+            (true, false) => "stopped by the circuit breaker of",
+            (true, true) => "stopped, because an operator manually opened the circuit breaker of",
+            (false, true) => "allowed, because an operator manually closed the circuit breaker of",
             (false, false) => return None,
         };
         let since = breaker.open_since(now).map(|at| format!(", {}", when(at, now)));
@@ -76,7 +76,7 @@ fn breakers(
         let calm = breaker.opening.as_ref().and_then(|opening| opening.calm_since);
         let calm = calm.map(|at| format!("; failure rate low since {}", when(at, now)));
         let text = format!(
-            "replacements and marking nodes as lost are {word} {key}{}{}: {}{}",
+            "node replacement and lost-node detection are {word} {key}{}{}: {}{}",
             since.unwrap_or_default(),
             until.unwrap_or_default(),
             breaker.reason(now),

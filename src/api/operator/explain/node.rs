@@ -25,7 +25,8 @@ pub(super) fn explain(
     if let Some(word) = &node.scheduler {
         let held = (!word.cordoned_by_others.is_empty())
             .then(|| format!("cordoned in the scheduler: {}", word.cordoned_by_others));
-        let waits = (!word.waits_for.is_empty()).then(|| format!("still has {}", word.waits_for));
+        let waits =
+            (!word.waits_for.is_empty()).then(|| format!("still running {}", word.waits_for));
         let text: Vec<String> = held.into_iter().chain(waits).collect();
         if !text.is_empty() {
             findings.push(finding("scheduler", text.join("; ")));
@@ -41,7 +42,7 @@ pub(super) fn explain(
     findings.extend(event.map(|event| finding("event", describe_event(event))));
     findings.extend(node.health.also.iter().map(|also| {
         let at = when(also.at, now);
-        finding("also unhealthy", format!("by {} {at}: {}", also.rule, also.reason))
+        finding("also unhealthy", format!("according to {} {at}: {}", also.rule, also.reason))
     }));
     findings.extend(repair::findings(fleet, node, now));
     findings.extend(history(fleet, node, now));
@@ -63,7 +64,7 @@ fn administrative(node: &Node, now: LogTime) -> String {
         reason => format!(": {reason}"),
     };
     let more = match node.administrative {
-        SchedulingState::Draining(drain) if drain.drained => ", drained".to_owned(),
+        SchedulingState::Draining(drain) if drain.drained => String::new(),
         SchedulingState::Draining(drain) => drain.deadline.map_or_else(String::new, |deadline| {
             format!(", not drained yet, the deadline is {}", when(deadline, now))
         }),
@@ -77,14 +78,21 @@ fn administrative(node: &Node, now: LogTime) -> String {
 fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let health = &node.health;
     let mut text = word(health.verdict.as_str_name(), "HEALTH_STATUS_");
-    if !health.rule.is_empty() {
+    // A reason that starts with the rule's name is shown in place of the name.
+    let names_rule =
+        !health.rule.is_empty() && health.reason.starts_with(&format!("rule {}", health.rule));
+    let cause: &str = if names_rule { &health.reason } else { &health.rule };
+    if !cause.is_empty() {
         text += &match health.verdict {
-            // A healthy report does not clear a latched unhealthy verdict.
-            HealthStatus::Healthy => format!(" by its last report, unhealthy by {}", health.rule),
-            _ => format!(" by {}", health.rule),
+            // A node stays unhealthy until its verdict is cleared, even if later reports are
+            // healthy.
+            HealthStatus::Healthy => {
+                format!(" in its latest report, but marked unhealthy by {cause}")
+            }
+            _ => format!(" by {cause}"),
         };
     }
-    if !health.reason.is_empty() {
+    if !names_rule && !health.reason.is_empty() {
         text += &format!(": {}", health.reason);
     }
     if !health.latched {
@@ -92,22 +100,23 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     }
     text += &match gpu_driver::grace_ends(node) {
         Some(end) if now < end => format!(
-            "; it is cleared when the driver runs, and no further report counts before {end}"
+            "; the unhealthy status is cleared once the GPU driver is running, and further \
+             unhealthy reports are not counted before {end}"
         ),
-        Some(_) => "; it is cleared when the driver runs".to_owned(),
-        None => "; remains until an operator uncordons the node".to_owned(),
+        Some(_) => "; the unhealthy status is cleared once the GPU driver is running".to_owned(),
+        None => "; the node remains unhealthy until an operator uncordons it".to_owned(),
     };
-    text += &format!(", {} reports", health.unhealthy_reports);
+    text += &format!("; unhealthy reports so far: {}", health.unhealthy_reports);
     let spec = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
     text += &match spec {
         Some(_) if fleet.repair(node).is_some() => String::new(),
         Some(spec) if spec.auto_replace => {
             format!(" of {} needed for replacement", spec.unhealthy_after)
         }
-        Some(_) | None => "; it is not replaced automatically".to_owned(),
+        Some(_) | None => "; the node will not be replaced automatically".to_owned(),
     };
     if let Some(at) = health.unhealthy_event_at {
-        text += &format!(", the first unhealthy event {}", when(at, now));
+        text += &format!("; the first unhealthy event was reported {}", when(at, now));
     }
     text
 }
@@ -144,9 +153,10 @@ fn history(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
     let history = fleet.history(node.id.as_str())?;
     let last = history.events().last()?;
     let count = history.events().len();
+    let events = if count == 1 { "event" } else { "events" };
     Some(finding(
         "history",
-        format!("{count} health events retained, the last {}", when(last.at, now)),
+        format!("{count} health {events} retained, the most recent {}", when(last.at, now)),
     ))
 }
 
@@ -169,11 +179,11 @@ fn unjoined(fleet: &FleetState, node: &Node) -> String {
     };
     let owners: Vec<_> = providers.map(|spec| spec.name.as_str()).filter(has_machine).collect();
     if owners.is_empty() {
-        return "none: it is a standalone node, which matches no instance record".to_owned();
+        return "none: the node is standalone and matches no instance record".to_owned();
     }
     format!(
         "none, although a machine with this id was launched at {}: the agent reports the \
-         provider {:?}; start it with --provider",
+         provider {:?}; start the agent with --provider",
         owners.join(" and "),
         &*node.provider
     )
@@ -187,7 +197,10 @@ fn instance(fleet: &FleetState, node: &Node) -> Vec<Finding> {
     let text = format!("{id} of pool {}, {}", instance.pool, instance.state);
     let mut findings = vec![finding("instance", text)];
     if let Some(by) = instance.replaced_by.as_ref().filter(|_| instance.is_being_replaced()) {
-        findings.push(finding("replacement", format!("{by} replaces it once it is running")));
+        findings.push(finding(
+            "replacement",
+            format!("instance {by} will replace this node once that instance is running"),
+        ));
     }
     findings
 }
@@ -206,7 +219,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "current_thread")]
-    async fn explanation_shows_latched_verdict_after_a_healthy_report() {
+    async fn node_explanation_still_shows_unhealthy_status_after_a_healthy_report() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();
@@ -226,8 +239,7 @@ mod tests {
         let now = LogTime::from_ms(store.log_time_ms());
         let explained = explain(&store.view().fleet, "n", now).unwrap();
         let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
-        let expected =
-            "healthy by its last report, unhealthy by fatal-xid; remains until an operator";
+        let expected = "healthy in its latest report, but marked unhealthy by fatal-xid; the node remains unhealthy until an operator";
         assert!(health.text.starts_with(expected), "{}", health.text);
     }
 }

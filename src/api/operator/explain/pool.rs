@@ -36,8 +36,10 @@ pub(super) fn explain(
     );
     if !spec.spares_from.is_empty() {
         let ready = fleet.ready_spares(&spec.spares_from).count();
-        findings
-            .push(finding("shared spares", format!("{ready} ready in pool {}", spec.spares_from)));
+        findings.push(finding(
+            "shared spares",
+            format!("{ready} spare nodes are ready in pool {}", spec.spares_from),
+        ));
     }
     findings.extend(drift(fleet, spec));
     findings.extend(launches(fleet, pool, now));
@@ -60,8 +62,8 @@ pub(super) fn explain(
     })
 }
 
-/// Returns the keys of the fleet breaker and the pool's breaker. If any breaker has a record, also
-/// returns those of the zones of the pool's nodes.
+/// Returns the keys of the fleet breaker and the pool's breaker. If the fleet has state stored for
+/// any breaker, also returns the keys of the breakers of the pool's zones.
 fn breakers_of(fleet: &FleetState, pool: &str) -> Vec<BreakerKey> {
     let mut keys = vec![BreakerKey::fleet(), BreakerKey::pool(pool)];
     if fleet.breakers().next().is_some() {
@@ -79,7 +81,9 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     let why = if spec.retiring {
         removal(fleet, pool, counts)
     } else if fleet.adoption().is_some() {
-        "the fleet is in adopt mode: no instances are launched or terminated".to_owned()
+        "the fleet is in adopt mode after a snapshot restore: no instances are launched or \
+         terminated"
+            .to_owned()
     } else if pool.paused {
         "an operator paused the pool".to_owned()
     } else if size < target && !pool.held_reason.is_empty() {
@@ -104,15 +108,15 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
 fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     let left = counts.occupancy();
     let waits = if fleet.adoption().is_some() {
-        "nothing is terminated while the fleet is in adopt mode"
+        "nothing is terminated while the fleet is in adopt mode after a snapshot restore"
     } else if pool.paused {
-        "an operator paused it"
+        "an operator paused the pool"
     } else if left == 0 {
         "the removal is about to complete"
     } else {
-        "they are drained and terminated first"
+        "the machines must be drained and terminated first"
     };
-    format!("it is being removed, {left} machines are left: {waits}")
+    format!("the pool is being removed, {left} machines are left: {waits}")
 }
 
 fn target(pool: &Pool, now: LogTime) -> String {
@@ -144,7 +148,8 @@ fn gates(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
         findings.push(finding("removal", text));
     }
     if pool.paused {
-        findings.push(finding("paused", "`navarch pool resume` resumes the pool"));
+        let text = format!("`navarch pool resume {}` resumes the pool", spec.name);
+        findings.push(finding("paused", text));
     }
     if let Some(until) = pool.hold_until.filter(|until| *until > now) {
         let text = format!(
@@ -168,7 +173,10 @@ fn cooldowns(cooldown: Cooldown, now: LogTime) -> Vec<Finding> {
     let to_finding = |(way, until): (&str, Option<LogTime>)| {
         let until = until.filter(|until| *until > now)?;
         let at = until.to_timestamp();
-        let text = format!("no {way} by load before {at} ({})", when(until, now));
+        let text = format!(
+            "the autoscaler's cooldown blocks load-based {way} until {at} ({})",
+            when(until, now)
+        );
         Some(finding("cooldown", text))
     };
     ways.into_iter().filter_map(to_finding).collect()
@@ -184,7 +192,7 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
     );
     if counts.being_replaced > 0 {
         text += &format!(
-            "; {} being replaced, each counted as one with its replacement",
+            "; {} being replaced (an instance and its replacement count as one)",
             counts.being_replaced
         );
     }
@@ -192,8 +200,8 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
     let occupancy = counts.occupancy();
     let more = if occupancy >= spec.max_nodes { ", the pool's maximum" } else { "" };
     let text = format!(
-        "{occupancy} machines are not confirmed terminated{more} ({} terminating, {} failed with \
-         a machine)",
+        "{occupancy} machines count toward max_nodes{more} (including {} terminating, and {} \
+         failed but not yet terminated)",
         counts.terminating, counts.failed_with_machine
     );
     findings.push(finding("occupancy", text));
@@ -243,11 +251,11 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
         let next = if *until > now {
             format!("the next launch is {}", when(*until, now))
         } else {
-            "trying a single instance now".to_owned()
+            "launching a single trial instance now".to_owned()
         };
         let text = format!(
-            "{machines} never became ready ({place}); {next}; the last, {last}: {reason}; \
-             {hint}; `navarch pool retry {}` retries immediately",
+            "{machines} never became ready ({place}); {next}. The most recent failure was \
+             {last}: {reason}; {hint}. To retry immediately, run `navarch pool retry {}`",
             pool.name
         );
         finding("purchases", text)
@@ -302,16 +310,16 @@ fn autoscaler(pool: &Pool, autoscalers: &Autoscalers) -> Option<Finding> {
             format!("{here} (custom); the last decision was made by the configured strategy")
         }
         (here, Some(Some(last))) => format!(
-            "{last} made the last decision, on the leader at that time; this replica has {} for \
-             the pool, so it cannot reproduce the decision",
+            "autoscaler {last} made the last decision on the replica that was then the leader; \
+             this replica has {} for the pool, so it cannot reproduce the decision",
             here.unwrap_or("no custom autoscaler")
         ),
     };
     Some(finding("autoscaler", text))
 }
 
-/// Returns whether the autoscaler repeats its last decision from the same inputs. Returns `None` if
-/// no inputs were recorded or this replica lacks that custom autoscaler.
+/// Returns whether running the autoscaler again on the recorded inputs reproduces its last
+/// decision. Returns `None` if no inputs were recorded or this replica lacks the custom autoscaler.
 fn reproduced(spec: &PoolSpec, last: &LastDecision, autoscalers: &Autoscalers) -> Option<bool> {
     let inputs = last.inputs.as_ref()?;
     let (view, gates) = from_inputs(inputs);

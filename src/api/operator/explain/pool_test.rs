@@ -69,7 +69,7 @@ fn scale(target: u32) -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_lists_each_reason_that_blocks_scaling() {
+async fn pool_explanation_lists_each_reason_that_blocks_scaling() {
     let pool = || "a".to_owned();
     let steps: [(&str, Vec<Kind>, &str); 7] = [
         (
@@ -80,7 +80,7 @@ async fn explanation_lists_each_reason_that_blocks_scaling() {
         (
             "in cooldown",
             vec![decision("cooldown", "cooling down until 1970-01-01T00:01:00Z (busy)", true)],
-            "cooldown: no scaling by load before",
+            "cooldown: the autoscaler's cooldown blocks load-based scaling until",
         ),
         (
             "out of capacity",
@@ -98,7 +98,7 @@ async fn explanation_lists_each_reason_that_blocks_scaling() {
         (
             "at its maximum",
             ["i1", "i2", "i3"].map(launch).to_vec(),
-            "occupancy: 3 machines are not confirmed terminated, the pool's maximum",
+            "occupancy: 3 machines count toward max_nodes, the pool's maximum",
         ),
         (
             "stopped by the breaker",
@@ -112,7 +112,7 @@ async fn explanation_lists_each_reason_that_blocks_scaling() {
         (
             "paused",
             vec![Kind::PausePool(PausePool { pool: pool(), paused: true, ..Default::default() })],
-            "paused: `navarch pool resume`",
+            "paused: `navarch pool resume a`",
         ),
     ];
     for (what, kinds, expected) in steps {
@@ -129,7 +129,7 @@ async fn explanation_lists_each_reason_that_blocks_scaling() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_shows_open_breaker_with_its_reason() {
+async fn pool_explanation_shows_an_open_circuit_breaker_and_why_it_opened() {
     let store = fleet();
     accept(
         &store,
@@ -144,7 +144,7 @@ async fn explanation_shows_open_breaker_with_its_reason() {
     let now = LogTime::from_ms(store.log_time_ms());
     let explained = explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap();
     let reported = explained.findings.iter().find(|one| one.topic == "breaker").unwrap();
-    let expected = "replacements and marking nodes as lost are stopped by the breaker of pool a, 0 s ago: 6 \
+    let expected = "node replacement and lost-node detection are stopped by the circuit breaker of pool a, 0 s ago: 6 \
          of 9";
     assert_eq!(reported.text, expected);
 }
@@ -171,30 +171,38 @@ async fn explanation_shows_what_a_pool_removal_waits_for() {
     };
     let summary = || explained().summary;
     assert!(explained().findings.iter().any(|one| one.topic == "removal"));
-    let left = "size 1, target 0 (within 0 to 3): it is being removed, 1 machines are left: ";
-    assert_eq!(summary(), format!("{left}they are drained and terminated first"));
+    let left = "size 1, target 0 (within 0 to 3): the pool is being removed, 1 machines are left: ";
+    assert_eq!(summary(), format!("{left}the machines must be drained and terminated first"));
     let pool = "a".to_owned();
     accept(&store, Kind::PausePool(PausePool { pool, paused: true, ..Default::default() }));
-    assert_eq!(summary(), format!("{left}an operator paused it"));
+    assert_eq!(summary(), format!("{left}an operator paused the pool"));
 }
 
 #[test]
-fn explanation_shows_the_end_of_each_active_cooldown() {
+fn pool_explanation_shows_when_each_active_scaling_cooldown_ends() {
     let (now, at) = (LogTime::from_ms(1_000_000), |ms| LogTime::optional(ms));
     for (up, down, expected) in [
-        (1_060_000, 1_060_000, vec!["no scaling by load before 1970-01-01T00:17:40Z (in 60 s)"]),
+        (
+            1_060_000,
+            1_060_000,
+            vec![
+                "the autoscaler's cooldown blocks load-based scaling until 1970-01-01T00:17:40Z (in 60 s)",
+            ],
+        ),
         (
             1_001_000,
             1_060_000,
             vec![
-                "no scaling up by load before 1970-01-01T00:16:41Z (in 1 s)",
-                "no scaling down by load before 1970-01-01T00:17:40Z (in 60 s)",
+                "the autoscaler's cooldown blocks load-based scaling up until 1970-01-01T00:16:41Z (in 1 s)",
+                "the autoscaler's cooldown blocks load-based scaling down until 1970-01-01T00:17:40Z (in 60 s)",
             ],
         ),
         (
             1_000_000,
             1_001_000,
-            vec!["no scaling down by load before 1970-01-01T00:16:41Z (in 1 s)"],
+            vec![
+                "the autoscaler's cooldown blocks load-based scaling down until 1970-01-01T00:16:41Z (in 1 s)",
+            ],
         ),
         (0, 0, Vec::new()),
     ] {
@@ -205,7 +213,7 @@ fn explanation_shows_the_end_of_each_active_cooldown() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn last_scaling_decision_is_reproduced_from_its_inputs() {
+async fn pool_explanation_recomputes_the_last_scaling_decision_from_its_recorded_inputs() {
     for (cause, expected) in [("steady", true), ("demand", false)] {
         let store = fleet();
         accept(&store, decision(cause, "because", false));
@@ -220,7 +228,7 @@ async fn last_scaling_decision_is_reproduced_from_its_inputs() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn custom_autoscaler_decision_is_reproduced_only_if_replica_has_it() {
+async fn pool_explanation_recomputes_a_custom_autoscaler_decision_only_if_it_is_registered() {
     use std::{collections::BTreeMap, sync::Arc};
 
     use navarch_scaling::{Autoscaler, Decision, Needs, PoolView};

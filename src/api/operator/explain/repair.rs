@@ -54,26 +54,26 @@ pub(in crate::operator) fn next(fleet: &FleetState, node: &Node) -> Option<Strin
     Some(match repair.step {
         RepairStep::Due if node.health.is_repair_requested() => match repair.action {
             RepairAction::Replace => {
-                "a replacement is launched; once it is running, this instance is drained and \
-                 terminated"
+                "a replacement will be launched; once it is running, this instance will be \
+                 drained and terminated"
                     .to_owned()
             }
             RepairAction::ResetGpu | RepairAction::Reboot | RepairAction::RepairHost => {
-                format!("{name}, once the node is drained")
+                format!("{name} will start once the node is drained")
             }
         },
         RepairStep::Due if repair.action == RepairAction::Replace => {
-            "the instance is replaced as soon as the disruption budget, cost budget and breakers \
-             allow it"
+            "the instance is replaced as soon as the disruption budget, cost budget and circuit \
+             breakers allow"
                 .to_owned()
         }
         RepairStep::Due => {
             format!(
-                "{name}: the node is drained first, as soon as the disruption budget and \
-                 breakers allow it"
+                "{name}: the node is drained first, as soon as the disruption budget and circuit \
+                 breakers allow"
             )
         }
-        RepairStep::Draining => format!("{name}, once the node is drained"),
+        RepairStep::Draining => format!("{name} will start once the node is drained"),
         RepairStep::Ready | RepairStep::Running if repair.action == RepairAction::RepairHost => {
             "the provider is repairing the host; the node returns to service after its next boot"
                 .to_owned()

@@ -8,7 +8,7 @@ use crate::{
     output::{Cell, Column, Format, Printer, render},
 };
 
-/// The measured time of each controller pass.
+/// The measured time of each pass (one reconciliation run) of each controller.
 #[derive(Default)]
 pub(super) struct Costs {
     by_controller: BTreeMap<&'static str, Vec<Cost>>,
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn combined_cost_is_median_of_round_totals() {
+    fn controller_benchmark_total_is_the_median_of_per_round_cpu_time_sums() {
         let mut costs = Costs::default();
         for (first, second) in [(1, 30), (2, 10), (9, 20)] {
             let both = |ms| (Duration::from_millis(ms), Duration::from_millis(ms));

@@ -5,8 +5,8 @@ use navarch_provider::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination, labels,
 };
 
-/// A provider that only supports listing machines. Each listing is prepared before the pass that
-/// uses it, so that the provider's cost is not measured.
+/// A provider that only supports listing machines. Each listing is prepared before the controller
+/// runs, so that the provider's time is not measured.
 pub(super) struct ListedCloud {
     machines: Vec<Machine>,
     next: Mutex<Vec<Machine>>,

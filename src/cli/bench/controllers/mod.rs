@@ -21,7 +21,7 @@ use clap::Args;
 use self::fleet::BenchFleet;
 use crate::{failure::Failure, invocation::Invocation, output::message};
 
-/// Number of unmeasured warm-up passes, in which the controllers record their initial decisions.
+/// Number of unmeasured warm-up runs of each controller, in which it records its initial decisions.
 const WARM_UP: usize = 3;
 
 /// `navarch bench controllers`

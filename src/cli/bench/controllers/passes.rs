@@ -7,13 +7,13 @@ use rustix::time::{ClockId, clock_gettime};
 use super::{costs::Costs, fleet::BenchFleet};
 use crate::failure::Failure;
 
-/// Simulated time between passes. It exceeds every controller's period and the node timeout, so
-/// that each pass does its full work.
+/// Simulated time between two runs of a controller. It exceeds every controller's period and the
+/// node timeout, so that each run does its full work.
 const PASS_INTERVAL: Duration = Duration::from_secs(121);
 
 impl BenchFleet {
-    /// Runs `passes` timed passes of each controller. Every node sends a heartbeat before each
-    /// pass.
+    /// Runs each controller `passes` times and measures each run. Every node sends a heartbeat
+    /// before each run.
     pub(super) async fn passes(&mut self, passes: usize, clock: &Clock) -> Result<Costs, Failure> {
         let mut costs = Costs::default();
         for _ in 0..passes {
@@ -26,12 +26,14 @@ impl BenchFleet {
                 let leader = self.leader.of(name);
                 let (wall, processor) = (clock.now(), processor_time());
                 let report = controller.reconcile(&leader).now_or_never();
-                // Computing the time of the next pass counts toward the cost of a pass.
+                // Computing when the controller should run next counts toward its measured time.
                 let _ = controller.period(&fleet, leader.now_ms());
                 let processor = processor_time().saturating_sub(processor);
                 costs.add(name, clock.now().since(wall), processor);
                 let report = report.ok_or_else(|| {
-                    Failure::refused(format!("{name} did not complete its pass synchronously"))
+                    Failure::refused(format!(
+                        "controller {name} did not complete its reconciliation pass synchronously"
+                    ))
                 })?;
                 if report.failed > 0 {
                     return Err(Failure::refused(format!("{name}: {}", report.last_error)));

@@ -4,7 +4,7 @@ use navarch_proto::api::{HealthEvent, HealthEventType};
 
 /// A family of policy conditions that are designed to be slow to evaluate.
 pub(super) struct Attack {
-    /// The released value of the JSON field `policy`. Programs may match on it.
+    /// The value of the JSON field `policy`. It must not change, because scripts may match on it.
     pub(super) name: &'static str,
     /// Builds a condition that repeats the expensive operation the given number of times.
     condition: fn(usize) -> String,

@@ -43,7 +43,10 @@ impl PolicyArguments {
         let (policy, name) = self.policy.load()?;
         let clock = invocation.clock.clone();
         let events: Vec<_> = samples::all().into_iter().map(|(_, event)| event).collect();
-        message(&format!("{name} on {} events of every kind", events.len()));
+        message(&format!(
+            "benchmarking {name} on {} sample events that cover every event type",
+            events.len()
+        ));
         let mut timings = vec![Timing::of(
             &name,
             &policy,
@@ -59,7 +62,10 @@ impl PolicyArguments {
         let history = hostile::full_history();
         for attack in hostile::ATTACKS {
             let Some(policy) = attack.costliest() else {
-                message(&format!("{}: rejected at every size", attack.name));
+                message(&format!(
+                    "skipping case `{}`: its policy fails validation at every size",
+                    attack.name
+                ));
                 continue;
             };
             message(&format!("{}: {} rules", attack.name, policy.rule_names().count()));

@@ -7,7 +7,7 @@ use tokio::process::Command;
 use crate::toy::{Server, Setup, TokenAuthorizer};
 
 #[tokio::test]
-async fn third_party_clients_get_consistent_results() {
+async fn grpcio_and_buf_clients_get_consistent_results() {
     let python = navarch_testing::workspace_path("target/peers/bin/python");
     if !python.exists() {
         navarch_testing::skip("grpcio and buf are missing; run tests/peers/install.sh");

@@ -65,7 +65,8 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
             pool("drained", 1, 2),
             pool("dumb", 0, 3),
             elastic,
-            // This pool has no room, so the machine is drained before its replacement is launched.
+            // This pool is at its maximum size, so the machine is drained before its replacement is
+            // launched.
             pool("ill", 2, 2),
             pool("silent", 3, 4),
             no_capacity,
@@ -75,7 +76,7 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
 }
 
 #[test]
-fn all_deadlines_are_met_to_the_second_over_a_simulated_day() {
+fn controllers_meet_every_deadline_to_the_second_over_a_simulated_day() {
     // The runtime has no timer or I/O driver, which proves that the controllers use only the fake
     // clock.
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -171,7 +172,8 @@ impl Deadlines {
     /// Advances about two hours and checks the event log. `opened_ms` is when a new session opened,
     /// if there was a failover.
     async fn check(&self, scene: &Scene, opened_ms: Option<u64>) {
-        // The first scale-up happens when the hold ends, and the load drops before a third can.
+        // The first scale-up happens when the pool's 30-minute scaling hold expires. The load drops
+        // before a third scale-up can happen.
         scene.sleep(36 * MINUTE).await;
         scene.behavior.load.lock().unwrap().insert("elastic".to_owned(), 5.0);
         scene.sleep(80 * MINUTE).await;
@@ -261,8 +263,8 @@ impl Deadlines {
         let interval_ms = 30_000;
         let hold_over_ms = self.start_ms + 30 * MINUTE * 1_000;
         assert!((hold_over_ms..hold_over_ms + interval_ms).contains(&decided[0]), "{decided:?}");
-        // There are two steps up and two down. The second step down waits until the first machine
-        // has drained and terminated.
+        // The pool scales up twice and down twice. The second scale-down waits until the first
+        // machine has drained and terminated.
         assert_eq!(decided.len(), 4);
         for (pair, apart_ms) in decided.windows(2).zip([300_000, 300_000, HOUR * 1_000]) {
             let apart = pair[1] - pair[0];

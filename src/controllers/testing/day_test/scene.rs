@@ -163,7 +163,7 @@ impl Scene {
         leading(&self.replicas).unwrap().store.log_time_ms()
     }
 
-    /// Returns the log times of the events of `kind` whose subject matches, oldest first.
+    /// Returns the timestamps of the events of `kind` whose subject matches, oldest first.
     pub(super) fn times(&self, kind: &str, subject: impl Fn(&str) -> bool) -> Vec<u64> {
         let fleet = self.fleet();
         let events = fleet.events_since(0, usize::MAX);
@@ -171,7 +171,7 @@ impl Scene {
         these.map(|event| time_ms(event)).collect()
     }
 
-    /// Returns the log times at which the autoscaler changed a pool's target, oldest first.
+    /// Returns the times at which the autoscaler changed a pool's target, oldest first.
     pub(super) fn moves(&self, pool: &str) -> Vec<u64> {
         let fleet = self.fleet();
         let subject = format!("pool/{pool}");
@@ -191,7 +191,7 @@ impl Scene {
         nodes.filter_map(|one| one.node_id.as_ref().map(ToString::to_string)).collect()
     }
 
-    /// Returns the last error of each of the current leader's controllers whose latest pass failed.
+    /// Returns the last error of each of the current leader's controllers whose latest run failed.
     pub(super) fn complaints(&self) -> Vec<String> {
         let reports = leading(&self.replicas).unwrap().reports.all();
         let failed = reports.into_iter().filter(|report| report.failed > 0);

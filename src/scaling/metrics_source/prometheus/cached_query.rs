@@ -20,9 +20,9 @@ pub(super) struct CachedQuery {
 /// A query result with the time of its request.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Outcome {
-    /// The log time of the request, in milliseconds since the Unix epoch.
+    /// The time of the request on the replicated clock, in milliseconds since the Unix epoch.
     pub(super) requested_ms: u64,
-    /// The number, or the reason why there is none.
+    /// The numeric query result, or the reason why the query has no result.
     pub(super) answer: Result<f64, String>,
 }
 
@@ -66,8 +66,8 @@ impl CachedQuery {
         *self.spec == *spec && *self.query == *query
     }
 
-    /// Returns whether a new request is due: none is in flight, and 90% of the interval has passed,
-    /// which allows for jitter between passes.
+    /// Returns whether a new request is due: no request is in flight, and 90% of the query interval
+    /// has passed. The margin allows for jitter between runs of the autoscaler.
     pub(super) fn is_due(&self, now_ms: u64, interval_ms: u64) -> bool {
         let in_flight = self.answer.borrow().is_none() && self.answer.has_changed().is_ok();
         let min_gap_ms = interval_ms - interval_ms / 10;

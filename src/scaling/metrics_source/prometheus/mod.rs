@@ -33,10 +33,11 @@ use super::{
 };
 use crate::Sample;
 
-/// How long a pass waits for a response before it uses the previous result. The query keeps
-/// running.
+/// How long the autoscaler waits for a Prometheus response before it uses the previous result. The
+/// query keeps running.
 const RESPONSE_WAIT: Duration = Duration::from_secs(1);
-/// The maximum number of cached server clients. Any excess belongs to outdated configurations.
+/// The maximum number of cached Prometheus clients, one per pool. Any clients beyond this number
+/// belong to outdated configurations.
 const MAX_SERVERS: usize = MAX_POOLS;
 
 /// A metrics source that runs each pool's queries against a Prometheus server. Any result other
@@ -159,13 +160,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 fn latest_value(cached: Option<&CachedQuery>, fleet: &FleetState, now_ms: u64) -> MetricValue<f64> {
     let Some(cached) = cached else { return MetricValue::NotTold };
     match cached.latest() {
-        None => MetricValue::missing("no response yet"),
+        None => MetricValue::missing("no response from Prometheus yet"),
         Some(Outcome { requested_ms, answer }) => {
             let stale_ms = 3 * fleet.settings().autoscale_interval_ms;
             match answer {
                 Err(reason) => MetricValue::Missing(reason),
                 Ok(_) if requested_ms.saturating_add(stale_ms) < now_ms => {
-                    MetricValue::missing("no recent response")
+                    MetricValue::missing("Prometheus has not responded recently")
                 }
                 Ok(number) => MetricValue::known(number, requested_ms),
             }
@@ -204,7 +205,7 @@ impl MetricsSource for Prometheus {
             enabled.then(|| self.refresh(request, spec, metric))
         });
         let answers = join_all(queries.iter().flatten().map(CachedQuery::answered));
-        // A late response is used by the next pass.
+        // A response that arrives after the timeout is used by the next run of the autoscaler.
         let _ = self.clock.timeout(RESPONSE_WAIT, answers).await;
         let [utilization, pending_jobs, queue_depth] =
             queries.each_ref().map(|cached| latest_value(cached.as_ref(), fleet, now_ms));

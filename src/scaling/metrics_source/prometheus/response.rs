@@ -142,7 +142,7 @@ mod tests {
 
     /// An empty or invalid response must not count as zero, which would scale down a busy pool.
     #[test]
-    fn only_a_complete_response_with_one_finite_number_is_accepted() {
+    fn prometheus_response_is_accepted_only_if_complete_and_containing_one_finite_number() {
         let twice = r#"{"metric":{"a":"1"},"value":[1,"2"]},{"metric":{"a":"2"},"value":[1,"3"]}"#;
         let with = |kind: &str, result: &str| {
             format!(r#"{{"status":"success","data":{{"resultType":"{kind}","result":{result}}}}}"#)

@@ -37,7 +37,7 @@ async fn invalid_prometheus_responses_yield_no_data_with_a_reason() {
 }
 
 #[tokio::test]
-async fn unreachable_server_yields_a_reason_that_omits_the_query() {
+async fn unreachable_prometheus_error_omits_the_query_text() {
     let port = MockServer::start("").await.port;
     let message =
         reason(Fixture::new(&format!("http://127.0.0.1:{port}")).queue_depth(START_MS).await);
@@ -107,16 +107,16 @@ async fn prometheus_query_runs_once_per_interval_unless_it_changes() {
 }
 
 #[tokio::test]
-async fn hanging_server_delays_a_pass_briefly_and_gets_one_request_at_a_time() {
+async fn hanging_prometheus_delays_autoscaler_briefly_and_gets_one_request_at_a_time() {
     let server = MockServer::start("").await;
     let mut fixture = Fixture::new(&server.url());
     fixture.spec().timeout_ms = 3_000;
     let clock = Clock::system();
     let begun = clock.now();
-    assert_eq!(reason(fixture.queue_depth(START_MS).await), "no response yet");
+    assert_eq!(reason(fixture.queue_depth(START_MS).await), "no response from Prometheus yet");
     assert!(clock.now().since(begun) < Duration::from_millis(2_500));
     let later = START_MS + 10 * INTERVAL_MS;
-    assert_eq!(reason(fixture.queue_depth(later).await), "no response yet");
+    assert_eq!(reason(fixture.queue_depth(later).await), "no response from Prometheus yet");
     assert_eq!(server.requests().len(), 1, "only one request may be in flight");
     // The first request times out after three seconds, by the third poll at the latest, and a new
     // one starts.

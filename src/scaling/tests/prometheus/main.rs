@@ -25,7 +25,7 @@ use tokio::{
     net::TcpListener,
 };
 
-/// The log time of the first query, and the default autoscale interval.
+/// The time of the first query on the replicated clock, and the default autoscale interval.
 const START_MS: u64 = 1_700_000_000_000;
 const INTERVAL_MS: u64 = 30_000;
 

@@ -22,7 +22,7 @@ broken NaN
 ";
 
 #[tokio::test]
-async fn real_prometheus_results_yield_values_or_reasons() {
+async fn queries_to_real_prometheus_yield_a_value_or_a_reason_for_missing_data() {
     let Some(program) = process::program() else {
         return navarch_testing::skip("prometheus is not installed; run tests/peers/install.sh");
     };
@@ -43,8 +43,8 @@ async fn real_prometheus_results_yield_values_or_reasons() {
             break values;
         }
         assert!(clock.now() < deadline, "{values:?}");
-        // Queries fail immediately until the server listens, and each retry needs log time to
-        // advance one interval.
+        // Queries fail immediately until the server listens. A query is retried only after the
+        // replicated clock has advanced by one query interval.
         clock.sleep(Duration::from_millis(100)).await;
         now_ms += INTERVAL_MS;
     };

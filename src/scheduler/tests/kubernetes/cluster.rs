@@ -196,7 +196,8 @@ fn start_api_server(program: &Path, folder: &Path, port: u16, store: &str) -> Pr
         &format!("--service-account-key-file={key}"),
         &format!("--service-account-signing-key-file={key}"),
         "--service-cluster-ip-range=10.214.0.0/24",
-        // These plugins depend on controllers that create service accounts and remove node taints.
+        // These admission plugins are disabled because they depend on controllers that create
+        // service accounts and remove node taints.
         "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
     ];
     start(program, folder, &arguments)

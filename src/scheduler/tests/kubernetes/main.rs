@@ -19,7 +19,7 @@ const PODS: &str = "/api/v1/namespaces/default/pods";
 const BUDGETS: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";
 
 #[tokio::test]
-async fn client_works_against_real_api_server_with_shipped_rbac_rules() {
+async fn kubernetes_client_works_against_a_real_api_server_with_the_bundled_rbac_rules() {
     let binaries = match Binaries::find() {
         Ok(binaries) => binaries,
         Err(why) => {
@@ -218,7 +218,7 @@ async fn evictions_respect_budgets(cluster: &Cluster, scheduler: &Kubernetes) {
     assert_eq!(ending.map(|work| work.id.as_str()).collect::<Vec<_>>(), ["Pod default/serving"]);
 
     let why = scheduler.evict("busy", Eviction::Everything).await.unwrap_err().to_string();
-    assert_eq!(why, "still terminating: Pod default/kept");
+    assert_eq!(why, "these Pods are still terminating: Pod default/kept");
     let snapshot = scheduler.snapshot().await.unwrap();
     let work_left = &node(&snapshot, "busy").work;
     assert!(work_left.len() == 5 && work_left.iter().all(|work| work.ends_by_ms.is_some()));
@@ -232,16 +232,17 @@ async fn evictions_respect_budgets(cluster: &Cluster, scheduler: &Kubernetes) {
     cluster.admin_request("GET", &format!("{PODS}/daemon"), Value::Null).await;
 }
 
-/// Checks that eviction does not succeed while a small Pod is still terminating.
+/// Checks that eviction does not succeed while a reschedulable Pod without GPUs is still
+/// terminating.
 async fn eviction_waits_for_small_pods(cluster: &Cluster, scheduler: &Kubernetes) {
     run_pod(cluster, "busy", pod("small", "ReplicaSet", 0)).await;
     assert!(work(scheduler, "busy").await.is_empty());
     for _ in 0..2 {
         let why = scheduler.evict("busy", Eviction::Graceful).await.unwrap_err().to_string();
-        assert_eq!(why, "still terminating: Pod default/small");
+        assert_eq!(why, "these Pods are still terminating: Pod default/small");
         assert_eq!(work(scheduler, "busy").await, ["Pod default/small"]);
     }
-    // The Pod also counts as work on a node that only an operator has cordoned.
+    // The terminating Pod also keeps the node busy if only an operator has cordoned the node.
     scheduler.release("busy").await.unwrap();
     let cordon = |is: bool| json!({ "spec": { "unschedulable": is } });
     cluster.admin_request("PATCH", "/api/v1/nodes/busy", cordon(true)).await;
@@ -261,7 +262,7 @@ async fn terminating_namespace_is_not_an_error(cluster: &Cluster, scheduler: &Ku
     cluster.admin_request("POST", &format!("{namespaces}/old/pods"), pod).await;
     cluster.admin_request("DELETE", &format!("{namespaces}/old"), Value::Null).await;
     let why = scheduler.evict("busy", Eviction::Graceful).await.unwrap_err().to_string();
-    assert_eq!(why, "still terminating: Pod old/last");
+    assert_eq!(why, "these Pods are still terminating: Pod old/last");
     let path = format!("{namespaces}/old/pods/last?gracePeriodSeconds=0");
     cluster.admin_request("DELETE", &path, Value::Null).await;
 }
@@ -291,7 +292,7 @@ async fn listings_have_several_pages(cluster: &Cluster, scheduler: &Kubernetes) 
         add_node(cluster, &format!("n{number}")).await;
     }
     let snapshot = scheduler.snapshot().await.unwrap();
-    // This is one node more than the page size.
+    // The cluster has 251 nodes, one more than fits in a page of a list response.
     assert_eq!(snapshot.nodes.len(), 251);
 }
 
@@ -303,5 +304,8 @@ async fn auth_errors_include_remedy(cluster: &Cluster) {
     let scheduler = cluster.scheduler(&cluster.token().await);
     cluster.revoke_permissions().await;
     let refused = scheduler.snapshot().await.unwrap_err();
-    assert!(has_remedy(&refused, "apply deploy/kubernetes/scheduler.yaml"), "{refused}");
+    assert!(
+        has_remedy(&refused, "deploy/kubernetes/scheduler.yaml and apply that file"),
+        "{refused}"
+    );
 }
