@@ -9,11 +9,12 @@ use std::{
 
 use prost::Message as _;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "navarch/control_plane.proto",
     "navarch/operator.proto",
     "navarch/replica.proto",
     "navarch/fleet/v1/spec.proto",
+    "navarch/fleet/v1/lifecycle.proto",
     "navarch/fleet/v1/proposal.proto",
     "navarch/fleet/v1/outcome.proto",
     "navarch/fleet/v1/snapshot.proto",
