@@ -78,6 +78,7 @@ const BASE: [&str; 3] = ["fleet", "host", "proto"];
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("cluster", &["host", "proto"]),
     ("fleet", &["proto"]),
+    ("fleet-tests", &[]),
     ("fuzz", &["host"]),
     ("host", &[]),
     ("outbound", &["host"]),

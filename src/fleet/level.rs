@@ -22,7 +22,7 @@ pub const HIGHEST_LEVEL: u32 = 2;
 ///
 /// An older replica would stop at an unknown kind and silently drop an unknown field. The match is
 /// exhaustive, so every new kind needs a decision. New fields of existing kinds must be added here
-/// too, which `fleet_test/level_fields.rs` checks.
+/// too, which `tests/fleet/level_fields.rs` checks.
 #[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {

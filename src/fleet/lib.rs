@@ -24,6 +24,7 @@
 //! | `journal` | the event log |
 //! | `event` | [`EventKind`], the kinds of fleet event |
 //! | `level` | [`required_level`], each proposal's feature level |
+//! | `inspection` | checks of private state, for the tests in `tests/fleet` |
 //! | `wording/` | stored texts that differ between feature levels |
 //! | `outcome` | [`Applied`], [`ApplyFault`] |
 //! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
@@ -39,6 +40,7 @@ mod gpu_driver;
 mod host_repairs;
 mod idempotency_table;
 mod ids;
+mod inspection;
 mod journal;
 mod launches;
 mod level;
@@ -60,9 +62,6 @@ mod tokens;
 mod view;
 mod wire;
 mod wording;
-
-#[cfg(test)]
-mod fleet_test;
 
 pub use audit::is_audited;
 pub use codec::{ENVELOPE_FORMAT, SNAPSHOT_FORMAT, SnapshotError};

@@ -227,7 +227,6 @@ impl NodeTable {
     }
 
     /// Returns whether every index matches a full scan.
-    #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self { next_number: self.next_number, ..Self::default() };
         for node in self.iter() {

@@ -1,5 +1,5 @@
-//! Compatibility tests against each release's log and event kinds, which `examples/record_log.rs`
-//! recorded in `tests/released`.
+//! Compatibility tests against each release's log and event kinds, which
+//! `tests/fleet/examples/record_log.rs` recorded in `tests/released`.
 
 #![allow(
     clippy::unwrap_used,
