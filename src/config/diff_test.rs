@@ -108,3 +108,17 @@ fn diff_from_empty_spec_lists_added_pools_and_settings() {
     assert!(lines.contains(&"pools.training: added".to_owned()), "{lines:#?}");
     assert!(lines.contains(&"server.heartbeat_interval: unset -> 30s".to_owned()), "{lines:#?}");
 }
+
+#[test]
+fn interruption_maintenance_and_standalone_keys_are_unset_unless_the_file_has_them() {
+    let with_keys =
+        "server: {interruption_lead: 24h, maintenance_limit: 72h, standalone_repair: [reboot]}";
+    assert_eq!(
+        diff(&fleet("server: {}"), &fleet(with_keys)),
+        [
+            "server.interruption_lead: unset -> 24h",
+            "server.maintenance_limit: unset -> 72h",
+            "server.standalone_repair: unset -> [reboot]",
+        ]
+    );
+}
