@@ -261,7 +261,7 @@ mod tests {
                     providers: {rack: {type: http, url: 'https://racks.example', token_env: RACK}}";
         let warnings = parse_whole(text, "f.yaml").unwrap().0.warnings;
         assert!(
-            warnings.iter().any(|one| one.contains("RACK go to https://racks")),
+            warnings.iter().any(|one| one.contains("RACK to be sent to https://racks")),
             "{warnings:?}"
         );
     }
