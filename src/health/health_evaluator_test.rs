@@ -29,6 +29,7 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
         node_id: "n1".to_owned(),
         results: results.iter().map(result).collect(),
         events: vec![xid; events],
+        notices: None,
     }
 }
 

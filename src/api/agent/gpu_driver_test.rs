@@ -1,6 +1,6 @@
 use navarch_proto::{
     api::{GpuInfo, NodeMetadata},
-    fleet::{DrainNode, RecordVerdict, RegisterNode, proposal::Kind},
+    fleet::{DrainNode, RecordVerdict, RegisterNode, SetLevel, proposal::Kind},
 };
 use navarch_reports::driver_report::DriverDown;
 use navarch_store::{
@@ -98,4 +98,17 @@ async fn gpu_driver_recovery_does_not_clear_other_health_failures_or_an_operator
         other(&store);
         assert!(!recovers());
     }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn at_level_2_grace_period_and_recovery_are_left_to_the_state_machine() {
+    let group = TestGroup::new();
+    let (store, _) = group.leading(1);
+    register(&store, 8);
+    latch(&store, GPU_DRIVER_CHECK);
+    for level in store.view().fleet.level() + 1..=2 {
+        accept(&store, Kind::SetLevel(SetLevel { level }));
+    }
+    assert_eq!(evaluated(&store, false, 0)[0].0, HealthStatus::Unhealthy);
+    assert_eq!(recovery(&store.view().fleet, "n", &results(&DriverReport::Running)), None);
 }

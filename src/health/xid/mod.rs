@@ -121,6 +121,18 @@ pub(super) fn leaves_at(event: &HealthEvent) -> Option<Timestamp> {
     notice_at.map(|seconds| Timestamp { seconds: seconds.into(), nanos: 0 }).or(event.timestamp)
 }
 
+/// Returns whether the event is a cloud notice of a reboot, which the machine survives.
+pub(super) fn is_reboot_notice(event: &HealthEvent) -> bool {
+    event.metrics.contains_key("notice")
+        && event.metrics.get("notice_kind").is_some_and(|kind| kind == "reboot")
+}
+
+/// Returns the end of a cloud notice's maintenance window in Unix milliseconds, or 0 if it has none.
+pub(super) fn window_end_ms(event: &HealthEvent) -> u64 {
+    let until = event.metrics.get("notice").and(event.metrics.get("notice_until"));
+    until.and_then(|text| number(text)).map_or(0, |seconds| u64::from(seconds) * 1_000)
+}
+
 /// Parses a non-negative integer. Some agents format integers as floats.
 fn number(text: &str) -> Option<u32> {
     let value: f64 = text.parse().ok()?;
