@@ -199,6 +199,7 @@ mod tests {
             let metadata =
                 json!({ "name": "a", "annotations": { "navarch.dev/reason": "XID 79" } });
             let node = describe(json!({ "metadata": metadata, "spec": spec }));
+            assert!(!node.is_cordoned_automatically);
             (node.cordoned_by_us, node.cordoned_by_others)
         };
         let taint = |key: &str| json!([{ "key": key, "effect": "NoSchedule" }]);
