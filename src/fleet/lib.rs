@@ -10,8 +10,8 @@
 //! | `tokens` | API token queries |
 //! | `spending` | instance costs |
 //! | `breakers` | breaker queries and their API form |
-//! | `repairs` | progress of a node's repair |
-//! | `restarts` | progress of a provider's restart of a lost machine |
+//! | `lifecycle/` | conditions, holds, operations and the gate |
+//! | `repairs`, `restarts` | repair actions, and the progress of repairs below feature level 2 |
 //! | `forecast` | predicted effects of ending adopt mode |
 //! | `wire` | conversion of records to API messages |
 //! | `model/` | nodes, instances, pools, node commands, with their transition tables |
@@ -44,6 +44,7 @@ mod inspection;
 mod journal;
 mod launches;
 mod level;
+mod lifecycle;
 pub mod limits;
 mod model;
 mod outcome;
@@ -72,6 +73,11 @@ pub use ids::{
     Revision, SessionId,
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
+pub use lifecycle::{
+    Cause, Condition, ConditionClass, ConditionSource, Denial, DrainRequest, FinishedStep, Gate,
+    GateRule, LIFECYCLE_LEVEL, NEAR_MS, Operation, OperationId, OperationState, OperatorHold,
+    Permit, Step, StepResult,
+};
 #[allow(deprecated, reason = "the old names stay available")]
 pub use model::{Administrative, GivenUpGpu};
 pub use model::{

@@ -35,6 +35,9 @@ pub struct Pool {
     pub cooldown: Cooldown,
     /// The time until which the autoscaler must not change the target.
     pub hold_until: Option<LogTime>,
+    /// The time at which an operator scaled the pool down, until the surplus is gone. Not recorded
+    /// below level 2.
+    pub scaled_down_at: Option<LogTime>,
     /// The total number of launch requests, used as the round-robin counter.
     pub choices: u64,
     /// The times of the last hour's replacements of failed machines, oldest first.

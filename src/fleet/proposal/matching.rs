@@ -5,7 +5,8 @@ use std::sync::Arc;
 use navarch_proto::api::RegisterNodeRequest;
 
 use super::{
-    missing_gpus, quarantined_gpus, record_purchase, register_node::named_instance, shared, spares,
+    lifecycle, missing_gpus, quarantined_gpus, record_purchase, register_node::named_instance,
+    shared, spares,
 };
 use crate::{
     event::{Context, Event, EventKind, Subject},
@@ -181,6 +182,10 @@ fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &
     let Some(node) = state.nodes.get(node_id.as_str()).cloned() else { return };
     let pool = node.pool.as_ref().and_then(|pool| state.pool_spec(pool.as_str()));
     let name = pool.map(|pool| pool.preflight.clone()).unwrap_or_default();
+    if state.has_operations() && !name.is_empty() && node.operator_hold().is_none() {
+        state.nodes.update(node_id.as_str(), |record| record.awaits_preflight = true);
+        return lifecycle::settle(state, context, node_id.as_str());
+    }
     if state.level() == 0 || name.is_empty() || node.administrative != SchedulingState::Active {
         return;
     }
