@@ -1,7 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, Instance, InstanceState};
+use navarch_fleet::{EventKind, FleetState, Instance, InstanceState, LogTime};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
@@ -143,7 +143,11 @@ impl StaleInstances {
                 continue;
             }
             let id = &instance.id;
-            match self.in_use(fleet, instance, now_ms) {
+            let denial = fleet.gate(LogTime::from_ms(now_ms)).check_instance(instance, false).err();
+            match denial
+                .map(|denial| denial.reason)
+                .or_else(|| self.in_use(fleet, instance, now_ms))
+            {
                 Some(why) => report.fail(format!(
                     "instance {id} has no registered agent, but is not terminated: {why}"
                 )),

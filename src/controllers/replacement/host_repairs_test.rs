@@ -6,7 +6,7 @@ use navarch_proto::fleet::{
 use navarch_provider::{HostFault, ProviderError, Restart};
 
 use super::*;
-use crate::replacement::host_repairs::HostRepairs;
+use crate::operations::host_repairs::HostRepairs;
 
 async fn reserved() -> TestFleet {
     let world = able("").await;

@@ -8,7 +8,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::{replacement::restarter::Restarter, testing::Call};
+use crate::{operations::restarter::Restarter, testing::Call};
 
 #[path = "host_repairs_test.rs"]
 mod host_repairs;

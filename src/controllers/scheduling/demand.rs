@@ -58,7 +58,7 @@ fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) 
             && fleet.repair(node).is_none();
         if !seen.work.is_empty() {
             busy += 1;
-        } else if seen.cordoned_by_others.is_some() || is_by_hand(node) || stays_broken {
+        } else if seen.cordoned_by_others.is_some() || is_by_hand(fleet, node) || stays_broken {
             held += 1;
         }
     }

@@ -111,7 +111,7 @@ impl FleetState {
     }
 
     /// Returns whether an operation for `cause` may replace the node's current one now. It waits for
-    /// a running command, unless an interruption is near.
+    /// a running command, unless the machine is about to go anyway.
     pub fn may_take_over(&self, node: &Node, cause: Cause, now: LogTime) -> bool {
         let Some(operation) = node.operation() else { return true };
         let is_more_urgent = self.rank(node, cause, now) < self.rank(node, operation.cause, now);
@@ -120,10 +120,8 @@ impl FleetState {
             && match cause {
                 Cause::Interruption => true,
                 Cause::Unreachable => !self.expects_silence(operation, now),
-                // The machine is on its way out already.
-                Cause::ScaleDown => {
-                    !is_busy && (operation.goal != Step::Terminate || operation.drain.is_none())
-                }
+                // A surplus machine's repair need not finish, but its replacement is left to do so.
+                Cause::ScaleDown => operation.goal != Step::Terminate || operation.drain.is_none(),
                 _ => !is_busy,
             }
     }

@@ -1,25 +1,26 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{CommandState, EventKind, FleetState, Node, NodeCommand, SchedulingState};
+use navarch_fleet::{
+    CommandState, EventKind, FleetState, Node, NodeCommand, SchedulingState, Step,
+};
 use navarch_proto::{
     api::{CommandResult, HealthEventType},
-    fleet::{AcknowledgeCommand, MarkDelivered, proposal::Kind},
+    fleet::{MarkDelivered, proposal::Kind},
 };
-use navarch_provider::{
-    HostFault, ProviderError, Restart, RetryAdvice, observes, timestamp::millis,
-};
+use navarch_provider::{HostFault, ProviderError, Restart, timestamp::millis};
 use navarch_reports::driver_report::DRIVER_GRACE;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
+use super::provider_steps::{self, Setback, owner};
 use crate::{Providers, periods::IDLE_PERIOD};
 
-/// How long a host fault report is retried while the provider neither accepts nor refuses it: 30
-/// minutes.
+/// How long a host fault report is retried below feature level 2 while the provider neither accepts
+/// nor refuses it: 30 minutes.
 const REPORT_FOR_MS: u64 = 1_800_000;
 
 /// The controller that reports faulty hosts to their providers and completes each repair once the
-/// machine has rebooted. A report carries its command ID, so the next leader can safely resend it.
+/// machine has rebooted. A report carries an ID, so the next leader can safely resend it.
 pub(crate) struct HostRepairs {
     providers: Arc<Providers>,
 }
@@ -30,7 +31,7 @@ impl HostRepairs {
     }
 
     /// Sends a host fault report. Returns the proposal that records the response, or `None` if the
-    /// report must be retried.
+    /// report must wait.
     async fn report(
         &self,
         leader: &LeaderSession,
@@ -38,25 +39,31 @@ impl HostRepairs {
         command: &NodeCommand,
         report: &mut Report,
     ) -> Option<Kind> {
-        let why = match self.call_provider(leader, node, command).await {
+        let fleet = leader.view().fleet;
+        let instance = fleet.instance_of(node);
+        fleet.gate(fleet.log_time()).check_call(instance?, Step::RepairHost).ok()?;
+        let setback = match self.call_provider(leader, node, command).await {
             Ok(Restart::Begun) => {
                 let (node_id, command_ids) = (node.id.to_string(), vec![command.id.to_string()]);
                 return Some(Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
             }
             Ok(Restart::NotOffered) => {
-                "the node's provider does not support host repairs".to_owned()
+                Setback::Refused("the node's provider does not support host repairs".to_owned())
             }
-            Ok(Restart::NeverExisted) => "the node's provider has no such machine".to_owned(),
+            Ok(Restart::NeverExisted) => {
+                Setback::Refused("the node's provider has no such machine".to_owned())
+            }
             Err(error) => {
                 report.fail(format!("cannot request a host repair for node {}: {error}", node.id));
-                let has_time = leader.now_ms() < command.issued_at.plus_ms(REPORT_FOR_MS).as_ms();
-                if has_time && error.conclusion() != RetryAdvice::Final {
-                    return None;
-                }
-                error.to_string()
+                Setback::of(&error)
             }
         };
-        Some(finish(command, CommandResult::Failed, why))
+        let has_time = !fleet.has_operations()
+            && leader.now_ms() < command.issued_at.plus_ms(REPORT_FOR_MS).as_ms();
+        match setback {
+            Setback::CouldNotRun(_) if has_time => None,
+            setback => Some(provider_steps::record(&leader.view().fleet, command, setback)),
+        }
     }
 
     async fn call_provider(
@@ -69,33 +76,40 @@ impl HostRepairs {
         let Some(instance) = fleet.instance_of(node) else { return Ok(Restart::NeverExisted) };
         let Some(provider_ref) = &instance.provider_ref else { return Ok(Restart::NeverExisted) };
         let name = instance.provider.as_str();
-        if fleet.provider_spec(name).is_some_and(observes) {
-            return Err(ProviderError::Invalid(format!(
-                "provider {name} is in observe mode, so no host repair was requested"
-            )));
-        }
         let provider = self.providers.get(&fleet, name).map_err(ProviderError::Unreachable)?;
         let permitted = provider.acquire().await;
-        // The drain is rechecked because the repair stops the machine and an operator may have
-        // uncordoned the node.
-        let now = leader.view().fleet.node(node.id.as_str()).map(|node| node.administrative);
-        if !matches!(now, Some(SchedulingState::Draining(drain)) if drain.drained) {
+        // The repair stops the machine, and an operator may have uncordoned the node meanwhile.
+        if !is_wanted(&leader.view().fleet, command) {
             return Err(ProviderError::Invalid(format!("node {} is not drained", node.id)));
         }
+        let permit = provider_steps::permit(leader, instance, Step::RepairHost)?;
         leader.check_lease().map_err(|doubt| ProviderError::Unreachable(doubt.to_string()))?;
         let fault = fault(&fleet, node, command);
         leader.crash_point("repair-host", "before");
-        let answer = permitted.repair_host(provider_ref.as_str(), &fault, leader.session()).await;
+        let answer =
+            permitted.repair_host(permit, provider_ref.as_str(), &fault, leader.session()).await;
         leader.crash_point("repair-host", "after");
         provider.record_retry_after(answer)
     }
 }
 
+fn is_wanted(fleet: &FleetState, command: &NodeCommand) -> bool {
+    let state = fleet.node(command.node_id.as_str()).map(|node| node.administrative);
+    match fleet.has_operations() {
+        true => owner(fleet, command).is_some(),
+        false => matches!(state, Some(SchedulingState::Draining(drain)) if drain.drained),
+    }
+}
+
 fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
     let event = node.health.event.as_deref();
-    let reason = &node.health.reason;
+    let operation = owner(fleet, command);
+    let reason =
+        operation.filter(|_| !node.health.latched).map_or(&node.health.reason, |one| &one.reason);
     let mut fault = HostFault::default();
-    fault.id = command.id.to_string();
+    // Each attempt has a new command, but the provider must recognize it as the same request.
+    fault.id = operation
+        .map_or(command.id.to_string(), |one| format!("{}-{}", one.id, one.created_at.as_ms()));
     fault.description = match fleet.unrepaired_gpu(node) {
         Some(gpu) => {
             format!("the same GPU {gpu} failed again after this host was repaired: {reason}")
@@ -130,13 +144,7 @@ fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
 }
 
 fn finish(command: &NodeCommand, result: CommandResult, error: String) -> Kind {
-    Kind::AcknowledgeCommand(AcknowledgeCommand {
-        node_id: command.node_id.to_string(),
-        command_id: command.id.to_string(),
-        result: result.into(),
-        error,
-        ..AcknowledgeCommand::default()
-    })
+    Kind::AcknowledgeCommand(provider_steps::acknowledge(command, result, error))
 }
 
 #[async_trait]
