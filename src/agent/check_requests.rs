@@ -10,6 +10,8 @@ use tokio::sync::Notify;
 pub(super) struct CheckRequests {
     state: Mutex<State>,
     changed: Notify,
+    /// Locked while check results are being sent.
+    sending: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -33,9 +35,19 @@ impl CheckRequests {
         std::mem::take(&mut self.lock().is_requested)
     }
 
-    /// Delays check results until [`Self::polled_after`] is called for this repair.
-    pub(super) fn hold_for_repair(&self) {
+    /// Delays check results until [`Self::polled_after`] is called for this repair, and waits for
+    /// those that are being sent.
+    pub(super) async fn hold_for_repair(&self) {
         self.lock().repair += 1;
+        drop(self.sending.lock().await);
+    }
+
+    /// Sends check results, unless a repair after number `repair` has made them outdated.
+    pub(super) async fn send_unless_held(&self, repair: u64, send: impl Future) {
+        let _sending = self.sending.lock().await;
+        if self.repair() == repair {
+            send.await;
+        }
     }
 
     /// Returns the number of the latest repair.

@@ -92,7 +92,7 @@ async fn execute_all(
         };
         let is_repair = repair::of(&command).is_some();
         if is_repair {
-            shared.check_requests.hold_for_repair();
+            shared.check_requests.hold_for_repair().await;
         }
         let acknowledged = acknowledge(shared, &command, outcome).await;
         // An acknowledgment that seems to have failed may have taken effect.

@@ -136,10 +136,10 @@ async fn report_checks(shared: &Shared, repair: u64) {
     }
     let results = check_all(shared, &shared.settings()).await;
     let notices = shared.notice_set();
-    if shared.check_requests.repair() == repair && (!results.is_empty() || notices.is_some()) {
+    if !results.is_empty() || notices.is_some() {
         let request = ReportHealthRequest { results, notices, ..Default::default() };
         // Do not retry a failed report, because the next check results supersede it.
-        let _ = report(shared, request, None).await;
+        shared.check_requests.send_unless_held(repair, report(shared, request, None)).await;
     }
 }
 
