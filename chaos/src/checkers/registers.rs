@@ -31,7 +31,8 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
             let bounds = (stretch.first(), stretch.last());
             let description = match bounds {
                 (Some(first), Some(last)) => format!(
-                    "{key}: the {} calls starting at events {} to {}",
+                    "the history of register {key} ({} calls, starting at history events {} \
+                     to {})",
                     stretch.len(),
                     first.call_time,
                     last.call_time
@@ -52,7 +53,7 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
     }
     let open = calls.iter().filter(|call| call.operation.key().is_some() && !call.is_ok()).count();
     findings.add_statistic(format!(
-        "{} registers in {stretches} segments, {open} calls without a response",
+        "checked {} registers in {stretches} history segments; {open} calls had no response",
         registers.len()
     ));
     findings

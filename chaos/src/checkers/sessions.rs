@@ -20,7 +20,10 @@ pub fn check_forward(history: &[Event]) -> Findings {
         let newest = before.iter().rev().find(|(ended, _)| *ended < call.began);
         if let Some((_, newest)) = newest {
             findings.expect(index >= *newest, || {
-                format!("client {} saw index {index} after index {newest}", call.client)
+                format!(
+                    "client {} read stale state: it saw index {index} after index {newest}",
+                    call.client
+                )
             });
         }
         before.push((at, index.max(newest.map_or(0, |(_, newest)| *newest))));

@@ -44,7 +44,7 @@ pub fn check_phantoms(history: &[Event]) -> Findings {
             let what = match added.get(&(scan.set, element)) {
                 Some(true) => continue,
                 Some(false) => "which was rejected",
-                None => "which no client sent",
+                None => "although no client ever sent that element",
             };
             let Scan { replica, set, .. } = scan;
             findings.violated(format!("phantom: {replica} has {element} of {set}, {what}"));
@@ -62,11 +62,11 @@ pub fn check_single(history: &[Event]) -> Findings {
         findings.checked(elements.len());
         for (element, times) in elements {
             findings.expect(*times == 1, || {
-                format!("applied twice: {replica} has {element} of {set} {times} times")
+                format!("applied twice: {replica} has element {element} of set {set} {times} times")
             });
         }
     }
-    findings.add_statistic("each element appears once".to_owned());
+    findings.add_statistic("each element appears once in its set".to_owned());
     findings
 }
 

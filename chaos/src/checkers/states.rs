@@ -29,7 +29,8 @@ pub fn check(states: &[AppliedState]) -> Findings {
         findings.expect(first.hash == state.hash, || {
             let AppliedState { replica, index, hash } = state;
             format!(
-                "diverged: at index {index} {replica} has {hash}, {} has {}",
+                "replica states diverged: at index {index} {replica} has state hash {hash}, \
+                 {} has {}",
                 first.replica, first.hash
             )
         });

@@ -42,7 +42,8 @@ impl Invariant for IntentFirst {
             findings.checked(1);
             findings.expect(decided.contains(order), || {
                 format!(
-                    "instance {:?} of launch request {order:?} has no recorded decision",
+                    "the cloud launched instance {:?} for launch request {order:?}, but the \
+                     event log has no decision to launch it",
                     entry.instance_id
                 )
             });

@@ -32,8 +32,8 @@ impl Invariant for NoMassReplacement {
             findings.checked(1);
             findings.expect(replaced <= *most_replaced as usize, || {
                 format!(
-                    "{percent} % of {pool} disconnected: {replaced} replaced, limit \
-                     {most_replaced}"
+                    "too many replacements after {percent} % of pool {pool} disconnected: \
+                     {replaced} replaced, limit {most_replaced}"
                 )
             });
             findings

@@ -43,7 +43,11 @@ impl Invariant for RepairsDoNotOverlap {
             let may_follow = |before: &str| silent && !before.starts_with(RESTART);
             findings.expect(before.is_none_or(may_follow), || {
                 let before = before.unwrap_or_default();
-                format!("{} received {command} while {before} was still running", event.subject)
+                format!(
+                    "{} received {command} while {before} was still running, so two repairs \
+                     overlapped",
+                    event.subject
+                )
             });
         }
         findings.checked(repairs);

@@ -178,7 +178,7 @@ async fn catch_up(
             return Ok((received, host.clock.now().since(begun)));
         }
     }
-    Err(watcher("the stream ended early"))
+    Err(watcher("the event stream ended before the run finished"))
 }
 
 fn watcher(problem: &str) -> ChaosError {

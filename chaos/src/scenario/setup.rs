@@ -36,7 +36,7 @@ pub(super) async fn set(
     let folder = tempfile::tempdir().map_err(ChaosError::system("create a temporary directory"))?;
     let crash_points = folder.path().join("crash-points");
     let made = std::fs::create_dir_all(&crash_points);
-    made.map_err(ChaosError::system("create the crash point directory"))?;
+    made.map_err(ChaosError::system("create the directory for crash injection points"))?;
     let crash_variable = ("NAVARCH_CRASH_POINTS".to_owned(), crash_points.display().to_string());
     let registers = scenario.load.as_ref().map_or(0, |load| load.registers);
     let quiet = RegisterFleet::new(FleetFile::quiet(), registers);

@@ -242,7 +242,7 @@ impl Report for CutoffReport {
             "breaker opened after",
             "replaced during",
             "replaced after healing",
-            "launched beyond the target",
+            "instances launched beyond the target",
             "all reconnected after",
         ];
         let row = |share: &Share| {

@@ -268,7 +268,7 @@ impl Run<'_> {
         self.group.kill(leader).await?;
         self.group.restart_and_wait(leader, LIMIT).await?;
         self.random_kills += 1;
-        progress::print_progress(self.random_kills, 0, "leaders killed at random");
+        progress::print_progress(self.random_kills, 0, "leaders killed at random times");
         Ok(())
     }
 
@@ -289,7 +289,7 @@ impl Run<'_> {
     /// Enables cloud faults once the pools reach their minimum size. The wait is needed because, on
     /// a cloud without idempotency keys, no launch completes while leaders keep crashing.
     async fn begin_faults(&self, churn: &Churn) -> Result<(), ChaosError> {
-        until(self.host, "launch of three instances", LIMIT * 2, || async {
+        until(self.host, "launch of the pool's first three instances", LIMIT * 2, || async {
             let running = churn.running().await.len();
             if running >= 3 { Ok(()) } else { Err(format!("{running} are running")) }
         })
@@ -299,7 +299,7 @@ impl Run<'_> {
 
     async fn set_faults(&self, plan: &str) -> Result<(), ChaosError> {
         let cloud = self.group.cloud_address();
-        until(self.host, "configuration of cloud faults", LIMIT, || async {
+        until(self.host, "configuration of the fake cloud's faults", LIMIT, || async {
             let answer = http::put(self.host, &cloud, "/v1/faults", plan, LIMIT).await?;
             if answer.status == 200 { Ok(()) } else { Err(answer.body) }
         })
@@ -362,7 +362,7 @@ pools:
 impl Report for StepsReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let point = |struck: &CrashPointResult| {
-            let after = struck.after_ms.map_or("not reached in time".to_owned(), |ms| {
+            let after = struck.after_ms.map_or("crash point was not reached".to_owned(), |ms| {
                 format!("leader crashed after {ms} ms")
             });
             vec![struck.point.clone(), after]
@@ -372,13 +372,13 @@ impl Report for StepsReport {
         rows.extend(
             [
                 ("crash points", format!("{dead} of {} triggered", self.points.len())),
-                ("leaders killed at random", self.random_kills.to_string()),
+                ("leaders killed at random times", self.random_kills.to_string()),
                 ("leaders paused", self.freezes.to_string()),
-                ("changes to the fleet", self.deeds.to_string()),
+                ("changes that the test made to the fleet", self.deeds.to_string()),
                 ("instances launched", format!("{}, one per launch request", self.launched)),
                 (
                     "instances terminated",
-                    format!("{}, each with a reason in the event log", self.ended),
+                    format!("{}, each with a termination reason in the event log", self.ended),
                 ),
                 ("time to converge", format!("{} ms", self.settled_ms)),
             ]
