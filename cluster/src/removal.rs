@@ -61,8 +61,8 @@ async fn removed_by_others(context: &Context, running: &Running) -> bool {
     let Some(known) = context.membership() else {
         return false;
     };
-    // A replica that is not yet listed in its log's membership cannot determine whether a peer's
-    // membership is older or newer than its addition to the group.
+    // A newly added replica has not received the log entry that adds it. A peer whose membership
+    // omits this replica may not have that entry either, so the omission does not prove a removal.
     if known.get_node(&running.identity.replica_id).is_none() {
         return false;
     }

@@ -26,7 +26,7 @@ impl HoldFile {
             Err(error) => Err(error.to_string()),
         };
         let hold = hold.unwrap_or_else(|error| {
-            tracing::error!(path = %path.display(), error, "cannot read the feature level hold");
+            tracing::error!(path = %path.display(), error, "cannot read the feature level hold file");
             let reason = format!("{} cannot be read: {error}", path.display());
             LevelHold { held: true, reason, ..LevelHold::default() }
         });
@@ -57,7 +57,8 @@ fn encode(hold: &LevelHold) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Result<LevelHold, String> {
-    let (content, crc) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
+    let (content, crc) =
+        bytes.split_last_chunk::<4>().ok_or("the feature level hold file is truncated")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
         return Err("the file's checksum does not match its contents".to_owned());
     }

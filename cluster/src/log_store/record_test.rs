@@ -149,7 +149,7 @@ fn zstd_frame_with_wrong_or_excessive_size_is_rejected() {
         ("not a zstd frame", compressed_value(b"no frame")),
     ] {
         let error = open_one(&value).unwrap_err();
-        assert!(error.contains("part 0 of a record does not decompress"), "{what}: {error}");
+        assert!(error.contains("part 0 of a log record does not decompress"), "{what}: {error}");
     }
     // An excessive declared size is rejected before any buffer is allocated.
     let error = open_one(&compressed_value(&frame(&sized(1 << 30), &[LAST]))).unwrap_err();

@@ -179,9 +179,9 @@ fn damaged_record_error_includes_its_log_index() {
     *value.last_mut().unwrap() ^= 1;
     log.records.insert(key, value).unwrap();
     let error = log.reader().read(0, 9, usize::MAX).unwrap_err().to_string();
-    assert!(error.contains("at entry 3: a record's checksum does not match"), "{error}");
+    assert!(error.contains("at entry 3: a log record's checksum does not match"), "{error}");
     let error = log.truncate_after(Some(log_id(1, 4))).unwrap_err().to_string();
-    assert!(error.contains("at entry 3: a record's checksum does not match"), "{error}");
+    assert!(error.contains("at entry 3: a log record's checksum does not match"), "{error}");
     drop(log);
     let error = SledLog::open(directory.path(), "store", small_sled(), None).err().unwrap();
     assert!(matches!(error, StoreError::Damaged { .. }), "{error}");
