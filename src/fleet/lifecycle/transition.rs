@@ -173,7 +173,9 @@ impl FleetState {
         }
         match operation.cause {
             Cause::Operator | Cause::ScaleDown => None,
-            Cause::Orphan => node.instance_id.is_some().then_some("the machine was adopted"),
+            Cause::Orphan => {
+                node.instance_id.is_some().then_some("the orphaned machine was adopted into a pool")
+            }
             Cause::Interruption => Some("the cloud no longer announces the interruption"),
             Cause::Preflight => Some("the node no longer awaits its preflight check"),
             Cause::Fault | Cause::Unreachable if !self.offers(node, operation.goal) => {
@@ -229,7 +231,10 @@ impl FleetState {
             Step::LaunchReplacement => match self.serving_replacement(node) {
                 Some(id) => conclude(StepResult::Succeeded, &format!("instance {id} is running")),
                 None if self.rank(node, operation.cause, now) == (false, Cause::Interruption) => {
-                    conclude(StepResult::Skipped, "the interruption is too near to wait")
+                    conclude(
+                        StepResult::Skipped,
+                        "the cloud will interrupt the machine too soon to wait for a replacement",
+                    )
                 }
                 None => None,
             },
@@ -243,7 +248,10 @@ impl FleetState {
             },
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
                 node.conditions().iter().find(|one| one.is_expired(now))?;
-                conclude(StepResult::Succeeded, "the announced time has passed")
+                conclude(
+                    StepResult::Succeeded,
+                    "the time that the cloud announced for the interruption has passed",
+                )
             }
             Step::ResetGpu | Step::Reboot if is_stranded && operation.cause == Cause::Operator => {
                 conclude(StepResult::Skipped, "the node sends no heartbeats")
@@ -284,7 +292,7 @@ impl FleetState {
             (None, None) => {
                 return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
             }
-            (None, Some(doubt)) => format!("check {} has no clear result", doubt.rule),
+            (None, Some(doubt)) => format!("health check {} has no clear result", doubt.rule),
         };
         let within_ms = VERIFY_WITHIN_MS.saturating_add(self.settings.health_check_interval_ms);
         let is_overdue = operation.started_at?.plus_ms(within_ms) <= now;

@@ -165,7 +165,7 @@ impl FleetState {
             }
             (Step::Restart, _) => "waiting for the provider to restart the machine",
             (Step::RepairHost, _) => "waiting for the provider to repair the host",
-            (Step::AwaitCloud, _) => "waiting for the cloud's notice to end",
+            (Step::AwaitCloud, _) => "waiting for the cloud's announced interruption to end",
             (Step::Verify, _) => "waiting for a health report",
             (Step::Terminate, _) => "waiting for the provider to confirm the termination",
         };

@@ -15,7 +15,8 @@ pub struct Pool {
     pub name: PoolName,
     /// The desired number of instances.
     pub target: u32,
-    /// Incremented when the pool's configuration, target or hold changes.
+    /// The version of this record, for detecting concurrent changes. It is incremented when the
+    /// pool's configuration, its target size, or the reason that its actions are blocked changes.
     pub revision: Revision,
     /// The reason for the current target.
     pub reason: Arc<str>,

@@ -98,8 +98,8 @@ impl Request<'_> {
         };
         if fleet.is_protected(node, now) {
             let release = match node.operator_hold() {
-                Some(_) => format!("`navarch uncordon {}` ends it", node.id),
-                None => "it is cordoned in its scheduler".to_owned(),
+                Some(_) => format!("run `navarch uncordon {}` to end the maintenance", node.id),
+                None => "the node is cordoned in its workload scheduler".to_owned(),
             };
             return Some((format!("node {} is in maintenance; {release}", node.id), until));
         }
@@ -143,7 +143,7 @@ impl Request<'_> {
     fn backoff(&self) -> Option<Objection> {
         let until = self.operation.retry_at.filter(|at| self.now < *at)?;
         let reason = match &*self.operation.message {
-            "" => "the node's next heartbeat is awaited".to_owned(),
+            "" => "waiting for the node's next heartbeat".to_owned(),
             error => format!("the last attempt could not run: {error}"),
         };
         (self.operation.step() == Some(self.step)).then_some((reason, Some(until)))
@@ -174,7 +174,7 @@ impl Request<'_> {
 
     fn needed(&self) -> Option<Objection> {
         let is_needed = self.cause() == Cause::ScaleDown && self.usage?.surplus <= 0;
-        objection(is_needed, "the pool needs the machine, because others are leaving")
+        objection(is_needed, "the pool needs the machine, because other machines are being removed")
     }
 
     fn not_drained(&self) -> Option<Objection> {

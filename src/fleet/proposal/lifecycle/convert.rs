@@ -29,7 +29,8 @@ pub(in crate::proposal) fn convert(state: &mut FleetState, context: &mut Context
         let id = node.id.as_str();
         convert_records(state, context, &node);
         convert_operation(state, context, &node);
-        let reason = "a cloud notice keeps work away only shortly before its date".to_owned();
+        let reason =
+            "the node accepts work until shortly before the cloud interrupts it".to_owned();
         settle_from(state, context, &node, Note { kind: None, reason });
         holds::follow_scheduler(state, context, id);
     }

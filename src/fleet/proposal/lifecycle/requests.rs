@@ -88,7 +88,7 @@ fn check_request(
         {
             refuse(&denial.reason)
         }
-        None if goal >= Step::Restart => refuse("Navarch did not launch its machine"),
+        None if goal >= Step::Restart => refuse("Navarch did not launch the node's machine"),
         _ if node.is_interruption_near(&state.settings, context.now) => refuse(
             "the cloud is about to interrupt its machine, and the node is being drained for that",
         ),
@@ -123,14 +123,15 @@ pub(in crate::proposal) fn cancel(
     let (id, node_id) = (operation.id, node.id.as_str());
     let obstacle = match operation.cause {
         _ if operation.finished_at.is_some() => {
-            Some(format!("it has ended as {}", operation.state))
+            Some(format!("the operation has already ended as {}", operation.state))
         }
         _ if state.is_leaving(&node) => Some("the machine is already being terminated".to_owned()),
         _ if state.is_irreversible(&operation) => {
             Some("the request to the provider cannot be undone".to_owned())
         }
         Cause::Interruption => Some(format!(
-            "the cloud interrupts the machine anyway; to ignore the notice, run `navarch uncordon {node_id}`"
+            "the cloud will interrupt the machine anyway; to ignore the notice, run \
+             `navarch uncordon {node_id}`"
         )),
         _ => None,
     };
@@ -198,7 +199,7 @@ pub(in crate::proposal) fn retry(
             }
         }
         (OperationState::Succeeded | OperationState::Canceled, _) => {
-            refuse(format!("it has ended as {}", operation.state))
+            refuse(format!("the operation has already ended as {}", operation.state))
         }
         _ if operation.attempts == 0 || operation.started_at.is_some() => {
             refuse(format!("no step is waiting for a retry; see `navarch operation get {id}`"))

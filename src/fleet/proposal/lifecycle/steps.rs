@@ -61,7 +61,7 @@ pub(in crate::proposal) fn advance(
         change => {
             let change = change.as_str_name();
             return Err(Refusal::stale(format!(
-                "{change} does not apply to step {step} of {} now",
+                "{change} does not apply to step {step} of operation {} in its current state",
                 operation.id
             )));
         }
