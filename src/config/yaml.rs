@@ -83,7 +83,9 @@ impl Yaml {
         match self {
             Self::Map(entries) => entries,
             Self::Null | Self::Scalar(_) | Self::List(_) => {
-                unreachable!("the value was just converted to a map")
+                unreachable!(
+                    "the YAML value was just converted to a map, so it cannot be of another type"
+                )
             }
         }
     }

@@ -46,7 +46,7 @@ impl Scene {
                 let cloud = self
                     .clouds
                     .get(provider)
-                    .ok_or("the step names a provider that is not in the scenario")?;
+                    .ok_or("the timeline step names a provider that is not in the scenario")?;
                 cloud.set_fault(*fault);
                 Ok(String::new())
             }
@@ -145,7 +145,7 @@ impl Scene {
         let cloud = self
             .clouds
             .get(provider)
-            .ok_or("the step names a provider that is not in the scenario")?;
+            .ok_or("the timeline step names a provider that is not in the scenario")?;
         cloud.set_capacity_outage(instance_type.as_deref(), dry);
         Ok(String::new())
     }

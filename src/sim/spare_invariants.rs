@@ -5,9 +5,9 @@ use navarch_proto::api::FleetEvent;
 
 use super::verdicts::Verdict;
 
-const EARLY: &str = "no spare takes jobs before it is needed";
+const EARLY: &str = "no spare node accepts jobs before its pool needs it";
 const ABOVE: &str = "no pool with spares grows above its maximum";
-const TWICE: &str = "no spare is activated twice";
+const TWICE: &str = "no spare node is activated twice";
 
 /// Checks the invariants for spares in every run. It derives its counts from the event log, so that
 /// it does not share a bug with the state machine.

@@ -75,9 +75,9 @@ impl RestoredFleet {
             Outcome { result: Some(outcome::Result::Rejection(rejection)) } => {
                 Err(SnapshotFileError::Refused(rejection.message))
             }
-            Outcome { result: None } => {
-                Err(SnapshotFileError::Refused("the restore returned no result".to_owned()))
-            }
+            Outcome { result: None } => Err(SnapshotFileError::Refused(
+                "restoring the snapshot returned no result".to_owned(),
+            )),
         }
     }
 

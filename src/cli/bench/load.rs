@@ -199,7 +199,8 @@ impl Load {
             let p99 = self.measure.p99_ms();
             let rate = ok - before;
             progress.update(&format!(
-                "{seconds:.0} s: {ok} ok, {failed} failed, {rate}/s, p99 {p99:.2} ms"
+                "after {seconds:.0} s: {ok} ok, {failed} failed, {rate} calls/s, p99 latency \
+                 {p99:.2} ms"
             ));
             before = ok;
         }

@@ -140,7 +140,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let Some(step) = operation.step() else { return Ok(()) };
         if self.is_being_exchanged(node, operation) {
             return Err(Wait::Brief(
-                "the machine is being exchanged for a shared spare".to_owned(),
+                "the machine is being exchanged for a spare machine from another pool".to_owned(),
             ));
         }
         let launch =

@@ -238,10 +238,16 @@ impl Provider for GcpProvider {
         let operation: Operation = Kind::Change.decode(&reply)?;
         let machine = match self.follow(zone, operation).await {
             Ok(Progress::Done) => {
-                self.find_launched(zone, name, "the insert operation succeeded").await?
+                self.find_launched(zone, name, "the Compute Engine insert operation succeeded")
+                    .await?
             }
             Ok(Progress::UnderWay) => {
-                self.find_launched(zone, name, "the insert operation is still running").await?
+                self.find_launched(
+                    zone,
+                    name,
+                    "the Compute Engine insert operation is still running",
+                )
+                .await?
             }
             // The instance may exist although its operation failed or cannot be read.
             Err(error) => {

@@ -98,7 +98,8 @@ async fn static_host_is_not_released_for_reuse_until_its_wipe_command_succeeds()
     leader.order(&order("i-2"), 1).await.unwrap();
 }
 
-/// Otherwise, the machines on an unreachable host would be treated as terminated.
+/// Listing machines must fail while a host is unreachable. A partial list would omit that host's
+/// machine, and the control plane would treat the machine as terminated.
 #[tokio::test]
 async fn listing_fails_while_a_host_is_unreachable() {
     let Some(mut racks) = Racks::start(2).await else { return };

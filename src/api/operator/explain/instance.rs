@@ -82,12 +82,12 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
                 .to_owned()
         }
         InstanceState::Failed if instance.may_have_machine() => {
-            "its machine to be terminated".to_owned()
+            "the provider to terminate the instance's machine".to_owned()
         }
         InstanceState::Failed | InstanceState::Terminated => {
             let retain_ms = fleet.settings().retain_terminated_ms;
             let dropped = instance.state_since.plus_ms(retain_ms);
-            format!("nothing; the record is deleted {}", when(dropped, now))
+            format!("nothing; the instance record is deleted {}", when(dropped, now))
         }
     }
 }

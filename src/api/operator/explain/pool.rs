@@ -112,7 +112,7 @@ fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     } else if pool.paused {
         "an operator paused the pool"
     } else if left == 0 {
-        "the removal is about to complete"
+        "the removal of the pool is about to complete"
     } else {
         "the machines must be drained and terminated first"
     };

@@ -68,7 +68,8 @@ impl PolicyArguments {
                 ));
                 continue;
             };
-            message(&format!("{}: {} rules", attack.name, policy.rule_names().count()));
+            let rules = policy.rule_names().count();
+            message(&format!("{}: {rules} rules; {}", attack.name, attack.description));
             timings.push(Timing::of(
                 attack.name,
                 &policy,
