@@ -13,6 +13,7 @@ use super::{
     get,
     invocation::Invocation,
     issue::{CommandRequest, run_all, send_all},
+    maintenance,
     node_selection::NodeSelection,
     output::{ResultLine, message},
 };
@@ -52,6 +53,7 @@ impl DrainArguments {
             return run_all(requests, invocation).await;
         }
         let (accepted, mut failures) = send_all(requests, invocation).await?;
+        maintenance::note(accepted.len(), invocation).await;
         let mut done = Vec::new();
         for line in accepted {
             match await_drained(&line.name, invocation).await {
@@ -157,6 +159,9 @@ impl DrainWatch {
             let node = get::fetch(invocation, &self.node).await?;
             if node.status() == api::NodeStatus::Terminated {
                 return Ok(DrainStage::Gone);
+            }
+            if node.drained {
+                return Ok(DrainStage::Drained);
             }
             let waited = invocation.clock.now().since(self.started);
             if invocation.settings.timeout_given && waited >= invocation.settings.timeout {

@@ -94,6 +94,11 @@ async fn read(invocation: &Invocation) -> Result<api::GetLevelResponse, Failure>
     })
 }
 
+/// Returns whether the group is known to be at feature level `level` or higher.
+pub(crate) async fn is_reached(level: u32, invocation: &Invocation) -> bool {
+    read(invocation).await.is_ok_and(|answer| answer.level >= level)
+}
+
 /// Fails unless the group is at feature level `level` or higher. This avoids sending a request that
 /// a replica of an earlier release would drop.
 pub(crate) async fn require(

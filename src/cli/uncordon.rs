@@ -36,9 +36,12 @@ impl UncordonArguments {
             return clear(rule, pool, reason.unwrap_or_default(), invocation).await;
         }
         // Selection by pool or label skips unhealthy nodes, because an operator should inspect each
-        // node before clearing its verdict.
-        let is_cordoned =
-            |node: &api::NodeInfo| node.status() == api::NodeStatus::Cordoned && !node.spare;
+        // node before clearing its verdict. It also skips nodes whose operation would be canceled.
+        let is_cordoned = |node: &api::NodeInfo| {
+            node.status() == api::NodeStatus::Cordoned
+                && !node.spare
+                && node.holds.iter().all(|hold| hold.owner != "operation")
+        };
         let mut before = BTreeMap::new();
         let mut requests = Vec::new();
         for node in nodes.resolve(invocation, is_cordoned).await? {
@@ -53,7 +56,10 @@ impl UncordonArguments {
         let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
         for line in &mut done {
             let after = get::fetch(invocation, &line.name).await.ok();
-            let faults = before.get(&line.name).map(overridden).unwrap_or_default();
+            let faults = before.get(&line.name).map_or_else(String::new, |before| {
+                let lasting = after.as_ref().map(|after| consequences(before, after));
+                overridden(before) + lasting.unwrap_or_default().as_str()
+            });
             let text = format!("node {} {}{faults}", line.name, outcome(after.as_ref()));
             line.text = one_line_of(&text);
             if !shows_text && !faults.is_empty() {
@@ -104,6 +110,31 @@ fn overridden(before: &api::NodeInfo) -> String {
     }
 }
 
+/// Describes the conditions that the uncordon overrode and that are still reported, and the
+/// operation that it canceled.
+fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
+    let is_new = |one: &&api::NodeCondition| {
+        let is_same = |old: &api::NodeCondition| {
+            (&old.rule, &old.component, old.interrupts_at)
+                == (&one.rule, &one.component, one.interrupts_at)
+        };
+        one.overridden && !before.conditions.iter().any(|old| old.overridden && is_same(old))
+    };
+    let conditions = after.conditions.iter().filter(is_new).map(|one| match one.interrupts_at {
+        Some(at) => {
+            format!("; the cloud's notice is overridden, but the interruption is still due at {at}")
+        }
+        None => format!(
+            "; the fault of {} {} stays overridden until it clears and returns",
+            one.source, one.rule
+        ),
+    });
+    let has_ended =
+        |one: &&api::OperationInfo| after.operation.as_ref().is_none_or(|new| new.id != one.id);
+    let ended = before.operation.as_ref().filter(has_ended);
+    conditions.chain(ended.map(|one| format!("; operation {} is canceled", one.id))).collect()
+}
+
 async fn clear(
     rule: String,
     pool: String,
@@ -136,6 +167,21 @@ mod tests {
         assert_eq!(overridden(&before), "");
         before.unhealthy_reasons = vec!["XID 79".to_owned(), "XID 48".to_owned()];
         assert_eq!(overridden(&before), "; the node's unhealthy status is cleared: XID 79; XID 48");
+    }
+
+    #[test]
+    fn uncordon_output_names_a_newly_overridden_check_and_the_canceled_operation() {
+        let with_check = |overridden| {
+            let (source, rule) = ("check".to_owned(), "nvml".to_owned());
+            let check = api::NodeCondition { source, rule, overridden, ..Default::default() };
+            api::NodeInfo { conditions: vec![check], ..Default::default() }
+        };
+        let (mut before, after) = (with_check(false), with_check(true));
+        before.operation = Some(api::OperationInfo { id: "op-3".to_owned(), ..Default::default() });
+        let expected = "; the fault of check nvml stays overridden until it clears and returns; \
+                        operation op-3 is canceled";
+        assert_eq!(consequences(&before, &after), expected);
+        assert_eq!(consequences(&after, &after), "");
     }
 
     #[test]

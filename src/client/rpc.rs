@@ -75,6 +75,10 @@ methods! {
         ListTokens(ListTokensRequest) -> ListTokensResponse: false, false;
         GetGpuHistory(GetGpuHistoryRequest) -> GetGpuHistoryResponse: false, false;
         RepairNode(RepairNodeRequest) -> RepairNodeResponse: true, false;
+        ListOperations(ListOperationsRequest) -> ListOperationsResponse: false, false;
+        GetOperation(GetOperationRequest) -> GetOperationResponse: false, false;
+        CancelOperation(CancelOperationRequest) -> CancelOperationResponse: true, false;
+        RetryOperation(RetryOperationRequest) -> RetryOperationResponse: true, false;
         ForgiveGpu(ForgiveGpuRequest) -> ForgiveGpuResponse: true, false;
         ListBreakers(ListBreakersRequest) -> ListBreakersResponse: false, false;
         OverrideBreaker(OverrideBreakerRequest) -> OverrideBreakerResponse: true, false;

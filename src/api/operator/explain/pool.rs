@@ -7,7 +7,7 @@ use navarch_provider::drift::drifted;
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use tonic::Status;
 
-use super::{breakers, finding, when};
+use super::{breakers, finding, pool_operations, when};
 use crate::operator::get_pool::pool_info;
 
 /// The maximum number of draining nodes that are listed.
@@ -46,6 +46,7 @@ pub(super) fn explain(
     findings.extend(backoffs(fleet, spec, now));
     findings.extend(breakers(fleet, breakers_of(fleet, name), now));
     findings.extend(drains(fleet, spec));
+    findings.extend(pool_operations::findings(fleet, pool, now));
     if !pool.scale_down_held.is_empty() {
         findings.push(finding("scale-down", &*pool.scale_down_held));
     }
@@ -91,7 +92,7 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     } else if size < target {
         format!("launching {} more", target - size)
     } else if size > target {
-        format!("{} will be terminated", size - target)
+        pool_operations::surplus(fleet, pool, size - target, now)
     } else if held.is_some() {
         format!("set manually; {}", pool.reason)
     } else {

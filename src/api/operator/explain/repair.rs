@@ -21,7 +21,7 @@ pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
 
 /// Explains a repair that is waiting because the agent cannot determine whether the GPUs are in
 /// use.
-fn waits(fleet: &FleetState, node: &Node) -> Option<Finding> {
+pub(super) fn waits(fleet: &FleetState, node: &Node) -> Option<Finding> {
     let action = fleet.open_commands_of(node.id.as_str()).find_map(|command| command.repair())?;
     let text = format!(
         "{} waits until the drain's deadline, because it is unknown whether the GPUs are in use: \
