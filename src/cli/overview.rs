@@ -206,9 +206,10 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
     let count = fleet.single_replica_nodes;
     let named = &fleet.single_replica_node_ids;
     let more = if count as usize > named.len() { ", ..." } else { "" };
+    let subject = if count == 1 { "agent knows" } else { "agents know" };
     let text = format!(
-        "{count} agents are configured with only one replica and disconnect if it fails \
-         ({}{more}); give them the addresses of all replicas, or a DNS name that resolves to all",
+        "{count} {subject} only one replica and would be disconnected if it fails ({}{more}); \
+         give each agent the addresses of all replicas, or a DNS name that resolves to all",
         named.join(", ").replace(navarch_outbound::is_unprintable, " ")
     );
     Cell::styled(text, CellStyle::Warning)

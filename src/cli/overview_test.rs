@@ -96,8 +96,7 @@ fn status_warns_about_agents_configured_with_only_one_replica_address() {
     let text = overview.render(0, false, Screen::default());
     assert!(
         text.contains(
-            "7 are configured with only one replica and disconnect if it fails (n-1, n-2, \
-             ...)"
+            "7 agents know only one replica and would be disconnected if it fails (n-1, n-2, ...)"
         ),
         "{text}"
     );

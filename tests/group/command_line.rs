@@ -108,8 +108,9 @@ async fn warned_of_agents_that_know_one_replica(group: &Group, servers: &str) {
     assert!(cli_output.contains("the node's unhealthy status is cleared"), "{cli_output}");
     let (_, cli_output) = run(servers, "status");
     assert!(
-        cli_output
-            .contains("1 are configured with only one replica and disconnect if it fails (alone)"),
+        cli_output.contains(
+            "1 agent knows only one replica and would be disconnected if it fails (alone)"
+        ),
         "{cli_output}"
     );
 }

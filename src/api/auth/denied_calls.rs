@@ -121,7 +121,7 @@ mod tests {
         assert_eq!(counts.by_address.len(), MAX_ADDRESSES);
         let summary = counts.summary();
         assert!(
-            summary.starts_with("10001 calls") && summary.contains("from 0.0.0.7 (5001), "),
+            summary.starts_with("10001 API calls") && summary.contains("from 0.0.0.7 (5001), "),
             "{summary}"
         );
     }

@@ -27,7 +27,7 @@ const INVALID_SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "timeline:\n  - {at: 6m, load: {pool: training, to: 5}}\n",
-        "t.yaml:9:10: timeline[0].at: after the end of the scenario, whose duration is 5m",
+        "t.yaml:9:10: timeline[0].at: this time is after the end of the scenario, whose duration is 5m",
     ),
     (
         "timeline:\n  - {at: 1m, load: {pool: trainig, to: 5}}\n",
