@@ -241,6 +241,7 @@ impl Scene {
                 .is_none_or(|action| self.agents.repair(command.node_id.as_str(), action));
             let (answer, actor) = acknowledgement(command, helps);
             self.propose_as(answer, actor).await?;
+            self.agents.report_now(command.node_id.as_str(), self.start_ms + self.now_ms);
         }
         Ok(())
     }

@@ -38,6 +38,7 @@ pub(super) fn kind(
                 node_id,
                 cordoned_by_us: two > 2,
                 cordoned_by_others: reason,
+                is_automatic: one > 3 && fleet.state.has_operations(),
                 waits_for: "job 7".repeat(usize::from(two % 2)),
             }],
         }),

@@ -18,6 +18,7 @@ mod joins;
 mod launches;
 mod level_fields;
 mod level_one_steps;
+mod level_two_steps;
 mod levels;
 mod liveness;
 mod machines;

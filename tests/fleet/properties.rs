@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{Applied, FleetState, Instance};
-use navarch_proto::fleet::{Envelope, SetLevel, outcome::Result as OutcomeResult, proposal::Kind};
+use navarch_fleet::{Applied, FleetState, Instance, Node};
+use navarch_proto::fleet::{
+    Envelope, RefreshNodes, SetLevel, outcome::Result as OutcomeResult, proposal::Kind,
+    refresh_nodes::Entry,
+};
 use proptest::prelude::*;
 
 use super::{
@@ -67,6 +70,22 @@ fn check_retirement(state: &FleetState) {
     }
 }
 
+/// Asserts that one refresh brings every node to rest. Otherwise the leader would propose refreshes
+/// forever.
+fn check_refresh_settles(fleet: &Fleet) {
+    if !fleet.state.has_operations() {
+        return;
+    }
+    let mut copy = fleet.clone();
+    let entry = |node: &Arc<Node>| Entry { node_id: node.id.to_string(), waits_for: String::new() };
+    copy.accept(Kind::RefreshNodes(RefreshNodes {
+        nodes: fleet.state.nodes().map(entry).collect(),
+    }));
+    for node in copy.state.nodes() {
+        assert!(!copy.state.needs_refresh(node, copy.state.log_time()), "{node:#?}");
+    }
+}
+
 fn check_journal(state: &FleetState, applied: &Applied, last_before: u64) {
     let indexes: Vec<u64> = state.events_since(0, usize::MAX).map(|event| event.index).collect();
     let expected: Vec<u64> = (state.first_event_index()..=state.last_event_index()).collect();
@@ -104,6 +123,7 @@ fn run(fleet: &mut Fleet, step: &Step) -> Applied {
     }
     fleet.check_indexes();
     check_joins(&fleet.state);
+    check_refresh_settles(fleet);
     check_replacements(&fleet.state);
     check_retirement(&fleet.state);
     check_journal(&fleet.state, &applied, before.last_event_index());
@@ -111,20 +131,21 @@ fn run(fleet: &mut Fleet, step: &Step) -> Applied {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn random_proposal_sequences_keep_invariants_across_snapshot_and_feature_level_change(
         steps in prop::collection::vec(step(), 1..160),
         cut in 0..160_usize,
         raised_at in prop_oneof![Just(0), 0..200_usize],
+        raised_again_after in prop_oneof![Just(0), 0..200_usize],
     ) {
         let mut fleet = Fleet::configured();
         let mut restored: Option<Fleet> = None;
         for (position, step) in steps.iter().enumerate() {
-            if position == raised_at {
-                for fleet in std::iter::once(&mut fleet).chain(&mut restored) {
-                    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
+            for (level, at) in [(1, raised_at), (2, raised_at + raised_again_after)] {
+                for fleet in std::iter::once(&mut fleet).chain(&mut restored).filter(|_| position == at) {
+                    fleet.accept(Kind::SetLevel(SetLevel { level }));
                 }
             }
             if position == cut {

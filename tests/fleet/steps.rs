@@ -18,7 +18,7 @@ use proptest::prelude::*;
 use super::{
     breaker_steps, details,
     harness::{Fleet, START_MS, node_request},
-    level_one_steps, verdict_steps,
+    level_one_steps, level_two_steps, verdict_steps,
 };
 
 /// A generated log entry: a verb, and small numbers that select ids, states and revisions.
@@ -47,7 +47,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         3 => 1000..400_000_u64,
         1 => 10_000_000..100_000_000_u64,
     ];
-    (0..62_u8, 0..6_u8, 0..6_u8, 0..10_u8, 0..12_u8, 0..5_u8, advance_ms).prop_map(
+    (0..74_u8, 0..6_u8, 0..6_u8, 0..10_u8, 0..12_u8, 0..5_u8, advance_ms).prop_map(
         |(verb, one, two, three, request, guard, advance_ms)| Step {
             verb,
             one,
@@ -129,6 +129,10 @@ impl Step {
             22..=33 => self.instance_kind(fleet),
             34..=47 => self.fleet_kind(fleet),
             48..=51 => breaker_steps::kind((self.verb, self.one, self.two, self.three), fleet),
+            62.. if fleet.state.has_operations() => {
+                level_two_steps::kind(self.numbers(), self.node(), fleet)
+            }
+            62.. => self.report_kind(fleet),
             // A leader never makes level 1 proposals at level 0.
             _ if fleet.state.level() == 0 => self.digest(fleet),
             verb => {

@@ -14,3 +14,16 @@ pub(super) mod host_repairs;
 mod planner;
 mod provider_steps;
 pub(super) mod restarter;
+
+#[cfg(test)]
+mod conversion_test;
+#[cfg(test)]
+mod faults_test;
+#[cfg(test)]
+mod fixture;
+#[cfg(test)]
+mod interruptions_test;
+#[cfg(test)]
+mod maintenance_test;
+#[cfg(test)]
+mod setbacks_test;

@@ -234,6 +234,7 @@ impl Workload {
             if action >= RepairAction::Reboot {
                 self.agents.reboot(&id, now_ms);
             }
+            self.agents.report_now(&id, now_ms);
             proposals.extend(
                 fleet.commands_for_agent(&id).map(|command| acknowledgement(command, helped)),
             );
