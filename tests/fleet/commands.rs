@@ -32,7 +32,7 @@ fn acknowledge(id: &str, result: CommandResult) -> AcknowledgeCommand {
         command_id: id.to_owned(),
         result: result.into(),
         output: "out".to_owned(),
-        error: String::new(),
+        ..AcknowledgeCommand::default()
     }
 }
 
@@ -199,6 +199,7 @@ fn cordon_with_a_command_id_is_recorded_as_a_succeeded_command() {
             reason: "disk".to_owned(),
             command_id: id.to_owned(),
             parameters: BTreeMap::from([("reason".to_owned(), "disk".to_owned())]),
+            until_ms: 0,
         })
     };
     let accepted = fleet.accept(cordon("c1"));

@@ -39,6 +39,8 @@ pub(super) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
         remarks: (two < 2).then_some(remark).into_iter().collect(),
         deciding_event: (two == 3).then(|| DecidingEvent { code: 79, ..DecidingEvent::default() }),
         also_found: (two == 3 && one > 2).then(|| also(one)).into_iter().collect(),
+        observations: Vec::new(),
+        lists_notices: one == 0 && fleet.state.has_operations(),
     }
 }
 

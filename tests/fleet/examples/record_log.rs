@@ -26,6 +26,8 @@ mod details;
 mod harness;
 #[path = "../level_one_steps.rs"]
 mod level_one_steps;
+#[path = "../level_two_steps.rs"]
+mod level_two_steps;
 #[path = "../steps.rs"]
 mod steps;
 #[path = "../verdict_steps.rs"]
