@@ -152,7 +152,7 @@ pub mod client {
             ListTokens, OverrideBreaker, PausePool, PollCommands, PromoteReplica, RegisterNode,
             RemoveReplica, RenewNode, RepairNode, ReportHealth, ReportPoolMetrics, ResetBreaker,
             ResetNodeSecret, RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc, ScalePool,
-            SendHeartbeat, TerminateInstance, TransferLeader, WhoAmI,
+            SendHeartbeat, TerminateInstance, TerminateOrphans, TransferLeader, WhoAmI,
         };
     }
 }

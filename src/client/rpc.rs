@@ -89,6 +89,7 @@ methods! {
         ListCommands(ListCommandsRequest) -> ListCommandsResponse: false, false;
         EndAdoption(EndAdoptionRequest) -> EndAdoptionResponse: true, false;
         TerminateInstance(TerminateInstanceRequest) -> TerminateInstanceResponse: true, false;
+        TerminateOrphans(TerminateOrphansRequest) -> TerminateOrphansResponse: true, false;
         AdoptInstance(AdoptInstanceRequest) -> AdoptInstanceResponse: true, false;
         ListInstanceTypes(ListInstanceTypesRequest) -> ListInstanceTypesResponse: false, false;
         CheckProvider(CheckProviderRequest) -> CheckProviderResponse: false, false;

@@ -160,7 +160,11 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(breaker::digest::Digest::new(Arc::clone(liveness))),
         Box::new(cleanup::retention::Retention),
         Box::new(level::Level),
-        Box::new(notify::alerts::Alerts::default().with_source(Box::new(schedulers))),
+        Box::new(
+            notify::alerts::Alerts::default()
+                .with_source(Box::new(schedulers))
+                .with_source(Box::new(cleanup::orphans_limit::OrphanAlerts(Arc::clone(liveness)))),
+        ),
         Box::new(scaling::retirement::Retirement::default()),
         Box::new(cleanup::adopter::Adopter::new(Arc::clone(providers))),
     ];

@@ -27,6 +27,7 @@ pub const HIGHEST_LEVEL: u32 = 2;
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
+        Kind::RecordOrphan(orphan) if !orphan.node_id.is_empty() => 2,
         Kind::CordonNode(cordon) if cordon.until_ms > 0 => 2,
         Kind::AcknowledgeCommand(answer) if answer.could_not_run => 2,
         Kind::RecordVerdict(verdict)

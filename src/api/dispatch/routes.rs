@@ -228,6 +228,7 @@ fn operator_route(method: &str) -> Option<Route> {
         "TerminateInstance" => at(Leader, unary!(operator::terminate_instance))
             .for_pools::<TerminateInstanceRequest>()
             .above_level(operator::level_of_termination),
+        "TerminateOrphans" => at(Leader, unary!(operator::terminate_orphans)),
         "AdoptInstance" => at(Leader, unary!(operator::adopt_instance)).above_level(|_| 1),
         "ListInstanceTypes" => at(LeaderIfAny, unary!(operator::list_instance_types)),
         "CheckProvider" => at(LeaderIfAny, unary!(operator::check_provider)),

@@ -61,7 +61,7 @@ pub(super) use self::{
     report_pool_metrics::report_pool_metrics,
     retry_pool::retry_pool,
     scale_pool::{level_of_scale, scale_pool},
-    terminate_instance::{level_of_termination, terminate_instance},
+    terminate_instance::{level_of_termination, terminate_instance, terminate_orphans},
     tokens::{create_token, list_tokens, revoke_token, rotate_token, who_am_i},
     watch_events::{watch_event_frames, watch_events},
 };

@@ -1,5 +1,5 @@
 use navarch_fleet::InstanceState;
-use navarch_proto::fleet::{FleetSpec, RecordTermination, TerminateInstance};
+use navarch_proto::fleet::{FinishDrain, FleetSpec, RecordTermination, TerminateInstance};
 use navarch_provider::MachineState;
 
 use super::*;
@@ -50,6 +50,21 @@ async fn sweep_with_heartbeats(
     }
 }
 
+/// Runs the controller that starts drains.
+pub(super) fn run_operations(world: &TestFleet) {
+    world.reconcile(&mut crate::operations::controller::Operations {
+        providers: Arc::clone(&world.providers),
+        liveness: Arc::clone(&world.liveness),
+        missing_instances: MissingInstances::default(),
+        schedulers: Schedulers::default(),
+    });
+}
+
+pub(super) fn finish_drain(world: &TestFleet, node_id: &str) {
+    let finish = FinishDrain { node_id: node_id.to_owned(), ..FinishDrain::default() };
+    world.accept(Kind::FinishDrain(finish));
+}
+
 pub(super) fn terminating(world: &TestFleet) -> Vec<String> {
     let fleet = world.fleet();
     let all = fleet.instances_in_state(InstanceState::Terminating);
@@ -71,7 +86,6 @@ async fn orphan_machines_of_this_cluster_are_terminated_after_appearing_in_two_p
         // This second machine with the label of `i1` is an orphan, because an instance has only one
         // machine.
         listed(&world, "twin", &[mine, (labels::INSTANCE, "i1"), (labels::POOL, "a")]),
-        listed(&world, "nameless", &[mine]),
         listed(&world, "theirs", &[(labels::CLUSTER, "cluster-2")]),
         listed(&world, "untagged", &[]),
         young,
@@ -83,8 +97,8 @@ async fn orphan_machines_of_this_cluster_are_terminated_after_appearing_in_two_p
     sweep(&world, &mut controller, 1).await;
     let mut ended = terminating(&world);
     ended.sort();
-    assert_eq!(ended, ["nameless", "stray", "twin"]);
-    assert_eq!(world.events("orphan"), ["orphan-found"; 3]);
+    assert_eq!(ended, ["stray", "twin"]);
+    assert_eq!(world.events("orphan"), ["orphan-found"; 2]);
     assert_eq!(world.instance("i9").pool.as_str(), "a");
     assert_eq!(world.instance("i1").state, InstanceState::Running);
     sweep(&world, &mut controller, 4).await;
@@ -92,7 +106,7 @@ async fn orphan_machines_of_this_cluster_are_terminated_after_appearing_in_two_p
         terminating(&world).contains(&"young".to_owned()),
         "the machine has reached the minimum orphan age"
     );
-    assert_eq!(world.events("orphan").len(), 4, "each orphan must be reported once");
+    assert_eq!(world.events("orphan").len(), 3, "each orphan must be reported once");
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -113,7 +113,7 @@ pub(super) fn join(
     }
 }
 
-/// Joins the standalone node of an orphaned or late machine to its terminating instance. The node
+/// Joins the standalone node of a late machine to its terminating instance. The node
 /// is then terminated with the machine, and its missed heartbeats open no breaker. Does nothing
 /// below level 2.
 pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
@@ -125,7 +125,12 @@ pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context
     }
 }
 
-fn link(state: &mut FleetState, context: &mut Context<'_>, node: &Node, instance: &Instance) {
+pub(super) fn link(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    instance: &Instance,
+) {
     let node_id = &node.id;
     let (id, pool) = (instance.id.clone(), instance.pool.clone());
     let event = Event::new(EventKind::NodeJoined, Subject::Node(node_id.as_str()))

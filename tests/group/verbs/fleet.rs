@@ -68,6 +68,9 @@ async fn terminate(cli: &Cli<'_>, group: &Group, id: &str) {
     cli.causes(&line, &probe, json!({"state": "INSTANCE_STATE_TERMINATED"})).await;
     assert!(launches_and_terminations(cli.host(), group).await[1].contains("own"));
     cli.wait("pool get a", json!({"running": 2, "occupancy": 2})).await;
+    for line in ["instance terminate --orphans --dry-run", "instance terminate --orphans"] {
+        assert_eq!(cli.output(line).await, json!([]), "machines with a record are not orphans");
+    }
 }
 
 async fn replace(cli: &Cli<'_>) {

@@ -1,6 +1,7 @@
 //! The one place that decides whether a launch of a replacement, a drain, a repair or a termination
 //! may start now. Controllers ask it when they plan, and apply asks it again.
 
+mod orphans;
 mod rules;
 mod usage;
 
