@@ -4,14 +4,18 @@
 //! |---|---|
 //! | `crash_points` | the directory that configures where replicas crash |
 //! | `foreign_machines`, `planted` | instances launched outside Navarch, and their names |
-//! | `churn` | generates work for the controllers |
-//! | `settle` | waits for recovery and checks the invariants |
+//! | `operations` | runs each kind of operation once, with a crash at each of its steps |
+//! | `fleet_file`, `churn` | configure two pools, and generate random work for the controllers |
+//! | `settle`, `steps_once` | wait for recovery and check the invariants |
 
 mod churn;
 mod crash_points;
+mod fleet_file;
 mod foreign_machines;
+mod operations;
 mod planted;
 mod settle;
+mod steps_once;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -21,13 +25,14 @@ use rand::RngExt as _;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+pub use self::operations::{OperationResult, OperationsReport, operation_names, operation_steps};
 use self::{churn::Churn, crash_points::CrashPoints, foreign_machines::ForeignMachines};
 use super::progress;
 use crate::{
     error::ChaosError,
     host::Host,
     invariants,
-    proc::{CloudApi, FleetFile, Group, GroupOptions, http},
+    proc::{CloudApi, Group, GroupOptions, http},
     record::InvariantRecord,
     report::{Report, millis_of},
     wait::until,
@@ -78,6 +83,8 @@ pub struct CrashPointResult {
 /// The results of `navarch-chaos steps`.
 #[derive(Clone, Debug, Serialize)]
 pub struct StepsReport {
+    /// The result for each kind of operation. Only [`all_steps`] sets it.
+    pub operations: Vec<OperationResult>,
     /// The result for each crash point.
     pub points: Vec<CrashPointResult>,
     /// The number of leaders killed at random.
@@ -99,6 +106,22 @@ pub struct StepsReport {
     pub violations: Vec<String>,
 }
 
+/// Runs [`operation_steps`] for every kind of operation, and then [`steps`].
+///
+/// # Errors
+/// Fails if either run cannot be completed.
+pub async fn all_steps(
+    host: &Host,
+    group: GroupOptions,
+    options: StepsOptions,
+) -> Result<StepsReport, ChaosError> {
+    let OperationsReport { operations, mut violations } =
+        operation_steps(host, &group, &operation_names()).await?;
+    let mut report = steps(host, group, options).await?;
+    violations.append(&mut report.violations);
+    Ok(StepsReport { operations, violations, ..report })
+}
+
 /// Crashes the leader at each controller step and then at random, under fleet churn and cloud
 /// faults. After recovery, compares the ledger, records and event log.
 ///
@@ -113,7 +136,7 @@ pub async fn steps(
     let points = CrashPoints::new(folder.path().join("crash-points"))?;
     let first =
         CloudApi::sections(folder.path()).map_err(ChaosError::system("write the join key"))?;
-    let group = prepared(group, &points, options.cloud, &first);
+    let group = fleet_file::prepared(group, &points, options.cloud, &first);
     let mut group = Group::start(host, group).await?;
     let client = group.client()?;
     let mut run = Run {
@@ -153,6 +176,7 @@ pub async fn steps(
     let violations = violations.unwrap_or_default();
     let settle::Settled { launched, ended, settled_ms, invariants } = settled?;
     Ok(StepsReport {
+        operations: Vec::new(),
         points,
         random_kills,
         freezes,
@@ -316,49 +340,6 @@ impl Run<'_> {
     }
 }
 
-/// Configures two pools with short timeouts, so that every deadline expires during the run.
-fn prepared(group: GroupOptions, points: &CrashPoints, api: CloudApi, first: &str) -> GroupOptions {
-    let server =
-        // The breaker is disabled, because dead instances in such small pools would keep it open.
-        ["heartbeat_interval: 500ms", "heartbeat_timeout: 2s", "autoscale_interval: 500ms",
-         "breaker: {open_above_percent: 100, window: 60s}"];
-    let sections = "
-instance_manager: {registration_timeout: 10s, launch_timeout: 10s, stale_check_interval: 1s, retain_terminated: 20s, orphan_sweep_interval: 5s, orphan_min_age: 10s, min_ready_time: 1s, launch_backoff: 100ms}
-providers:
-  cloud: {API, launches_per_minute: 60000}
-pools:
-  by-hand:
-    provider: cloud
-    instance_type: h100-8x
-    labels: {repairs: \"reset-gpu,reboot\"}
-    min_nodes: 2
-    max_nodes: 8
-    max_repurchases_per_hour: 100000
-    health: {unhealthy_after: 2, auto_replace: true, replace_at_once_percent: 100, replace_per_hour_percent: 10000}
-  busy:
-    provider: cloud
-    instance_type: h100-8x
-    labels: {repairs: \"reset-gpu,reboot\"}
-    min_nodes: 1
-    max_nodes: 5
-    max_repurchases_per_hour: 100000
-    cooldown: 1s
-    autoscaling: {type: reactive, scale_up_at: 40, scale_down_at: 10}
-    health: {unhealthy_after: 2, auto_replace: true, replace_at_once_percent: 100, replace_per_hour_percent: 10000}
-";
-    let cloud = ["--boot-delay", "200ms", "--shutdown-delay", "200ms"].map(str::to_owned);
-    let environment = group.environment.into_iter().chain(api.environment());
-    GroupOptions {
-        fleet: FleetFile {
-            server: server.map(str::to_owned).into(),
-            sections: format!("{first}{}", sections.replace("API", api.provider())),
-        },
-        cloud: Some(cloud.into_iter().chain(api.arguments()).collect()),
-        environment: environment.chain([points.environment()]).collect(),
-        ..group
-    }
-}
-
 impl Report for StepsReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let point = |struck: &CrashPointResult| {
@@ -367,7 +348,8 @@ impl Report for StepsReport {
             });
             vec![struck.point.clone(), after]
         };
-        let mut rows: Vec<_> = self.points.iter().map(point).collect();
+        let operations = self.operations.iter().map(OperationResult::row);
+        let mut rows: Vec<_> = operations.chain(self.points.iter().map(point)).collect();
         let dead = self.points.iter().filter(|struck| struck.after_ms.is_some()).count();
         rows.extend(
             [
