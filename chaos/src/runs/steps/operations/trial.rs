@@ -248,7 +248,7 @@ pools:
     labels: {{repairs: 'reset-gpu,reboot'}}
     min_nodes: 0
     max_nodes: 2
-    health: {{unhealthy_after: 1, auto_replace: true, repair: [{repair}]{preflight}}}
+    health: {{unhealthy_after: 1, repair: [{repair}]{preflight}}}
 "
     );
     GroupOptions {
