@@ -14,7 +14,10 @@ use super::{
 };
 use crate::{
     error::ChaosError,
-    evidence::operations::{OperationLog, operations},
+    evidence::{
+        group,
+        operations::{OperationLog, operations},
+    },
     host::Host,
     load::journal,
     node_calls::{self, call},
@@ -144,6 +147,12 @@ impl Trial<'_> {
     /// Launches the operation's machine and arms the crash points. Returns the ID of its node.
     async fn launch(&self) -> Result<String, ChaosError> {
         let Self { host, client, cloud, .. } = self;
+        // A new group applies its configuration only after it has raised its feature level.
+        until(host, "creation of the pool", LIMIT, || async {
+            let pools = group::pools(client).await.map_err(|error| error.to_string())?;
+            if pools.is_empty() { Err("there is no pool".to_owned()) } else { Ok(()) }
+        })
+        .await?;
         if self.case.trigger == Trigger::Orphan {
             let cluster_id = settle::cluster_id(host, client).await?;
             self.arm()?;
