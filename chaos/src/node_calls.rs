@@ -10,8 +10,8 @@ use navarch_proto::api;
 
 use crate::{error::ChaosError, host::Host, proc::http, wait::until};
 
-/// Timeout for each call, which may have to outlast an election.
-const LIMIT: Duration = Duration::from_secs(30);
+/// Timeout for each call, which may have to outlast several crashes and elections.
+const LIMIT: Duration = Duration::from_secs(90);
 /// Timeout for a pool's instances to start running.
 const LAUNCH_LIMIT: Duration = Duration::from_secs(60);
 
