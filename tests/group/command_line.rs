@@ -151,7 +151,7 @@ async fn cli_can_scale_a_pool_and_cordon_uncordon_and_terminate_its_machines() {
         "{cli_output}"
     );
     let cli_output = expect_output("cordon --pool batch --reason tidy", "is cordoned");
-    assert_eq!(cli_output.lines().count(), 3, "{cli_output}");
+    assert_eq!(cli_output.matches("is cordoned").count(), 3, "{cli_output}");
     expect_output("uncordon --pool batch", "is schedulable again");
     running(3).await;
     let instance = expect_output("instance list --state running -o name", "i-");

@@ -74,7 +74,7 @@ async fn web_ui_form_without_an_action_changes_nothing() {
     }
     // Pressing Enter in a form activates its first button.
     let forms: Vec<_> = page.split("<form class=\"stack\"").skip(1).collect();
-    assert_eq!(forms.len(), 2, "{page}");
+    assert_eq!(forms.len(), 1, "a standalone node cannot be replaced: {page}");
     for form in forms {
         let default = form.split("<button").nth(1).unwrap().split('>').next().unwrap();
         assert!(default.contains(r#"formmethod="dialog""#), "{default}");

@@ -42,7 +42,7 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
             match check_operations_timeout(&stretch, limit) {
                 CheckResult::Ok => {}
                 CheckResult::Illegal => {
-                    findings.violated(format!("{description} are not linearizable"))
+                    findings.violated(format!("{description} is not linearizable"))
                 }
                 CheckResult::Unknown => {
                     findings
@@ -158,7 +158,11 @@ mod tests {
         recorder.invoke(0, 0, stale).ok(0, shown(1), None);
         let findings = check(&recorder.events(), SEARCH_LIMIT);
         assert_eq!(findings.violations().len(), 1);
-        assert!(findings.violations()[0].starts_with("other: "), "{:?}", findings.violations());
+        assert!(
+            findings.violations()[0].contains("register other ("),
+            "{:?}",
+            findings.violations()
+        );
     }
 
     #[test]
@@ -192,7 +196,7 @@ mod tests {
         };
         let whole = long(None);
         assert_eq!(whole.verdict(), Held, "{whole:?}");
-        assert!(whole.record("r").evidence.contains("in 17 segments"), "{whole:?}");
+        assert!(whole.record("r").evidence.contains("in 17 history segments"), "{whole:?}");
         // The stale reads are placed both near a segment boundary and far from one.
         for stale_at in [1_234, 249, 250, 251] {
             assert_eq!(long(Some(stale_at)).verdict(), Violated, "{stale_at}");

@@ -133,8 +133,16 @@ fn only_allowlisted_controllers_run_in_post_restore_adopt_mode() {
         .filter(|controller| controller.works_while_adopting())
         .map(|controller| controller.name())
         .collect();
-    let expected =
-        ["drainer", "announcer", "observation", "digest", "retention", "alerts", "adopter"];
+    let expected = [
+        "operations",
+        "drainer",
+        "announcer",
+        "observation",
+        "digest",
+        "retention",
+        "alerts",
+        "adopter",
+    ];
     assert_eq!(working, expected);
 }
 

@@ -257,7 +257,7 @@ async fn node_named_after_the_machine_is_terminated_with_it() {
     sweep(&world, &mut controller, 2).await;
     assert_eq!(
         (terminating(&world), state(&world, "stray").as_str()),
-        (vec!["m-7".to_owned()], "draining")
+        (vec!["m-7".to_owned()], "drained")
     );
     world.accept(Kind::RecordTermination(RecordTermination {
         instance_id: "i7".to_owned(),
@@ -289,7 +289,7 @@ async fn operation_is_canceled_when_its_machine_is_no_longer_to_be_terminated() 
             Some(change) => drop(world.accept(change)),
             None => world.cloud().list_from_now(Vec::new()),
         }
-        sweep(&world, &mut controller, 1).await;
+        sweep(&world, &mut controller, 2).await;
         assert_eq!(state(&world, "stray"), "active");
         assert!(world.node("stray").operation().is_none());
     }

@@ -28,9 +28,9 @@ fn hold_in_scheduler(fleet: &Fixture, is_automatic: bool) {
     fleet.world.accept(Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes }));
 }
 
-fn set_mode(fleet: &Fixture, mode: &str) {
+fn observe(fleet: &Fixture) {
     fleet.configure(|spec| {
-        drop(spec.providers[0].options.insert("mode".to_owned(), mode.to_owned()))
+        drop(spec.providers[0].options.insert("mode".to_owned(), "observe".to_owned()))
     });
 }
 
@@ -183,7 +183,7 @@ async fn only_an_operators_scale_down_removes_a_held_machine() {
 async fn observe_mode_disrupts_nothing_and_leaves_no_backlog(#[values(1, 2)] level: u32) {
     let mut fleet = Fixture::at_level(level, |_| {}).await;
     fleet.world.cloud().offer_restarts();
-    set_mode(&fleet, "observe");
+    observe(&fleet);
     fleet.lose(NODE).await;
     fleet.event("m-i2", xid(79, "reboot", "m-i2-gpu0")).await;
     fleet.scale(2);
@@ -192,7 +192,7 @@ async fn observe_mode_disrupts_nothing_and_leaves_no_backlog(#[values(1, 2)] lev
     fleet.scale(5);
     fleet.find(NODE).await;
     fleet.uncordon("m-i2");
-    set_mode(&fleet, "buy");
+    fleet.configure(|spec| spec.providers[0].options.clear());
     fleet.run(HOUR).await;
     assert_eq!(fleet.world.fleet().inactive_nodes().count(), 0);
     assert_eq!(
@@ -204,7 +204,7 @@ async fn observe_mode_disrupts_nothing_and_leaves_no_backlog(#[values(1, 2)] lev
 #[tokio::test(flavor = "current_thread")]
 async fn operators_termination_is_refused_in_observe_mode_instead_of_waiting_for_its_end() {
     let fleet = Fixture::new().await;
-    set_mode(&fleet, "observe");
+    observe(&fleet);
     let terminate = TerminateInstance { instance_id: "i1".to_owned(), ..Default::default() };
     assert_eq!(fleet.world.reject(Kind::TerminateInstance(terminate)), RejectionCode::Precondition);
 }

@@ -50,7 +50,7 @@ pub struct Condition {
     pub rule: Arc<str>,
     /// What the condition means for the node.
     pub class: ConditionClass,
-    /// Whether the source cannot tell at present. A fault then keeps work away, but starts nothing.
+    /// Whether the last result was unknown. A fault then keeps work away, but starts nothing.
     pub is_unknown: bool,
     /// The source's description.
     pub message: Arc<str>,

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `condition`, `hold`, `operation` | the records |
 //! | `need` | the operation that a node's conditions call for |
-//! | `transition` | the next change of a node that needs nobody's permission |
+//! | `transition` | the next change of a node that does not need the gate |
 //! | `gate` | whether a disruptive step may start now |
 //! | `projection` | the node's scheduling state and health, which are derived from the records |
 //! | `queries`, `wire` | lookups and API messages |

@@ -1,4 +1,4 @@
-//! Finds the changes of a node that need nobody's permission, because they disrupt nothing: an
+//! Finds the changes of a node that do not need the gate, because they disrupt nothing: an
 //! operation is created, concludes a step, changes its plan or ends.
 
 use super::{

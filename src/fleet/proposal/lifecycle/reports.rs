@@ -218,7 +218,7 @@ pub(super) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
         return;
     };
     match (known.class, seen.class) {
-        // A check that cannot tell has not passed.
+        // A check with an unknown result has not passed.
         (ConditionClass::Fault, _) if seen.is_unknown => known.is_unknown = true,
         // An event that is milder than before does not undo the earlier one.
         (ConditionClass::Fault, ConditionClass::Advisory) if known.event.is_some() => {}

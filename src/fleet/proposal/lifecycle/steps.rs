@@ -137,7 +137,7 @@ fn send(
 ) -> Result<CommandId, Refusal> {
     let (now, spec) = (context.now, state.spec_of(node));
     let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
-    // Without a workload system, only the agent can tell whether the GPUs are still in use.
+    // Without a workload system, only the agent knows whether the GPUs are still in use.
     let idle_ms = deadline.map_or(0, |at| at.as_ms().saturating_sub(now.as_ms()));
     let (idle, by_provider) = (
         ("idle_seconds", (idle_ms / 1_000).to_string()),

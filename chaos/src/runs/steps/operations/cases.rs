@@ -168,7 +168,7 @@ pub(super) fn all() -> Vec<Case> {
         lost("unreachable-restart", Trigger::Silence)
             .by_provider("reboot", "restart", 1)
             .crashing_at(&["restarter.MarkDelivered.before", "restarter.restart.after"]),
-        // The next leader cannot tell whether the restart was sent, so it must not send another
+        // The next leader does not know whether the restart was sent, so it must not send another
         // before the command's deadline. That is 15 minutes away, so the machine returns by itself.
         lost("unreachable-restart-unsent", Trigger::SilenceUntilLastCrash)
             .by_provider("reboot", "restart", 0)
