@@ -174,6 +174,6 @@ fn is_refused(error: &CallError) -> bool {
 fn refused(shared: &Shared, batch: &Batch, error: &CallError) {
     if let Some(event) = shared.outbox.refused(batch) {
         let (id, message) = (&event.event_id, &event.message);
-        tracing::error!(event = id, message, %error, "the group rejected a health event; dropping it");
+        tracing::error!(event = id, message, %error, "the replica group rejected a health event; dropping it");
     }
 }

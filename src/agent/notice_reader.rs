@@ -137,7 +137,8 @@ impl NoticeReader {
             match scheduled_notice(entry) {
                 Ok(notice) => listing.notices.extend(notice),
                 Err(problem) => {
-                    // The entry is still listed, so its earlier notice is not withdrawn.
+                    // The cloud still lists this event, although it cannot be parsed. Keep the
+                    // notice from an earlier poll, so that the event does not look canceled.
                     let is_earlier = |notice: &&Notice| {
                         notice.kind == MAINTENANCE && notice.id == field(entry, "EventId")
                     };

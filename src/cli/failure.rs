@@ -206,7 +206,7 @@ fn next_step(kind: FailureKind) -> Option<&'static str> {
              replica list` against each one to see which have a leader",
         ),
         FailureKind::TimedOut => {
-            Some("run `navarch status` to check the group, or increase --timeout")
+            Some("run `navarch status` to check the replica group, or increase --timeout")
         }
         FailureKind::NotAllowed => Some(
             "pass a token with --token-file, or set NAVARCH_AUTH_TOKEN to the token that the \

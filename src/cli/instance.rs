@@ -191,7 +191,11 @@ async fn terminate_orphans(
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
     let request = api::TerminateOrphansRequest { dry_run, reason };
-    let what = if dry_run { "list the orphans on hold" } else { "release the orphans on hold" };
+    let what = if dry_run {
+        "list the orphaned machines whose termination is on hold"
+    } else {
+        "allow the termination of the orphaned machines on hold"
+    };
     let orphans = invocation.call::<TerminateOrphans>(what, request).await?.orphans;
     invocation.printer.list(&orphans, "no orphaned machines are on hold")?;
     if !(dry_run || orphans.is_empty()) {

@@ -39,9 +39,9 @@ impl LevelArguments {
             _ => return show(invocation).await,
         };
         let what = match change {
-            LevelChange::Raise => "raise the group's feature level",
-            LevelChange::Hold => "hold the group's feature level",
-            _ => "release the hold on the group's feature level",
+            LevelChange::Raise => "raise the replica group's feature level",
+            LevelChange::Hold => "hold the replica group's feature level",
+            _ => "release the hold on the replica group's feature level",
         };
         let request = api::ChangeLevelRequest { change: change.into(), reason: self.reason };
         let answer = invocation.call::<ChangeLevel>(what, request).await?;
@@ -90,7 +90,7 @@ async fn read(invocation: &Invocation) -> Result<api::GetLevelResponse, Failure>
             );
             Failure::refused(what)
         }
-        _ => Failure::from_call("read the group's feature level", &error),
+        _ => Failure::from_call("read the replica group's feature level", &error),
     })
 }
 
@@ -111,7 +111,7 @@ pub(crate) async fn require(
         return Ok(());
     }
     let why = match answer.obstacles.as_slice() {
-        [] => "every replica already supports the required level".to_owned(),
+        [] => "every replica already supports the required feature level".to_owned(),
         obstacles => obstacles.join("; "),
     };
     let at = answer.level;

@@ -76,7 +76,7 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
     let Some(node) = after else { return "is uncordoned".to_owned() };
     let obstacle = match node.status() {
         _ if node.lost => "sends no heartbeats".to_owned(),
-        _ if node.spare => "is kept as a spare".to_owned(),
+        _ if node.spare => "is kept as a spare node".to_owned(),
         api::NodeStatus::Active if node.cordoned_in_scheduler.is_empty() => {
             return "is schedulable again".to_owned();
         }
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_output_for_lost_node_mentions_missing_heartbeats_and_no_health_failure() {
+    fn uncordon_of_lost_node_reports_missing_heartbeats_instead_of_a_failed_check() {
         let mut lost = node(api::NodeStatus::Unhealthy, api::HealthStatus::Unhealthy);
         lost.lost = true;
         assert_eq!(overridden(&lost), "");

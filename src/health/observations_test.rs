@@ -113,7 +113,7 @@ async fn notice_set_is_evaluated_with_reboots_and_their_windows() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn below_level_2_nothing_is_observed_and_the_notice_set_is_ignored() {
+async fn below_feature_level_2_nothing_is_observed_and_the_notice_set_is_ignored() {
     let set = notices(vec![notice(1); 1_001]);
     let report = ReportHealthRequest { results: checks(&[("a", Degraded)]).results, ..set };
     let proposal = propose(1, report).await.unwrap();

@@ -6,7 +6,7 @@ use navarch_proto::api::FleetEvent;
 use super::verdicts::Verdict;
 
 const EARLY: &str = "no spare node accepts jobs before its pool needs it";
-const ABOVE: &str = "no pool with spares grows above its maximum";
+const ABOVE: &str = "no pool with spare nodes grows above its maximum";
 const TWICE: &str = "no spare node is activated twice";
 
 /// Checks the invariants for spares in every run. It derives its counts from the event log, so that

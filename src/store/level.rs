@@ -36,7 +36,7 @@ impl NextLevel {
                 replica.name, build.highest_level
             )),
             Err(_) => Some(format!(
-                "replica {} does not respond; start it, or remove it from the group",
+                "replica {} does not respond; start it, or remove it from the replica group",
                 replica.name
             )),
         });

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_command_could_not_run_by_flag_or_text_only_from_level_2() {
+    fn failed_command_is_classified_as_unable_to_run_only_from_feature_level_2() {
         use CommandResult::{Failed, Succeeded};
         for (level, result, flag, error, expected) in [
             (2, Failed, true, "", true),

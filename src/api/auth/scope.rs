@@ -63,8 +63,8 @@ pub(crate) fn check_node(
             format!("{} is only authorized to register new nodes", principal.name())
         }
         Principal::Agent if fleet.settings().shared_agent_token_refused => {
-            "this group no longer accepts the shared agent token: create a join token for new \
-             nodes with `navarch token create NAME --role join`"
+            "this replica group no longer accepts the shared agent token: create a join token for \
+             new nodes with `navarch token create NAME --role join`"
                 .to_owned()
         }
         Principal::Agent if !registers && has_secret(fleet, &node_id) => {

@@ -49,7 +49,7 @@ async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> 
     }
     if !obstacles.is_empty() {
         return Err(Status::failed_precondition(format!(
-            "the group stays at feature level {}: {}",
+            "the replica group stays at feature level {}: {}",
             next.level,
             obstacles.join("; ")
         )));

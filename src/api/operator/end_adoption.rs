@@ -34,7 +34,8 @@ pub(crate) async fn end_adoption(
     // proposed, because the first attempt may have ended adopt mode.
     if view.fleet.adoption().is_some() && !message.objections.is_empty() && !request.force {
         return Err(Status::failed_precondition(format!(
-            "adopt mode should not end yet: {}; resolve this, or end it anyway with --force",
+            "the fleet is paused after a snapshot restore, and this adopt mode should not end \
+             yet: {}; resolve this, or end it anyway with --force",
             message.objections.join("; ")
         )));
     }

@@ -155,7 +155,7 @@ async fn register_with(load: &Load, nodes: u64, clients: &NodeClients) -> Result
         Some(example) => {
             let (_, failed) = setup.measure().call_counts();
             let message = format!("{failed} of {nodes} nodes could not be registered: {example}");
-            Err(Failure::refused(message).help("run `navarch status` to check the group"))
+            Err(Failure::refused(message).help("run `navarch status` to check the replica group"))
         }
     }
 }

@@ -229,7 +229,7 @@ impl Load {
             _ => FailureKind::Refused,
         };
         let message = format!("all {} calls failed", report.failed);
-        Err(Failure::new(kind, message).help("run `navarch status` to check the group"))
+        Err(Failure::new(kind, message).help("run `navarch status` to check the replica group"))
     }
 }
 

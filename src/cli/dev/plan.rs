@@ -276,7 +276,7 @@ impl Plan {
         let directory = self.directory.display();
         if (Layout { peer_port: wanted.peer_port, ..found }) == wanted {
             let message = format!(
-                "{directory} contains a group from an earlier version that uses different \
+                "{directory} contains a replica group from an earlier version that uses different \
                      peer ports"
             );
             return Failure::usage(message)

@@ -43,7 +43,7 @@ impl TemporaryGroup {
         };
         let serving = tokio::select! {
             serving = group.until_serving(&invocation.clock, &mut quiet) => serving,
-            () = stop.cancelled() => Err(Failure::refused("interrupted before the group became ready")),
+            () = stop.cancelled() => Err(Failure::refused("interrupted before the replica group became ready")),
         };
         if let Err(failure) = serving {
             group.stop_all(invocation).await;

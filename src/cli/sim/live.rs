@@ -126,7 +126,7 @@ fn failure(name: &str, error: &SimError) -> Failure {
     let failure = Failure::refused(format!("{name}: {error}"));
     match error {
         SimError::HasFleet { .. } => failure.help(
-            "use a group without a fleet, or omit --server and NAVARCH_SERVER to start a \
+            "use a replica group without a fleet, or omit --server and NAVARCH_SERVER to start a \
              temporary group",
         ),
         SimError::HasConfiguration { .. } => failure.help(

@@ -42,7 +42,7 @@ fn draining(world: &TestFleet) -> usize {
 }
 
 #[test]
-fn orphans_are_too_many_above_three_machines_and_ten_percent() {
+fn orphan_count_is_excessive_above_three_machines_and_ten_percent() {
     let cases = [(3, 3), (4, 4), (4, 39), (4, 40)];
     assert_eq!(
         cases.map(|(orphans, listed)| are_too_many(orphans, listed)),
@@ -102,7 +102,7 @@ async fn many_orphans_with_heartbeats_wait_for_an_operator_and_are_then_drained(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn release_does_not_cover_orphans_that_appear_later() {
+async fn approval_to_terminate_orphans_excludes_orphans_that_appear_later() {
     let world = with_orphans(2, 8, 0);
     let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
     sweep(&world, &mut controller, 2).await;

@@ -200,7 +200,7 @@ fn observe() -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn pause_breaker_and_observe_mode_keep_orphans_at_every_level() {
+async fn pause_circuit_breaker_and_observe_mode_keep_orphans_at_every_feature_level() {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
     let blocks = [
         Kind::PausePool(pause),
@@ -236,7 +236,7 @@ async fn orphan_is_not_recorded_before_an_operation_has_drained_its_node() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_is_drained_and_terminated_below_level_two() {
+async fn orphan_is_drained_and_terminated_below_feature_level_two() {
     let world = with_idle_orphan(1);
     let mut controller = start_drain(&world).await;
     finish_drain(&world, "stray");

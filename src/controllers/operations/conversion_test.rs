@@ -21,7 +21,7 @@ async fn raise(fleet: &mut Fixture) {
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn escalating_repair_runs_each_command_once_whenever_the_level_is_raised(
+async fn escalating_repair_runs_each_command_once_whenever_the_feature_level_is_raised(
     #[values(0, 1, 2, 3, 4, 5, 6)] raised_before: u32,
 ) {
     let mut fleet = Fixture::at_level(1, |_| {}).await;

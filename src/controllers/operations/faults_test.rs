@@ -165,7 +165,7 @@ async fn standalone_node_is_repaired_but_never_replaced() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn requested_replacements_open_no_breaker_and_quarantine_nothing() {
+async fn requested_replacements_open_no_circuit_breaker_and_quarantine_nothing() {
     let mut fleet = Fixture::new().await;
     let nodes = ["m-i1", "m-i2", "m-i3", "m-i4"];
     for node in nodes {
@@ -189,7 +189,7 @@ async fn requested_replacements_open_no_breaker_and_quarantine_nothing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn pool_whose_faults_opened_the_breaker_can_still_be_scaled_down() {
+async fn pool_whose_faults_opened_the_circuit_breaker_can_still_be_scaled_down() {
     let mut fleet = Fixture::with(|pool| pool.min_nodes = 0).await;
     for number in 1..=5 {
         fleet.event(&format!("m-i{number}"), xid(119, "reset-gpu", "")).await;

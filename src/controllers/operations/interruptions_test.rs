@@ -95,7 +95,7 @@ async fn withdrawn_notice_undoes_the_drain_and_keeps_the_machine() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn announced_reboot_replaces_nothing_and_its_silence_is_expected() {
+async fn announced_cloud_reboot_causes_no_replacement_despite_missed_heartbeats() {
     let mut fleet = Fixture::new().await;
     let window_end_ms = fleet.world.now_ms() + 3 * HOUR * 1_000;
     let notice = Observation { is_reboot: true, window_end_ms, ..fleet.notice(HOUR) };

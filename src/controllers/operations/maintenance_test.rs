@@ -36,7 +36,7 @@ fn observe(fleet: &Fixture) {
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn held_machine_survives_a_missing_driver_and_a_long_silence(
+async fn machine_in_maintenance_is_kept_despite_missing_driver_and_missed_heartbeats(
     #[values(false, true)] in_scheduler: bool,
 ) {
     let mut fleet = Fixture::new().await;
@@ -59,7 +59,7 @@ async fn held_machine_survives_a_missing_driver_and_a_long_silence(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn state_that_the_scheduler_set_by_itself_protects_nothing() {
+async fn automatic_scheduler_cordon_does_not_protect_a_node_from_repair() {
     let mut fleet = Fixture::new().await;
     hold_in_scheduler(&fleet, true);
     fleet.lose(NODE).await;

@@ -128,7 +128,9 @@ impl AwsProvider {
                 return Ok(machines);
             }
         }
-        Err(ProviderError::Unanswered(format!("the list for {region} has too many pages")))
+        Err(ProviderError::Unanswered(format!(
+            "cannot list all EC2 instances: the list for {region} has too many pages"
+        )))
     }
 
     async fn tagged(

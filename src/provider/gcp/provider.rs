@@ -134,7 +134,10 @@ impl GcpProvider {
                 return Ok(found);
             }
         }
-        Err(ProviderError::Unanswered("the list response has too many pages".to_owned()))
+        Err(ProviderError::Unanswered(
+            "cannot list all Compute Engine resources: the list response has too many pages"
+                .to_owned(),
+        ))
     }
 
     async fn machines(&self, filter: &str) -> Result<Vec<Machine>, ProviderError> {

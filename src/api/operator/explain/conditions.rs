@@ -47,10 +47,14 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
     )];
     if let Some(at) = one.interrupts_at() {
         let what = if one.is_reboot { "reboots" } else { "interrupts" };
-        parts.push(format!("the cloud {what} the machine at {at} ({})", relative(at, now)));
+        parts.push(format!(
+            "a notice announces that the cloud {what} the machine at {at} ({})",
+            relative(at, now)
+        ));
     }
     if one.is_unknown {
-        parts.push("its state is unknown at present, so it starts no repair".to_owned());
+        parts
+            .push("the condition's state is unknown at present, so it starts no repair".to_owned());
     }
     if let Some(at) = one.overridden_at.filter(|_| one.is_overridden(now)) {
         let lapses = one.near_at().filter(|near| now < *near);
@@ -87,13 +91,13 @@ fn clears(node: &Node, one: &Condition) -> String {
         }
         (ConditionSource::Notice, _) => "when the notice is withdrawn or expires".to_owned(),
         (ConditionSource::Event, ConditionClass::Advisory) => {
-            "with a health report that no longer has it".to_owned()
+            "with a health report that no longer has this event".to_owned()
         }
         (ConditionSource::Event, ConditionClass::Interruption) => {
             format!("when the notice expires, or with `navarch uncordon {}`", node.id)
         }
         (ConditionSource::Event, ConditionClass::Fault) => {
-            format!("with a repair that covers it, or with `navarch uncordon {}`", node.id)
+            format!("with a repair that covers this fault, or with `navarch uncordon {}`", node.id)
         }
     }
 }
@@ -110,7 +114,7 @@ fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String
         ),
         "operation" => return format!("by operation {name}, until it ends"),
         "condition" => return format!("by condition {name}, until it clears"),
-        _ => return "as a spare, until a pool needs the node".to_owned(),
+        _ => return "kept idle as a spare, until a pool needs the node".to_owned(),
     };
     let since = relative_to(one.since.as_ref(), now).map(|at| format!(", placed {at}"));
     let until = relative_to(one.until.as_ref(), now).map(|at| format!(", expires {at}"));
