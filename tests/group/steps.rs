@@ -28,5 +28,5 @@ async fn gpu_reset_runs_each_step_once_when_the_leader_crashes_around_every_step
     let group = group_with_default_timings();
     let report = runs::operation_steps(&turn.host, &group, &["fault-reset-gpu"]).await.unwrap();
     assert_eq!(report.violations(), [""; 0]);
-    assert_eq!(report.operations[0].crashes.len(), 9, "{report:?}");
+    assert!(report.operations[0].crashes.len() >= 6, "{report:?}");
 }

@@ -78,6 +78,14 @@ impl Case {
         };
         self.points.iter().flat_map(expand).collect()
     }
+
+    /// Returns the points that a leader must reach. An applied proposal wakes the next controller,
+    /// whose crash can come before the proposer passes its own `.after`, and has the same effect.
+    pub(super) fn required_points(&self) -> Vec<String> {
+        let mut points = self.points();
+        points.retain(|point| !point.ends_with(".after") || self.points.contains(point));
+        points
+    }
 }
 
 /// Describes a case step by step.

@@ -65,9 +65,10 @@ pub(super) async fn run(
     };
     violations.extend(driven.err().map(|error| error.to_string()));
     for point in case.points() {
-        match trial.points.disarm(&point)? {
-            true => violations.push(format!("no leader reached the crash point {point}")),
-            false => crashes.push(point),
+        if !trial.points.disarm(&point)? {
+            crashes.push(point);
+        } else if case.required_points().contains(&point) {
+            violations.push(format!("no leader reached the crash point {point}"));
         }
     }
     let mut group = trial.group.into_inner();
@@ -216,10 +217,11 @@ impl Trial<'_> {
         .await
     }
 
-    /// Waits until a leader has crashed at every point of the case.
+    /// Waits until a leader has crashed at every required point of the case.
     async fn wait_for_crashes(&self) -> Result<(), ChaosError> {
         until(self.host, "a crash at every point", LIMIT, || async {
-            let armed = self.case.points().into_iter().find(|point| self.points.is_armed(point));
+            let armed =
+                self.case.required_points().into_iter().find(|point| self.points.is_armed(point));
             armed.map_or(Ok(()), |point| Err(format!("{point} is still armed")))
         })
         .await
