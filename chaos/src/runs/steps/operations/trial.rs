@@ -29,8 +29,9 @@ use crate::{
 };
 
 const POOL: &str = "subject";
-/// Timeout for an operation to reach its next stage.
-const OPERATION_LIMIT: Duration = Duration::from_secs(120);
+/// Timeout for an operation to reach its next stage. Each new leader waits ten heartbeat timeouts
+/// before it declares a fleet's only node lost.
+const OPERATION_LIMIT: Duration = Duration::from_secs(300);
 /// The same for an orphan, which each new leader must see in two listings over a minute apart.
 const ORPHAN_LIMIT: Duration = Duration::from_secs(600);
 /// Interval between reads of the event log.
