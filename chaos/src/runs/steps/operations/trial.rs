@@ -220,7 +220,7 @@ impl Trial<'_> {
 
     /// Waits until a leader has crashed at every required point of the case.
     async fn wait_for_crashes(&self) -> Result<(), ChaosError> {
-        until(self.host, "a crash at every point", LIMIT, || async {
+        until(self.host, "a crash at every point", OPERATION_LIMIT, || async {
             let armed =
                 self.case.required_points().into_iter().find(|point| self.points.is_armed(point));
             armed.map_or(Ok(()), |point| Err(format!("{point} is still armed")))
