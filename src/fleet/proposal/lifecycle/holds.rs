@@ -22,6 +22,9 @@ use crate::{
 
 /// The least pause before a drain that the workload system refused is requested again: one minute.
 const REFUSED_PAUSE_MS: u64 = 60_000;
+/// A scheduler is polled, so a fault that was reported this long before its administrator's cordon
+/// was seen may be a result of the maintenance: one minute.
+const SCHEDULER_LAG_MS: u64 = 60_000;
 
 /// Cordons a node. This cancels an operator's drain, leaving the remaining work in place.
 pub(in crate::proposal) fn cordon(
@@ -211,7 +214,13 @@ pub(in crate::proposal) fn follow_scheduler(
     let status = state.nodes.get(id).and_then(|node| node.scheduler.as_deref());
     let is_held = status.is_some_and(|one| !one.cordoned_by_others.is_empty() && !one.is_automatic);
     edit(state, id, |lifecycle| match (is_held, lifecycle.scheduler_hold_since) {
-        (true, None) => lifecycle.scheduler_hold_since = Some(context.now),
+        (true, None) => {
+            lifecycle.scheduler_hold_since = Some(context.now);
+            for condition in &mut lifecycle.conditions {
+                condition.in_maintenance |= condition.class == ConditionClass::Fault
+                    && context.now < condition.first_seen.plus_ms(SCHEDULER_LAG_MS);
+            }
+        }
         (false, Some(_)) => {
             lifecycle.scheduler_hold_since = None;
             read_again(lifecycle, context.now);
