@@ -56,7 +56,7 @@ impl ScaleDown {
             let surplus = surplus(fleet, &spec.name, pool.target);
             let view = match &answer {
                 SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => continue,
-                _ if surplus == 0 => continue,
+                _ if surplus == 0 || self.may_count_gone_machine(fleet, pool) => continue,
                 SchedulerAnswer::NoScheduler => None,
                 SchedulerAnswer::Fresh(view) => Some(&**view),
             };
@@ -91,6 +91,19 @@ impl ScaleDown {
             false => cancel_needless_drains(fleet, &passed_over, now_ms),
         });
         steps
+    }
+
+    /// Returns whether the pool has a node from a restored snapshot that has neither sent a heartbeat
+    /// since nor been declared lost. Its machine may be gone, and its replacement would then look
+    /// like a surplus.
+    fn may_count_gone_machine(&self, fleet: &FleetState, pool: &Pool) -> bool {
+        let is_unconfirmed = |node: &Arc<Node>| {
+            let seen_ms = self.liveness.last_seen_ms(fleet, node.number);
+            seen_ms.max(node.registered_at.as_ms()) < fleet.restored_ms()
+                && !node.is_lost()
+                && fleet.instance_of(node).is_some_and(|one| one.state == InstanceState::Running)
+        };
+        fleet.restored_ms() > 0 && fleet.nodes_in_pool(pool.name.as_str()).any(is_unconfirmed)
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that
