@@ -70,6 +70,21 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("store", &["cluster", "config"]),
+    (
+        "swarm",
+        &[
+            "cluster",
+            "config",
+            "controllers",
+            "health",
+            "notify",
+            "provider",
+            "reports",
+            "scaling",
+            "scheduler",
+            "store",
+        ],
+    ),
 ];
 const BASE: [&str; 3] = ["fleet", "host", "proto"];
 

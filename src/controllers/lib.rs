@@ -110,7 +110,10 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone()))
     });
     let mut all: Vec<Box<dyn Controller>> = vec![
-        Box::new(scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())),
+        Box::new(
+            scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())
+                .with_rng(providers.rng().clone()),
+        ),
         Box::new(
             scaling::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
                 .with_schedulers(schedulers.clone()),
