@@ -9,7 +9,7 @@ use navarch_proto::api;
 use super::{
     choices::InstanceStateChoice,
     drain, duration,
-    failure::Failure,
+    failure::{Failure, FailureKind},
     invocation::Invocation,
     level,
     output::{Cell, Column, Record, message, message_value},
@@ -163,12 +163,24 @@ async fn terminate(
     };
     level::require(1, "terminating an instance manually", invocation).await?;
     let instance = fetch(&instance_id, invocation).await?;
+    let what = format!("terminate instance {instance_id}");
     let runs = instance.state() == api::InstanceState::Running && !instance.node_id.is_empty();
+    if runs && instance.observed {
+        let why = format!("cannot {what}: provider {} is in observe mode", instance.provider);
+        return Err(Failure::refused(why).help("the node was not drained"));
+    }
     if runs && !force {
         drain::drain_request(&instance.node_id, deadline, reason.clone()).send(invocation).await?;
-        drain::await_drained(&instance.node_id, invocation).await?;
+        drain::await_drained(&instance.node_id, invocation).await.map_err(
+            |failure| match failure.kind() {
+                FailureKind::TimedOut => failure.help(
+                    "the drain continues, but the instance is not terminated when it completes; \
+                     run this command again",
+                ),
+                _ => failure,
+            },
+        )?;
     }
-    let what = format!("terminate instance {instance_id}");
     let reason = reason.unwrap_or_default();
     let id = instance.instance_id.clone();
     let request = api::TerminateInstanceRequest { instance_id: id.clone(), reason, force };

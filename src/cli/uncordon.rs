@@ -132,7 +132,17 @@ fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
     let has_ended =
         |one: &&api::OperationInfo| after.operation.as_ref().is_none_or(|new| new.id != one.id);
     let ended = before.operation.as_ref().filter(has_ended);
-    conditions.chain(ended.map(|one| format!("; operation {} is canceled", one.id))).collect()
+    conditions.chain(ended.map(canceled)).collect()
+}
+
+fn canceled(operation: &api::OperationInfo) -> String {
+    let effect = match operation.cause.as_str() {
+        "preflight" => ", so the node skips its preflight check",
+        "scale-down" => ", but the pool is still above its target, so a node may be drained again",
+        "orphan" => ", but the machine is still an orphan, so it may be drained again",
+        _ => "",
+    };
+    format!("; operation {} is canceled{effect}", operation.id)
 }
 
 async fn clear(

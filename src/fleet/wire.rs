@@ -181,6 +181,7 @@ impl FleetState {
         let labels = self.pool_spec(instance.pool.as_str()).map(|spec| spec.labels.clone());
         api::InstanceInfo {
             labels: labels.unwrap_or_default().into_iter().collect(),
+            observed: self.level() >= crate::LIFECYCLE_LEVEL && self.is_observed(instance),
             ..instance.to_info()
         }
     }

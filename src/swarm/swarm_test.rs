@@ -17,10 +17,6 @@ const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[
     (50, Invariant::JobsSurvive, "a job is evicted long before the maintenance"),
 ];
 
-/// Rules of the gate, each with a seed that fails without it.
-#[cfg(feature = "planted-bugs")]
-const REMOVED_RULES: &[(&str, u64)] = &[];
-
 fn violations(seeds: impl IntoIterator<Item = u64>) -> Vec<String> {
     let swarm = Swarm::default();
     let failed = seeds.into_iter().filter_map(|seed| {
@@ -66,16 +62,5 @@ fn every_generated_scenario_is_valid_and_survives_its_file_format() {
         let scenario = Scenario::generate(seed, HIGHEST_LEVEL);
         scenario.setup.spec().unwrap();
         assert_eq!(Scenario::from_yaml(&scenario.to_yaml()).unwrap(), scenario, "seed {seed}");
-    }
-}
-
-#[cfg(feature = "planted-bugs")]
-#[test]
-fn removing_a_gate_rule_makes_a_passing_seed_fail() {
-    let seeds: Vec<u64> = REMOVED_RULES.iter().map(|(_, seed)| *seed).collect();
-    assert_eq!(violations(seeds), [""; 0]);
-    for (rule, seed) in REMOVED_RULES {
-        navarch_fleet::GateRule::named(rule).unwrap().remove();
-        assert_eq!(violations([*seed]).len(), 1, "seed {seed} passes without the rule {rule}");
     }
 }

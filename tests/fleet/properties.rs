@@ -53,7 +53,8 @@ fn check_replacements(state: &FleetState) {
 fn check_retirement(state: &FleetState) {
     // A failed launch may produce a machine after its provider or pool was removed.
     let expected = |one: &&Arc<Instance>| {
-        let is_late = &*one.status_message == "its machine turned up late";
+        let is_late = &*one.status_message == "its machine turned up late"
+            || one.status_message.contains("was launched after the instance had failed");
         one.is_live() || (one.may_have_machine() && !is_late)
     };
     for instance in state.instances().filter(expected) {

@@ -4,8 +4,8 @@ use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{HealthStatus::Unhealthy, NodeStatus},
     fleet::{
-        CancelOperation, CreateOperation, RecordSchedulerNodes, RejectionCode, SchedulerNodeRecord,
-        SetPoolTarget, TerminateInstance, proposal::Kind,
+        CancelOperation, CordonNode, CreateOperation, RecordSchedulerNodes, RejectionCode,
+        SchedulerNodeRecord, SetPoolTarget, TerminateInstance, proposal::Kind,
     },
 };
 
@@ -207,4 +207,13 @@ async fn operators_termination_is_refused_in_observe_mode_instead_of_waiting_for
     observe(&fleet);
     let terminate = TerminateInstance { instance_id: "i1".to_owned(), ..Default::default() };
     assert_eq!(fleet.world.reject(Kind::TerminateInstance(terminate)), RejectionCode::Precondition);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn cordon_with_an_expiry_does_not_replace_a_cordon_without_one() {
+    let fleet = Fixture::new().await;
+    fleet.cordon(NODE, 0);
+    let timed =
+        CordonNode { node_id: NODE.to_owned(), until_ms: u64::MAX / 2, ..Default::default() };
+    assert_eq!(fleet.world.reject(Kind::CordonNode(timed)), RejectionCode::Precondition);
 }

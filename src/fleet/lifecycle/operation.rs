@@ -187,8 +187,8 @@ pub struct Operation {
     pub message: Arc<str>,
     /// The open command of the current step.
     pub command: Option<CommandId>,
-    /// Whether the provider accepted the current step's request or, for [`Step::Verify`], whether a
-    /// health report has arrived.
+    /// For a restart, whether the provider accepted the request. For a host repair or a
+    /// verification, whether a health report has arrived since the repair.
     pub is_confirmed: bool,
     /// The operation's drain. It lasts until the operation ends.
     pub drain: Option<DrainRequest>,

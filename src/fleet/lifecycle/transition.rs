@@ -128,10 +128,9 @@ impl FleetState {
 
     /// Returns whether the current step accounts for missing heartbeats.
     fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
-        let command = operation.command.as_ref().and_then(|id| self.command(id.as_str()));
         match (operation.step(), operation.started_at) {
-            (Some(Step::Reboot), _) => command.is_some_and(|one| one.state != CommandState::Queued),
-            (Some(Step::Restart | Step::RepairHost), _) => command.is_some(),
+            // The delivery of a command is recorded later, so a queued reboot may be running.
+            (Some(Step::Reboot | Step::Restart | Step::RepairHost), _) => operation.command.is_some(),
             // After a reboot, the agent's acknowledgment can arrive before its first heartbeat.
             (Some(Step::Verify), Some(at)) => now < at.plus_ms(self.settings.heartbeat_timeout_ms),
             _ => false,
@@ -197,7 +196,11 @@ impl FleetState {
     ) -> Transition {
         let Some(last) = operation.done.last().filter(|one| one.result != StepResult::Succeeded)
         else {
-            let message = format!("{} succeeded: {}", operation.goal, operation.reason);
+            let message = match operation.goal {
+                Step::Preflight => "the node passed its preflight check".to_owned(),
+                Step::AwaitCloud => "the cloud's interruption is over".to_owned(),
+                goal => format!("{goal} succeeded; the reason for it was: {}", operation.reason),
+            };
             return Transition::Finish(OperationState::Succeeded, message);
         };
         let outcome = format!("{} {}: {}", last.step, last.result, last.message);
@@ -247,8 +250,10 @@ impl FleetState {
                 _ => None,
             },
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
-                node.conditions().iter().find(|one| one.is_expired(now))?;
-                conclude(
+                // Otherwise the notice was withdrawn before anything happened.
+                let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
+                (has_passed || node.registered_at > operation.created_at).then_some(())?;
+                conclude(StepResult::Succeeded, "the notice has ended")
                     StepResult::Succeeded,
                     "the time that the cloud announced for the interruption has passed",
                 )

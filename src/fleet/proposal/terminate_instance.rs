@@ -29,7 +29,7 @@ pub(super) fn apply(
         let by_operator = !context.is_by_controller();
         let permit =
             state.gate(context.now).check_instance(&instance, by_operator).map_err(|denial| {
-                let message = format!("cannot terminate instance {}: {denial}", instance.id);
+                let message = denial.reason;
                 if by_operator { Refusal::precondition(message) } else { Refusal::stale(message) }
             })?;
         terminate(state, context, &instance, &proposal.reason, &permit);

@@ -48,7 +48,8 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
     if let Some(at) = one.interrupts_at() {
         let what = if one.is_reboot { "reboots" } else { "interrupts" };
         parts.push(format!(
-            "a notice announces that the cloud {what} the machine at {at} ({})",
+            "a notice announces that the cloud {what} the machine at {} ({})",
+            at.to_timestamp(),
             relative(at, now)
         ));
     }

@@ -226,10 +226,13 @@ fn instance(fleet: &FleetState, node: &Node) -> Vec<Finding> {
     let text = format!("{id} of pool {}, {}", instance.pool, instance.state);
     let mut findings = vec![finding("instance", text)];
     if let Some(by) = instance.replaced_by.as_ref().filter(|_| instance.is_being_replaced()) {
-        findings.push(finding(
-            "replacement",
-            format!("instance {by} will replace this node once that instance is running"),
-        ));
+        let text = match node.operation() {
+            Some(operation) if operation.goal != navarch_fleet::Step::Terminate => {
+                format!("instance {by} is a substitute while this node is repaired")
+            }
+            _ => format!("instance {by} will replace this node once that instance is running"),
+        };
+        findings.push(finding("replacement", text));
     }
     findings
 }

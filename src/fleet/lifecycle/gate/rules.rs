@@ -18,24 +18,7 @@ const REGISTRATION_MS: u64 = 10_000;
 /// A rule's reason, and the time at which it stops applying.
 type Objection = (String, Option<LogTime>);
 
-#[cfg(feature = "planted-bugs")]
-thread_local! {
-    static REMOVED: std::cell::Cell<Option<GateRule>> = const { std::cell::Cell::new(None) };
-}
-
-#[cfg(feature = "planted-bugs")]
-impl GateRule {
-    /// Makes the gate ignore this rule, and no other, on the current thread.
-    pub fn remove(self) {
-        REMOVED.set(Some(self));
-    }
-}
-
 pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
-    #[cfg(feature = "planted-bugs")]
-    if REMOVED.get() == Some(rule) {
-        return None;
-    }
     let (reason, until) = match rule {
         GateRule::Suspended => request.suspended(),
         GateRule::Observe => request.observe(),

@@ -35,6 +35,13 @@ pub(in crate::proposal) fn cordon(
     let node = shared::node(state, &proposal.node_id)?;
     shared::next_administrative(&node, SchedulingStep::Cordon, state.level())?;
     let CordonNode { reason, command_id, parameters, until_ms, .. } = proposal;
+    if let Some(hold) = node.operator_hold().filter(|hold| until_ms > 0 && hold.until.is_none()) {
+        return Err(Refusal::precondition(format!(
+            "{} already holds the node without an expiry, which this cordon would end; to replace \
+             that hold, run `navarch uncordon {}` first",
+            hold.actor, node.id
+        )));
+    }
     let command = shared::completed_command(
         state,
         context,

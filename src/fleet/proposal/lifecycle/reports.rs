@@ -36,6 +36,7 @@ pub(in crate::proposal) fn record(
     let verdict = verdict(proposal, &seen, state, now);
     let seen: Vec<Condition> =
         seen.into_iter().map(|one| with_past(state, node, one, now)).collect();
+    let follows_repair = follows_repair(state, node);
     edit(state, id, |lifecycle| {
         // A source that reports its whole state withdraws what it leaves out.
         lifecycle.conditions.retain(|known| {
@@ -47,7 +48,7 @@ pub(in crate::proposal) fn record(
             !is_listed || seen.iter().any(|one| one.is_same(known))
         });
         seen.into_iter().for_each(|one| merge(lifecycle, one));
-        let verifies = lifecycle.operation.as_mut().filter(|one| one.step() == Some(Step::Verify));
+        let verifies = lifecycle.operation.as_mut().filter(|_| follows_repair);
         verifies.into_iter().for_each(|operation| operation.is_confirmed |= lists_checks);
     });
     let Some(edited) = state.nodes.get(id).cloned() else { return };
@@ -59,6 +60,18 @@ pub(in crate::proposal) fn record(
             record.last_report_id = Arc::from(proposal.request_id.as_str());
         });
         conclude(state, context, node);
+    }
+}
+
+/// Returns whether a report shows the node as it is after its repair. After a host repair, the
+/// first report of the new boot can arrive before the leader has noticed that boot.
+fn follows_repair(state: &FleetState, node: &Node) -> bool {
+    let Some(operation) = node.operation() else { return false };
+    let command = operation.command.as_ref().and_then(|id| state.command(id.as_str()));
+    let boot_id = command.and_then(|command| command.parameters.get("boot_id"));
+    match operation.step() {
+        Some(Step::RepairHost) => boot_id.is_some_and(|before| *before != node.boot_id()),
+        step => step == Some(Step::Verify),
     }
 }
 

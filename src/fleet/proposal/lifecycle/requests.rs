@@ -81,7 +81,7 @@ fn check_request(
     goal: Step,
 ) -> Result<(), Refusal> {
     let refuse =
-        |why: &str| Err(Refusal::precondition(format!("cannot repair node {}: {why}", node.id)));
+        |why: &str| Err(Refusal::precondition(why));
     match state.instance_of(node) {
         Some(instance)
             if let Err(denial) = state.gate(context.now).check_instance(instance, true) =>
@@ -136,11 +136,10 @@ pub(in crate::proposal) fn cancel(
         _ => None,
     };
     if let Some(obstacle) = obstacle {
-        let message = format!("cannot cancel operation {id}: {obstacle}");
         return Err(if proposal.by_operator {
-            Refusal::precondition(message)
+            Refusal::precondition(obstacle)
         } else {
-            Refusal::stale(message)
+            Refusal::stale(obstacle)
         });
     }
     let reason = match (proposal.by_operator, proposal.reason.as_str()) {
@@ -167,7 +166,7 @@ pub(in crate::proposal) fn retry(
     let (operation, node) = find(state, proposal.operation_id)?;
     let (id, node_id) = (operation.id, node.id.as_str());
     let refuse =
-        |why: String| Err(Refusal::precondition(format!("cannot retry operation {id}: {why}")));
+        |why: String| Err(Refusal::precondition(why));
     match (operation.state, node.operation()) {
         (OperationState::Failed, Some(other)) => {
             refuse(format!("node {node_id} now has operation {}", other.id))
