@@ -130,7 +130,9 @@ impl FleetState {
     fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
         match (operation.step(), operation.started_at) {
             // The delivery of a command is recorded later, so a queued reboot may be running.
-            (Some(Step::Reboot | Step::Restart | Step::RepairHost), _) => operation.command.is_some(),
+            (Some(Step::Reboot | Step::Restart | Step::RepairHost), _) => {
+                operation.command.is_some()
+            }
             // After a reboot, the agent's acknowledgment can arrive before its first heartbeat.
             (Some(Step::Verify), Some(at)) => now < at.plus_ms(self.settings.heartbeat_timeout_ms),
             _ => false,
@@ -254,9 +256,6 @@ impl FleetState {
                 let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
                 (has_passed || node.registered_at > operation.created_at).then_some(())?;
                 conclude(StepResult::Succeeded, "the notice has ended")
-                    StepResult::Succeeded,
-                    "the time that the cloud announced for the interruption has passed",
-                )
             }
             Step::ResetGpu | Step::Reboot if is_stranded && operation.cause == Cause::Operator => {
                 conclude(StepResult::Skipped, "the node sends no heartbeats")

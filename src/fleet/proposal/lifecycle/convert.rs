@@ -216,7 +216,8 @@ fn resume(
         CommandState::Queued | CommandState::Delivered => edit_operation(state, id, |operation| {
             (operation.started_at, operation.command) =
                 (Some(command.issued_at), Some(command.id.clone()));
-            operation.is_confirmed = step == Step::Restart && command.state == CommandState::Delivered;
+            operation.is_confirmed =
+                step == Step::Restart && command.state == CommandState::Delivered;
         }),
         CommandState::Succeeded => {
             results::conclude(state, context, &node, StepResult::Succeeded, "")

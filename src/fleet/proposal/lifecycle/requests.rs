@@ -80,8 +80,7 @@ fn check_request(
     node: &Node,
     goal: Step,
 ) -> Result<(), Refusal> {
-    let refuse =
-        |why: &str| Err(Refusal::precondition(why));
+    let refuse = |why: &str| Err(Refusal::precondition(why));
     match state.instance_of(node) {
         Some(instance)
             if let Err(denial) = state.gate(context.now).check_instance(instance, true) =>
@@ -165,8 +164,7 @@ pub(in crate::proposal) fn retry(
 ) -> Result<Accepted, Refusal> {
     let (operation, node) = find(state, proposal.operation_id)?;
     let (id, node_id) = (operation.id, node.id.as_str());
-    let refuse =
-        |why: String| Err(Refusal::precondition(why));
+    let refuse = |why: String| Err(Refusal::precondition(why));
     match (operation.state, node.operation()) {
         (OperationState::Failed, Some(other)) => {
             refuse(format!("node {node_id} now has operation {}", other.id))

@@ -145,7 +145,8 @@ pub(super) fn conclude(
             _ => Vec::new(),
         };
         operation.retry_at = retry_at;
-        let has_report = (step, result) == (Step::RepairHost, StepResult::Succeeded) && operation.is_confirmed;
+        let has_report =
+            (step, result) == (Step::RepairHost, StepResult::Succeeded) && operation.is_confirmed;
         operation.begin_step(now);
         operation.is_confirmed = has_report;
     });
