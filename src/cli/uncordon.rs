@@ -125,7 +125,7 @@ fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
             format!("; the cloud's notice is overridden, but the interruption is still due at {at}")
         }
         None => format!(
-            "; the fault of {} {} stays overridden until it clears and returns",
+            "; {} {} still reports a fault, which is ignored unless it clears and then recurs",
             one.source, one.rule
         ),
     });
@@ -188,8 +188,8 @@ mod tests {
         };
         let (mut before, after) = (with_check(false), with_check(true));
         before.operation = Some(api::OperationInfo { id: "op-3".to_owned(), ..Default::default() });
-        let expected = "; the fault of check nvml stays overridden until it clears and returns; \
-                        operation op-3 is canceled";
+        let expected = "; check nvml still reports a fault, which is ignored unless it clears and \
+                        then recurs; operation op-3 is canceled";
         assert_eq!(consequences(&before, &after), expected);
         assert_eq!(consequences(&after, &after), "");
     }

@@ -108,8 +108,8 @@ impl NodeCommand {
 
 impl FleetState {
     /// Returns the next repair for an unhealthy node. `None` leaves the node to the replacement
-    /// logic, which acts on its health reports. From feature level 2 on, this summarizes
-    /// [`Node::operation`].
+    /// logic, which acts on its health reports. From feature level 2 on, the result is
+    /// derived from [`Node::operation`].
     pub fn repair(&self, node: &Node) -> Option<Repair> {
         if self.has_operations() {
             return node.operation().and_then(Operation::as_repair);

@@ -76,7 +76,7 @@ pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Mark
         p {
             "Nothing has been changed yet. Uncordoning repairs nothing, and lets jobs be scheduled on this node."
             @if ctx.fleet.has_operations() {
-                @if node.health.latched { " A fault that is still reported stays overridden until it clears and returns." }
+                @if node.health.latched { " A fault that is still reported is ignored, and counts again only if it clears and then recurs." }
                 @if let Some(operation) = node.operation() { " Operation " (operation.id) " is canceled." }
             } @else if node.health.latched { " Uncordoning also clears the unhealthy status, which returns only if the fault \
                  is reported again." }

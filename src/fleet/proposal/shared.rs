@@ -304,8 +304,8 @@ pub(super) fn check_provider(state: &FleetState, name: &str) -> Result<(), Refus
     )))
 }
 
-/// Describes one kind of pool hold, which is stored as a reason string. An empty reason means no
-/// hold.
+/// Describes one way to suspend automatic actions on a pool. The pool stores the reason for the
+/// suspension as a string, which is empty if the actions are not suspended.
 pub(super) struct Hold {
     /// The field's name in events.
     pub(super) field: &'static str,

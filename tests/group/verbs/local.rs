@@ -1,4 +1,4 @@
-//! Covers the CLI commands that need no group.
+//! Tests the CLI commands that work without a running control plane.
 
 use std::{fs, net::TcpListener};
 

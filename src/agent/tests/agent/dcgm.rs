@@ -33,7 +33,7 @@ impl Machine {
         self.directory.path().join(name)
     }
 
-    /// Sets the link states of GPU 0, and the messages of its two failing systems.
+    /// Sets the NVLink states of GPU 0, and two error messages that DCGM reports for it.
     fn set(&self, states: &str, links: &[&str], xid: &str) {
         fs::write(self.path("nvlink"), format!("GPUs:\n    gpuId 0:\n        {states}\n")).unwrap();
         let systems = json!({

@@ -79,7 +79,7 @@ async fn unrecorded_reboot_does_not_repeat_if_the_boot_id_is_unreadable_or_has_c
 }
 
 #[tokio::test]
-async fn interrupted_command_could_not_run_unless_it_is_a_preflight_check() {
+async fn interrupted_command_is_reported_as_not_run_unless_it_is_a_preflight_check() {
     let directory = tempfile::tempdir().unwrap();
     let history = r#"[{"command_id":"c1","outcome":null},{"command_id":"c2","outcome":null}]"#;
     fs::write(config(&directory).state_dir.unwrap().join("commands.json"), history).unwrap();

@@ -1,4 +1,4 @@
-//! `navarch bench policy`: measures the cost of health policy evaluation, without a group.
+//! `navarch bench policy`: measures the cost of health policy evaluation, without a control plane.
 //!
 //! | file | contents |
 //! |---|---|
@@ -38,7 +38,7 @@ pub(crate) struct PolicyArguments {
 }
 
 impl PolicyArguments {
-    /// Runs the benchmark in process, without a group.
+    /// Runs the benchmark in process, without a control plane.
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (policy, name) = self.policy.load()?;
         let clock = invocation.clock.clone();

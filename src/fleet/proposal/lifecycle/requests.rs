@@ -89,7 +89,7 @@ fn check_request(
         }
         None if goal >= Step::Restart => refuse("Navarch did not launch the node's machine"),
         _ if node.is_interruption_near(&state.settings, context.now) => refuse(
-            "the cloud is about to interrupt its machine, and the node is being drained for that",
+            "the node is being drained because the cloud provider is about to interrupt the machine",
         ),
         _ if goal != Step::Terminate
             && node.operation().is_some_and(|one| state.is_irreversible(one)) =>
