@@ -284,6 +284,8 @@ async fn operation_is_canceled_when_its_machine_is_no_longer_to_be_terminated() 
         reconfigure(|spec| spec.settings.get_or_insert_default().orphans_report_only = true);
     for change in [Some(report_only), Some(observe()), None] {
         let world = with_idle_orphan(2);
+        // An operation is canceled only after every provider has been listed.
+        world.clouds["other"].list_from_now(Vec::new());
         let mut controller = start_drain(&world).await;
         match change {
             Some(change) => drop(world.accept(change)),
