@@ -15,7 +15,7 @@ use crate::{
     SwarmError,
     control_plane::ControlPlane,
     scenario::{Command, Maintenance, Remedy},
-    setup::pool_name,
+    setup::{Workloads, pool_name},
     time::{HOUR, MINUTE, NEVER, after},
     world::{Hold, Machine, Request, World},
 };
@@ -310,8 +310,13 @@ impl Context<'_> {
         let level = self.plane.fleet().level();
         self.plane.restore(backup)?;
         self.plane.raise_level(level)?;
+        let has_webhook = self.world.setup.workloads == Workloads::Webhook;
         for machine in &mut self.world.machines {
-            machine.has_stale_record |= affected.contains(&machine.number);
+            // A webhook cannot be asked which nodes it has cordoned (docs/runbook.md, "Adopt mode").
+            let is_cordon_forgotten = has_webhook
+                && machine.cordon.is_some()
+                && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());
+            machine.has_stale_record |= is_cordon_forgotten || affected.contains(&machine.number);
             // Adopt mode records every machine that has the cluster's label.
             machine.is_orphan = false;
             machine.has_news = true;

@@ -3,7 +3,7 @@ use navarch_fleet::HIGHEST_LEVEL;
 use crate::{Invariant, Scenario, Swarm};
 
 /// Seeds that once found a bug at the highest feature level.
-const REGRESSIONS: &[u64] = &[8, 253];
+const REGRESSIONS: &[u64] = &[8, 41, 253];
 
 /// Seeds that find a known bug of the planner of release 0.2.0, which runs at feature level 1.
 const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[

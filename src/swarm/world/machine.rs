@@ -62,7 +62,7 @@ pub(crate) struct Machine {
     pub(crate) reachable_at: u64,
     /// How many attempts in a row to repair or check the machine could not run.
     pub(crate) attempts_not_run: u32,
-    /// Whether a restore brought back a state in which Navarch was acting on the machine.
+    /// Whether a restore brought back or lost a state in which Navarch was acting on the machine.
     pub(crate) has_stale_record: bool,
 }
 
