@@ -200,7 +200,7 @@ impl Deadlines {
     }
 
     /// Asserts that the silent node is lost one timeout after its last heartbeat or the failover,
-    /// and is replaced after a grace period of 10 seconds.
+    /// and is terminated at its drain deadline, because the webhook never reports it as drained.
     fn check_loss(&self, scene: &Scene, opened_ms: Option<u64>) {
         let seen_ms = opened_ms.unwrap_or(self.last_heartbeat_ms);
         let silent = format!("node/{}", self.silent);
@@ -209,8 +209,11 @@ impl Deadlines {
         let due_ms = seen_ms + HEARTBEAT_TIMEOUT * 1_000;
         assert_second("node-lost", lost.first().copied(), due_ms);
         let gone = self.since_start(scene, "node-terminated", |subject| subject == silent);
-        let waited_ms = gone[0] - lost[0];
-        assert!((10_000..=20_000).contains(&waited_ms), "terminated after {waited_ms} ms");
+        let began_ms = self.since_start(scene, "node-draining", |subject| subject == silent)[0];
+        assert!(began_ms <= lost[0] + 10_000, "lost at {lost:?}, draining at {began_ms}");
+        let drained = self.since_start(scene, "node-drained", |subject| subject == silent);
+        assert_second("node-drained", drained.first().copied(), began_ms + HOUR * 1_000);
+        assert!(gone[0] <= drained[0] + 10_000, "the machine must be terminated");
         let nodes = scene.nodes("silent");
         assert!(nodes.len() == 3 && !nodes.contains(&self.silent), "the machine must be replaced");
     }
