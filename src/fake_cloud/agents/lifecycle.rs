@@ -110,6 +110,9 @@ async fn register(
     }
 }
 
+/// The agent of a machine with this label reports idle GPUs, whatever the load of its pool.
+const IDLE_LABEL: &str = "fake-cloud.idle";
+
 /// Sends heartbeats at the interval that the control plane last returned. A failed heartbeat is not
 /// retried.
 async fn send_heartbeats(
@@ -120,7 +123,8 @@ async fn send_heartbeats(
     let pool = machine.labels.get(labels::POOL).map_or("", String::as_str);
     for number in 0_u64.. {
         let sent_ms = shared.clock.wall_ms();
-        let busy = shared.options.loads.of(pool, sent_ms);
+        let is_idle = machine.labels.contains_key(IDLE_LABEL);
+        let busy = if is_idle { 0.0 } else { shared.options.loads.of(pool, sent_ms) };
         let request = readings::heartbeat(machine, number, busy);
         match call::<rpc::Heartbeat>(shared, request).await {
             Ok(answer) => {

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_client::{
     CallOptions, Client,
-    rpc::{ListCommands, ListNodes, ListReplicas},
+    rpc::{ListCommands, ListNodes, ListReplicas, TerminateOrphans},
 };
 use navarch_fake_cloud::audit_log::Effect;
 use navarch_fleet::RepairAction;
@@ -82,6 +82,13 @@ async fn finish_operations(host: &Host, client: &Client, cloud: &str) -> Result<
     open.map_or(Ok(()), |operation| Err(format!("{operation:?}")))
 }
 
+/// Allows the termination of the orphans that are on hold because the run planted so many.
+async fn release_orphans(client: &Client) -> Result<(), String> {
+    let request = api::TerminateOrphansRequest::default();
+    let answer = client.call::<TerminateOrphans>(request, &CallOptions::within(LIMIT)).await;
+    answer.map(drop).map_err(|error| error.to_string())
+}
+
 fn is_open_reboot(command: &api::CommandInfo) -> bool {
     matches!(command.state(), api::CommandState::Queued | api::CommandState::Delivered)
         && command.parameters.get("name").is_some_and(|name| name == RepairAction::Reboot.name())
@@ -101,6 +108,7 @@ pub(super) async fn settle(
     let converged = until(host, "fleet convergence", CONVERGENCE_TIMEOUT, || async {
         host.clock.sleep(Duration::from_millis(500)).await;
         operator.uncordon_recovered_nodes().await;
+        release_orphans(client).await?;
         finish_operations(host, client, &cloud).await?;
         let evidence = fleet_evidence(host, client, &cloud, foreign_id).await?;
         let leaks = invariants::NothingLeaks.check(&evidence);
