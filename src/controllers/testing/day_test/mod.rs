@@ -251,9 +251,11 @@ impl Deadlines {
     /// one-hour drain deadline.
     fn check_illness(&self, scene: &Scene) {
         let ill = format!("node/{}", self.ill);
-        self.after(scene, "node-draining", |subject| subject == ill, 10 * MINUTE);
-        // The drain deadline is measured from the start of the drain.
         let began_ms = self.since_start(scene, "node-draining", |subject| subject == ill)[0];
+        // While no node has an operation, the operations controller runs every five seconds.
+        let due_ms = self.start_ms + 10 * MINUTE * 1_000;
+        assert!((due_ms..=due_ms + 5_000).contains(&began_ms), "due {due_ms}, began {began_ms}");
+        // The drain deadline is measured from the start of the drain.
         let drained = self.since_start(scene, "node-drained", |subject| subject == ill);
         assert_second("node-drained", drained.first().copied(), began_ms + HOUR * 1_000);
         assert!(!scene.nodes("ill").contains(&self.ill));
