@@ -56,6 +56,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Library users rely on `Eq` and `Hash`, which prost omits for messages with maps or
         // repeated messages.
         .type_attribute(".navarch.ApplyFleetRequest", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.ApplyFleetResponse", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.OperationInfo", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.ScalePoolResponse", "#[derive(Eq, Hash)]")
         .compile_fds(descriptors)?;
