@@ -70,21 +70,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("store", &["cluster", "config"]),
-    (
-        "swarm",
-        &[
-            "cluster",
-            "config",
-            "controllers",
-            "health",
-            "notify",
-            "provider",
-            "reports",
-            "scaling",
-            "scheduler",
-            "store",
-        ],
-    ),
 ];
 const BASE: [&str; 3] = ["fleet", "host", "proto"];
 
@@ -93,7 +78,6 @@ const BASE: [&str; 3] = ["fleet", "host", "proto"];
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("cluster", &["host", "proto"]),
     ("fleet", &["proto"]),
-    ("fleet-tests", &[]),
     ("fuzz", &["host"]),
     ("host", &[]),
     ("outbound", &["host"]),
@@ -245,7 +229,7 @@ fn restricted_libraries_are_used_only_by_their_crates() {
 }
 
 #[test]
-fn fleet_crate_has_no_async_runtime_network_or_randomness_dependency() {
+fn fleet_depends_on_no_runtime_network_or_randomness() {
     for used in package("fleet").normal_dependencies() {
         assert!(!["tokio", "tonic", "rand"].contains(&used), "fleet must not depend on {used}");
     }
@@ -266,7 +250,7 @@ fn testing_crate_lists_every_library_of_the_workspace() {
 }
 
 #[test]
-fn deliberately_injected_bugs_are_excluded_from_default_builds() {
+fn planted_bugs_are_in_no_default_build() {
     const FEATURE: &str = "planted-bugs";
     for package in packages() {
         let name = &package.name;

@@ -21,7 +21,6 @@ mod call;
 mod cluster;
 mod deprecated;
 mod dispatch;
-mod durations;
 mod endpoints;
 mod errors;
 mod metrics;

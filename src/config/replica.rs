@@ -258,9 +258,7 @@ fn read_initial(cluster: &Section<'_>) -> Vec<InitialReplica> {
         let count = replicas.len();
         cluster.problem(
             KEY,
-            format!(
-                "lists {count} replicas, but at most {MAX_INITIAL} are allowed; 3 or 5 are usual"
-            ),
+            format!("{count} replicas, and at most {MAX_INITIAL} are allowed; 3 or 5 are usual"),
         );
     }
     replicas

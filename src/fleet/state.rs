@@ -14,7 +14,6 @@ use crate::{
     idempotency_table::{IdempotencyTable, Lookup, RequestId, StoredOutcome},
     ids::{CommandId, PoolName, SessionId},
     journal::Journal,
-    lifecycle::{Operation, OperationId},
     model::{
         Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerKey, Pool, PoolMetrics, Quarantine,
         RuleNotice, RuleNoticeKey, SpendingKey, Token,
@@ -96,9 +95,6 @@ pub struct FleetState {
     pub(crate) spending: OrdMap<SpendingKey, u64>,
     /// Firing alerts, by key. Empty at level 0.
     pub(crate) alerts: OrdMap<Arc<str>, Arc<Alert>>,
-    /// The number of the last operation. Current operations are stored with their nodes.
-    pub(crate) last_operation: u64,
-    pub(crate) finished_operations: OrdMap<OperationId, Arc<Operation>>,
     pub(crate) texts: SharedTexts,
 }
 
@@ -136,8 +132,6 @@ impl Default for FleetState {
             last_backup: None,
             spending: OrdMap::new(),
             alerts: OrdMap::new(),
-            last_operation: 0,
-            finished_operations: OrdMap::new(),
             texts: SharedTexts::default(),
         }
     }
@@ -294,11 +288,7 @@ impl FleetState {
 
     /// Builds a rejection outcome and logs its event, unless that repeats the previous event.
     fn refuse(&self, refusal: Refusal, context: &mut Context<'_>) -> Outcome {
-        debug_assert!(
-            !context.has_events(),
-            "a rejected proposal emitted events; validation must finish before the state is \
-             changed"
-        );
+        debug_assert!(!context.has_events(), "validate first, then mutate");
         if let Some(event) = refusal.event
             && !self.journal.last().is_some_and(|last| event.repeats(last))
         {

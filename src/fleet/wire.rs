@@ -8,7 +8,6 @@ use navarch_proto::{
 };
 
 use crate::{
-    lifecycle::Gate,
     model::{
         CommandState, Drain, GpuIncident, Instance, InstanceState, LastSeen, Node, NodeCommand,
         Pool, SchedulingState,
@@ -18,7 +17,7 @@ use crate::{
 };
 
 impl Node {
-    /// Converts the node to its API message, without its conditions, holds and operation.
+    /// Converts the node to its API message.
     pub fn to_info(&self, last_seen: Option<LastSeen>) -> api::NodeInfo {
         let inventory = self.inventory();
         let scheduler = self.scheduler.as_deref().cloned().unwrap_or_default();
@@ -51,7 +50,6 @@ impl Node {
                 self.administrative,
                 SchedulingState::Draining(Drain { drained: true, .. })
             ),
-            ..api::NodeInfo::default()
         }
     }
 }
@@ -163,17 +161,7 @@ fn strategy_name(autoscaling: Option<&Autoscaling>) -> &'static str {
 impl FleetState {
     /// Returns a node's API message, including its last heartbeat time.
     pub fn node_info(&self, node: &Node) -> api::NodeInfo {
-        self.node_info_with(node, &mut self.gate(self.log_time()))
-    }
-
-    /// Like [`Self::node_info`]. Use one `gate` for all nodes of a response.
-    pub fn node_info_with(&self, node: &Node, gate: &mut Gate<'_>) -> api::NodeInfo {
-        api::NodeInfo {
-            conditions: self.conditions_info(node, self.log_time()),
-            holds: self.holds_info(node, self.log_time()),
-            operation: node.operation().map(|operation| self.operation_info(operation, gate)),
-            ..node.to_info(self.last_seen(node.number))
-        }
+        node.to_info(self.last_seen(node.number))
     }
 
     /// Returns an instance's API message, including its pool's labels.
@@ -181,7 +169,6 @@ impl FleetState {
         let labels = self.pool_spec(instance.pool.as_str()).map(|spec| spec.labels.clone());
         api::InstanceInfo {
             labels: labels.unwrap_or_default().into_iter().collect(),
-            observed: self.level() >= crate::LIFECYCLE_LEVEL && self.is_observed(instance),
             ..instance.to_info()
         }
     }

@@ -60,7 +60,7 @@ impl DecidingRule {
         unhealthy.map(Self::of_check)
     }
 
-    pub(super) fn of_check(result: &HealthCheckResult) -> Self {
+    fn of_check(result: &HealthCheckResult) -> Self {
         Self {
             status: result.status(),
             name: one_line(&result.check_name),

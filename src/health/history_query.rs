@@ -86,9 +86,7 @@ impl HistoryQueries {
             return Ok(number);
         }
         if queries.len() == MAX_QUERIES {
-            return Err(format!(
-                "the health policy has more than {MAX_QUERIES} distinct history queries"
-            ));
+            return Err(format!("more than {MAX_QUERIES} distinct history queries in one policy"));
         }
         queries.push(query);
         Ok(queries.len() - 1)

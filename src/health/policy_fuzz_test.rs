@@ -61,7 +61,6 @@ fn report() -> ReportHealthRequest {
             event(HealthEventType::EccSbe, &[("count", "9223372036854775807")]),
         ],
         results: vec![HealthCheckResult { check_name: "nvml".to_owned(), ..Default::default() }],
-        notices: None,
     }
 }
 

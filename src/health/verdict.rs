@@ -42,8 +42,7 @@ pub struct Verdict {
 
 impl Verdict {
     /// Builds the proposal that records this verdict for `node`. `request_id` is the health
-    /// report's request ID. The proposal has only the findings that the verdict names; see
-    /// [`HealthEvaluator::evaluate_with_proposal`](crate::HealthEvaluator::evaluate_with_proposal).
+    /// report's request ID.
     pub fn proposal(
         mut self,
         fleet: &FleetState,
@@ -74,8 +73,6 @@ impl Verdict {
             remarks,
             deciding_event: self.event,
             also_found: self.also,
-            observations: Vec::new(),
-            lists_notices: false,
         }
     }
 

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn random_generators_with_equal_seeds_produce_equal_sequences() {
+    fn same_seed_produces_the_same_sequence() {
         let draws = |seed| {
             let generator = SharedRng::seeded(seed);
             (generator.bytes::<10>(), generator.below(1_000_000), generator.share())

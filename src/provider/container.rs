@@ -36,9 +36,7 @@ impl ContainerBoot {
         }
         serde_json::from_str(user_data).map_err(|error| {
             ProviderError::Invalid(format!(
-                "a container's user data must be JSON like \
-                 {{\"arguments\": [\"agent\"], \"environment\": {{\"NAME\": \"value\"}}}}: \
-                 {error}"
+                "the user data of a container is JSON like {{\"arguments\": [\"agent\"], \"environment\": {{\"NAME\": \"value\"}}}}: {error}"
             ))
         })
     }

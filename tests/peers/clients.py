@@ -88,16 +88,9 @@ class BufCurl:
         raise Refused(error["code"], error.get("message", ""))
 
     def watch(self, address):
-        """Returns the output up to the first event's index. The stream itself never ends."""
+        """Returns the events that arrive within two seconds."""
         request = self.command(address, "navarch.OperatorService/WatchEvents", {"since": "0"})
-        seen = ""
-        with subprocess.Popen([*request, "--timeout", f"{TIMEOUT_S}s"], stdout=subprocess.PIPE, text=True) as process:
-            for line in process.stdout:
-                seen += line
-                if '"index"' in line:
-                    break
-            process.kill()
-        return seen
+        return run([*request, "--timeout", "2s"]).stdout
 
 
 class Grpcio:

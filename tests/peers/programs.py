@@ -45,14 +45,10 @@ class Programs:
         return f"http://127.0.0.1:{port}"
 
     def end(self) -> None:
-        """Stops the newest process first: kube-apiserver, for one, does not exit once its etcd is gone."""
-        for process in reversed(self.started):
+        for process in self.started:
             process.terminate()
-            try:
-                process.wait(timeout=10)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+        for process in self.started:
+            process.wait(timeout=30)
 
 
 def is_open(port: int) -> bool:

@@ -29,8 +29,7 @@ pub fn check(states: &[AppliedState]) -> Findings {
         findings.expect(first.hash == state.hash, || {
             let AppliedState { replica, index, hash } = state;
             format!(
-                "replica states diverged: at index {index} {replica} has state hash {hash}, \
-                 {} has {}",
+                "diverged: at index {index} {replica} has {hash}, {} has {}",
                 first.replica, first.hash
             )
         });
@@ -47,7 +46,7 @@ mod tests {
     use crate::record::Verdict::{Held, Unknown, Violated};
 
     #[test]
-    fn replica_state_hashes_are_compared_only_at_the_same_log_index() {
+    fn state_hashes_are_compared_only_at_equal_indices() {
         let state = |index, hash: &str| AppliedState {
             replica: "r".to_owned(),
             index,

@@ -62,9 +62,6 @@ impl Fault for ChangedLaunchRequest {
     }
 
     async fn heal(&mut self, _: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        Ok(EffectCheck::when(
-            self.refused.take().is_some(),
-            "the cloud rejecting a repeated launch request with changed parameters",
-        ))
+        Ok(EffectCheck::when(self.refused.take().is_some(), "a rejection from the cloud"))
     }
 }

@@ -42,8 +42,7 @@ impl Invariant for IntentFirst {
             findings.checked(1);
             findings.expect(decided.contains(order), || {
                 format!(
-                    "the cloud launched instance {:?} for launch request {order:?}, but the \
-                     event log has no decision to launch it",
+                    "instance {:?} of launch request {order:?} has no recorded decision",
                     entry.instance_id
                 )
             });
@@ -62,7 +61,7 @@ mod tests {
     };
 
     #[test]
-    fn instance_launch_without_a_recorded_decision_to_launch_is_a_violation() {
+    fn launch_without_recorded_decision_is_a_violation() {
         let decision = |at| event(at, "instance/i1", "instance-requested", "too few");
         let table = [
             (vec![decision(1)], "i1", Held),

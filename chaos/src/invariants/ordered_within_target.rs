@@ -38,17 +38,13 @@ impl Invariant for RequestedWithinTarget {
                 findings.checked(1);
                 findings.expect(size <= target, || {
                     format!(
-                        "launching {} brings the size to {size} in pool {pool}, whose target \
-                         is {target}",
+                        "{} brings the size to {size} in pool {pool}, whose target is {target}",
                         event.subject
                     )
                 });
             }
         }
-        findings.add_statistic(format!(
-            "checked the launch requests in {} pools",
-            accounts.pools.len()
-        ));
+        findings.add_statistic(format!("launch requests in {} pools", accounts.pools.len()));
         findings
     }
 }

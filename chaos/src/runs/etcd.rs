@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn etcd_comparison_reports_missed_performance_targets_and_failed_writes() {
+    fn missed_etcd_ratio_targets_and_failed_writes_are_reported() {
         let table = [
             (64, load(1_300.0, 7.0), 0),
             (64, load(1_290.0, 7.0), 1),

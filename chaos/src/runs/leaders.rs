@@ -206,9 +206,7 @@ impl Run<'_> {
             };
             let options = CallOptions::within(LIMIT);
             let answer = self.client.call::<RegisterNode>(request, &options).await;
-            answer.map_err(ChaosError::call(
-                "register a node that sends no heartbeats, to verify loss detection",
-            ))?;
+            answer.map_err(ChaosError::call("register a control node"))?;
         }
         let end = self.host.clock.now() + LIMIT;
         loop {
@@ -243,7 +241,7 @@ impl LeadersReport {
         }
         if self.sessions < 1 + self.frozen + self.killed {
             problems.push(format!(
-                "only {} leader sessions were opened, so not every fault hit the leader",
+                "only {} sessions were opened, so not every fault hit the leader",
                 self.sessions
             ));
         }

@@ -100,9 +100,7 @@ pub async fn power_loss(
             let controls = group.controls(index);
             let result =
                 controls.map_or(Ok(()), |controls| controls.set(FaultSwitch::ForgetSyncs, 1));
-            result.map_err(ChaosError::system(
-                "make the disk fault injection library ignore syncs",
-            ))?;
+            result.map_err(ChaosError::system("make the shim ignore syncs"))?;
         }
     }
     let cluster = cluster(host, group, program, options.seed);
@@ -210,7 +208,7 @@ impl Run<'_> {
             self.report.with_unsynced += usize::from(unsynced);
             any |= unsynced;
         }
-        let why = "no replica had unsynced data when the power failed";
+        let why = "nothing was unsynced when the power failed";
         self.faults.push(FaultRecord {
             fault: cut.name(),
             targets: self.cluster.names(cut.victims()),

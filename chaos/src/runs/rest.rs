@@ -75,9 +75,7 @@ pub async fn rest(
         let now = highest_term(&group, &mut unanswered).await;
         if now > term {
             let after = host.clock.now().since(started).as_secs_f64();
-            violations.push(format!(
-                "unexpected election: after {after:.0} s the term rose from {term} to {now}"
-            ));
+            violations.push(format!("after {after:.0} s the term rose from {term} to {now}"));
             term = now;
         }
     }
@@ -153,7 +151,7 @@ impl Report for RestReport {
             let megabytes = resident_bytes / 1_000_000;
             rows.push(vec![
                 name.clone(),
-                format!("{megabytes} MB of memory, {percent_of_a_core:.2} % of a CPU core"),
+                format!("{megabytes} MB, {percent_of_a_core:.2} % of a core"),
             ]);
         }
         rows

@@ -70,7 +70,7 @@ impl RelayedCalls {
         let checked = principal(api, &call).and_then(|principal| {
             if !route.admits(&principal) {
                 return Err(Status::permission_denied(format!(
-                    "{} is no longer authorized to call {}",
+                    "{} may not call {} any more",
                     principal.name(),
                     call.path
                 )));
@@ -109,9 +109,7 @@ async fn mark_delivered(api: &Api, frame: Bytes, timeout: Duration) -> RelayedAn
     let mark = match frame::decode(frame) {
         Ok(mark) => mark,
         Err(problem) => {
-            return failed(Status::internal(format!(
-                "cannot decode a forwarded command delivery record: {problem}"
-            )));
+            return failed(Status::internal(format!("cannot decode a delivery record: {problem}")));
         }
     };
     match deliveries::propose(&api.store, mark, timeout).await {
@@ -146,7 +144,7 @@ async fn record_administration(
         Ok(record) => record,
         Err(problem) => {
             return failed(Status::internal(format!(
-                "cannot decode a forwarded record of an administrative action: {problem}"
+                "cannot decode an administration record: {problem}"
             )));
         }
     };
@@ -200,7 +198,7 @@ async fn leads(api: &Api, timeout: Duration) -> bool {
 }
 
 fn not_relayed(call: &RelayedCall) -> RelayedAnswer {
-    failed(Status::internal(format!("{} cannot be forwarded to the leader", call.path)))
+    failed(Status::internal(format!("{} cannot be forwarded", call.path)))
 }
 
 fn no_effect(reason: &str) -> RelayedAnswer {

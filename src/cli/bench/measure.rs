@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn benchmark_report_json_has_the_documented_format() {
+    fn bench_report_json_matches_cli_contract() {
         let measure = Measure::new();
         measure.succeeded(Duration::from_millis(2));
         measure.succeeded(Duration::from_millis(4));

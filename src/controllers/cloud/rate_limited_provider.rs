@@ -11,10 +11,7 @@ use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::ProviderSpec;
 use navarch_provider::{CallCounts, CallRate, Provider, ProviderError};
 
-use crate::cloud::{
-    client::Client,
-    offerings::{Offering, Offerings},
-};
+use crate::cloud::offerings::{Offering, Offerings};
 
 /// Default rate limit, in calls per second. Large clouds allow this rate for reads, and small
 /// clouds for all calls.
@@ -115,13 +112,13 @@ impl RateLimitedProvider {
 
     /// Waits until the rate limit allows one call, and returns the client. Callers are served in
     /// arrival order.
-    pub(crate) async fn acquire(&self) -> Client<'_> {
+    pub(crate) async fn acquire(&self) -> &dyn Provider {
         self.wait(&self.bucket).await;
-        Client(&*self.provider)
+        &*self.provider
     }
 
     /// Like `acquire`, but also applies the rate limit for launch requests.
-    pub(crate) async fn acquire_for_launch(&self) -> Client<'_> {
+    pub(crate) async fn acquire_for_launch(&self) -> &dyn Provider {
         if let Some(orders) = &self.orders {
             self.wait(orders).await;
         }
@@ -224,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn launches_queued_while_provider_calls_are_paused_stay_rate_limited_after_the_pause() {
+    async fn launches_queued_during_a_pause_stay_rate_limited_after_it() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let cloud: Arc<dyn Provider> = Arc::new(ScriptedCloud::new(clock.clone()));

@@ -18,9 +18,7 @@ pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
         Kind::FailInstance(FailInstance {
             instance_id: request.id.to_string(),
             kind: kind.into(),
-            reason: format!(
-                "the launch request was withdrawn before a provider accepted it: {reason}"
-            ),
+            reason: format!("withdrawn before a provider accepted it: {reason}"),
             instance_revision: 0,
             ended_ms: 0,
         })
@@ -66,7 +64,7 @@ fn unneeded_in<'a>(
         if pool.paused {
             Some("an operator paused the pool")
         } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
-            Some("the requested provider is in observe mode, which does not launch machines")
+            Some("its provider is in observe mode")
         } else {
             // A withdrawal is final even before it is committed, whatever the pool needs now.
             withdrawn.contains(&request.id).then_some(ENOUGH)

@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_proto::fleet::{Accepted, ClearRuleVerdicts};
 
-use super::{commands, lifecycle, shared, spares};
+use super::{shared, spares};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::PoolName,
@@ -40,12 +40,7 @@ pub(super) fn apply(
         return Err(none_decided(proposal, state));
     }
     for node in &decided {
-        match state.has_operations() {
-            true => {
-                lifecycle::holds::clear_rule(state, context, node, &proposal.rule, &proposal.reason)
-            }
-            false => clear(state, context, node, proposal),
-        }
+        clear(state, context, node, proposal);
     }
     Ok(Accepted { count: decided.len() as u64, ..Accepted::default() })
 }
@@ -74,7 +69,7 @@ fn clear(
         }
     });
     if !health.latched {
-        commands::cancel_repairs(state, context, node.id.as_str());
+        shared::cancel_repairs(state, context, node.id.as_str());
     }
     let kind = match node.administrative {
         // This event notifies the workload system that the node accepts work again.

@@ -92,7 +92,6 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
         scheduler: None,
         health: Health::default(),
         liveness: Liveness::Beating,
-        lifecycle: None,
         instance_id: None,
         pool: None,
         ..(*node).clone()
@@ -233,7 +232,6 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         scheduler: None,
         health: Health::default(),
         liveness: Liveness::Beating,
-        lifecycle: None,
     }
 }
 

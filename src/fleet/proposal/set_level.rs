@@ -1,9 +1,8 @@
 use navarch_proto::fleet::{Accepted, SetLevel};
 
-use super::{lifecycle, relaunches};
+use super::relaunches;
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    lifecycle::LIFECYCLE_LEVEL,
     outcome::Refusal,
     state::FleetState,
     wording::wording,
@@ -37,9 +36,6 @@ pub(super) fn apply(
     }
     if let Some(adoption) = state.adoption {
         state.restored_ms = adoption.restored_ms;
-    }
-    if level == LIFECYCLE_LEVEL {
-        lifecycle::convert::convert(state, context);
     }
     Ok(Accepted::default())
 }

@@ -106,8 +106,7 @@ impl Ec2 {
 }
 
 fn form(action: &str, parameters: &Parameters) -> String {
-    let mut url = Url::parse("http://form")
-        .unwrap_or_else(|_| unreachable!("the hard-coded URL should always be valid"));
+    let mut url = Url::parse("http://form").unwrap_or_else(|_| unreachable!("a constant"));
     let pairs = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     url.query_pairs_mut()
         .extend_pairs([("Action", action), ("Version", VERSION)])

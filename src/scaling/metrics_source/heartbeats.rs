@@ -102,9 +102,7 @@ impl MetricsSource for Heartbeats {
                 }
             }
             None if self.utilization_ceiling(query).is_some() => PoolMetricValues {
-                utilization: MetricValue::missing(
-                    "the GPUs do not report utilization (for example, because MIG is enabled)",
-                ),
+                utilization: MetricValue::missing("the GPUs report no utilization, as with MIG"),
                 ..PoolMetricValues::default()
             },
             None => PoolMetricValues {

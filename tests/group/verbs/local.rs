@@ -1,4 +1,4 @@
-//! Tests the CLI commands that work without a running control plane.
+//! Covers the CLI commands that need no group.
 
 use std::{fs, net::TcpListener};
 
@@ -43,7 +43,6 @@ async fn scenarios(cli: &Cli<'_>) {
     cli.shows("sim validate scenario.yaml", json!({"valid": true})).await;
     let passed = json!({"scenario": "cordon-and-drain", "assertions": [{"passed": true}]});
     cli.shows("sim run scenario.yaml", passed).await;
-    cli.shows("sim swarm --seeds 1", json!({"runs": 1, "passed": true})).await;
 }
 
 async fn dev(cli: &Cli<'_>) {

@@ -7,5 +7,3 @@ mod events;
 #[path = "../../../client/tests/client/fake_replica/mod.rs"]
 mod fake_replica;
 mod lifecycle;
-mod notices;
-mod repairs;

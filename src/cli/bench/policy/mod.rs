@@ -1,4 +1,4 @@
-//! `navarch bench policy`: measures the cost of health policy evaluation, without a control plane.
+//! `navarch bench policy`: measures the cost of health policy evaluation, without a group.
 //!
 //! | file | contents |
 //! |---|---|
@@ -38,7 +38,7 @@ pub(crate) struct PolicyArguments {
 }
 
 impl PolicyArguments {
-    /// Runs the benchmark in process, without a control plane.
+    /// Runs the benchmark in process, without a group.
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (policy, name) = self.policy.load()?;
         let clock = invocation.clock.clone();
@@ -68,8 +68,7 @@ impl PolicyArguments {
                 ));
                 continue;
             };
-            let rules = policy.rule_names().count();
-            message(&format!("{}: {rules} rules; {}", attack.name, attack.description));
+            message(&format!("{}: {} rules", attack.name, policy.rule_names().count()));
             timings.push(Timing::of(
                 attack.name,
                 &policy,
