@@ -36,7 +36,7 @@ nav:
       - Clouds: clouds.md
       - Scaling: scaling.md
       - Health policy: health-policy.md
-      - Repairs: repairs.md
+      - Repairs and maintenance: repairs.md
       - Spares: spares.md
       - Mass failures: mass-failures.md
       - Security: security.md

@@ -9,11 +9,12 @@ use std::{
 
 use prost::Message as _;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "navarch/control_plane.proto",
     "navarch/operator.proto",
     "navarch/replica.proto",
     "navarch/fleet/v1/spec.proto",
+    "navarch/fleet/v1/lifecycle.proto",
     "navarch/fleet/v1/proposal.proto",
     "navarch/fleet/v1/outcome.proto",
     "navarch/fleet/v1/snapshot.proto",
@@ -55,6 +56,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Library users rely on `Eq` and `Hash`, which prost omits for messages with maps or
         // repeated messages.
         .type_attribute(".navarch.ApplyFleetRequest", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.ApplyFleetResponse", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.OperationInfo", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.ScalePoolResponse", "#[derive(Eq, Hash)]")
         .compile_fds(descriptors)?;

@@ -143,15 +143,16 @@ pub mod client {
     /// One type for each API method.
     pub mod rpc {
         pub use navarch_client::rpc::{
-            AckCommand, AddReplica, AdoptInstance, ApplyFleet, ChangeLevel, CheckProvider,
-            ClearRuleVerdicts, CreateToken, EndAdoption, Explain, ForgetNode, ForgiveGpu,
-            GetCommand, GetCosts, GetFleetStatus, GetGpuHistory, GetInstance, GetLevel, GetNode,
-            GetNodeCommands, GetNodeMetrics, GetPool, Heartbeat, IssueCommand, ListBreakers,
-            ListCommands, ListEvents, ListGivenUpGpus, ListInstanceTypes, ListInstances, ListNodes,
-            ListPools, ListReplicas, ListTokens, OverrideBreaker, PausePool, PollCommands,
-            PromoteReplica, RegisterNode, RemoveReplica, RenewNode, RepairNode, ReportHealth,
-            ReportPoolMetrics, ResetBreaker, ResetNodeSecret, RetryPool, RevokeToken, RotateToken,
-            Rpc, ScalePool, SendHeartbeat, TerminateInstance, TransferLeader, WhoAmI,
+            AckCommand, AddReplica, AdoptInstance, ApplyFleet, CancelOperation, ChangeLevel,
+            CheckProvider, ClearRuleVerdicts, CreateToken, EndAdoption, Explain, ForgetNode,
+            ForgiveGpu, GetCommand, GetCosts, GetFleetStatus, GetGpuHistory, GetInstance, GetLevel,
+            GetNode, GetNodeCommands, GetNodeMetrics, GetOperation, GetPool, Heartbeat,
+            IssueCommand, ListBreakers, ListCommands, ListEvents, ListGivenUpGpus,
+            ListInstanceTypes, ListInstances, ListNodes, ListOperations, ListPools, ListReplicas,
+            ListTokens, OverrideBreaker, PausePool, PollCommands, PromoteReplica, RegisterNode,
+            RemoveReplica, RenewNode, RepairNode, ReportHealth, ReportPoolMetrics, ResetBreaker,
+            ResetNodeSecret, RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc, ScalePool,
+            SendHeartbeat, TerminateInstance, TerminateOrphans, TransferLeader, WhoAmI,
         };
     }
 }

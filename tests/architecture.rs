@@ -70,6 +70,21 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("store", &["cluster", "config"]),
+    (
+        "swarm",
+        &[
+            "cluster",
+            "config",
+            "controllers",
+            "health",
+            "notify",
+            "provider",
+            "reports",
+            "scaling",
+            "scheduler",
+            "store",
+        ],
+    ),
 ];
 const BASE: [&str; 3] = ["fleet", "host", "proto"];
 
@@ -78,6 +93,7 @@ const BASE: [&str; 3] = ["fleet", "host", "proto"];
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("cluster", &["host", "proto"]),
     ("fleet", &["proto"]),
+    ("fleet-tests", &[]),
     ("fuzz", &["host"]),
     ("host", &[]),
     ("outbound", &["host"]),
@@ -229,7 +245,7 @@ fn restricted_libraries_are_used_only_by_their_crates() {
 }
 
 #[test]
-fn fleet_depends_on_no_runtime_network_or_randomness() {
+fn fleet_crate_has_no_async_runtime_network_or_randomness_dependency() {
     for used in package("fleet").normal_dependencies() {
         assert!(!["tokio", "tonic", "rand"].contains(&used), "fleet must not depend on {used}");
     }
@@ -250,7 +266,7 @@ fn testing_crate_lists_every_library_of_the_workspace() {
 }
 
 #[test]
-fn planted_bugs_are_in_no_default_build() {
+fn deliberately_injected_bugs_are_excluded_from_default_builds() {
     const FEATURE: &str = "planted-bugs";
     for package in packages() {
         let name = &package.name;

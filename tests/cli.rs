@@ -132,7 +132,7 @@ fn text_of(output: &Output) -> String {
 }
 
 #[test]
-fn unknown_context_fails_only_commands_that_call_replicas() {
+fn unknown_cli_context_fails_only_commands_that_contact_the_server() {
     let run = |arguments: &[&str]| {
         let output = navarch(arguments).env("NAVARCH_CONTEXT", "home").output().unwrap();
         (output.status.code(), text(&output.stderr))
@@ -145,7 +145,7 @@ fn unknown_context_fails_only_commands_that_call_replicas() {
 }
 
 #[test]
-fn context_file_is_read_only_by_commands_that_call_replicas() {
+fn cli_context_file_is_read_only_when_a_command_contacts_the_server() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("navarch").join("context.yaml");
     fs::create_dir(file.parent().unwrap()).unwrap();
@@ -192,7 +192,7 @@ fn version_and_config_validate_support_json_output() {
 }
 
 #[test]
-fn man_pages_writes_command_pages_and_fails_on_invalid_directory() {
+fn man_pages_command_writes_manual_pages_and_fails_on_an_invalid_directory() {
     let directory = tempfile::tempdir().unwrap();
     let pages = directory.path().join("share/man1");
     let output = run(&["man-pages", pages.to_str().unwrap(), "-o", "name"]);
@@ -224,7 +224,7 @@ async fn within(limit: Duration, what: &str, condition: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn exit_with_parent_stops_process_when_stdin_closes() {
+async fn exit_with_parent_flag_stops_the_process_when_stdin_closes() {
     let directory = tempfile::tempdir().unwrap();
     let ledger = directory.path().join("ledger");
     let arguments = ["fake-cloud", "--listen", "127.0.0.1:0", "--exit-with-parent", "--ledger"];
@@ -284,7 +284,7 @@ fn processes(child: &mut Child, count: usize) -> Vec<u32> {
 }
 
 #[test]
-fn dev_reports_port_in_use_before_starting_anything() {
+fn dev_command_reports_a_port_in_use_before_starting_any_process() {
     let directory = tempfile::tempdir().unwrap();
     let port = free_port();
     let _taken = TcpListener::bind(("127.0.0.1", port + 101)).unwrap();
@@ -299,7 +299,7 @@ fn dev_reports_port_in_use_before_starting_anything() {
 }
 
 #[tokio::test]
-async fn dev_exit_after_stops_all_child_processes() {
+async fn dev_command_stops_all_child_processes_when_its_time_limit_expires() {
     let directory = tempfile::tempdir().unwrap();
     let mut child = dev(directory.path(), free_port(), &["--exit-after", "2s"]);
     let pids = processes(&mut child, 4);
@@ -312,7 +312,7 @@ async fn dev_exit_after_stops_all_child_processes() {
 }
 
 #[tokio::test]
-async fn killing_dev_stops_all_child_processes() {
+async fn killing_the_dev_command_stops_all_its_child_processes() {
     let directory = tempfile::tempdir().unwrap();
     let mut child = dev(directory.path(), free_port(), &[]);
     let pids = processes(&mut child, 4);
@@ -325,7 +325,7 @@ async fn killing_dev_stops_all_child_processes() {
 }
 
 #[test]
-fn bench_controllers_reports_timings_without_a_group() {
+fn controller_benchmark_reports_timings_without_running_replicas() {
     let arguments = ["bench", "controllers", "--nodes", "60", "--pools", "10", "--passes", "2"];
     let result = run(&[&arguments[..], &["-o", "json"]].concat());
     assert!(result.status.success(), "{}", text(&result.stderr));
@@ -341,7 +341,7 @@ fn bench_controllers_reports_timings_without_a_group() {
 }
 
 #[test]
-fn policy_validate_and_test_work_offline() {
+fn policy_validate_and_policy_test_commands_work_without_a_server() {
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         let path = directory.path().join(name);

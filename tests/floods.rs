@@ -173,7 +173,7 @@ fn floods_of_frames() -> [Flood; 7] {
 }
 
 #[tokio::test]
-async fn floods_do_not_block_other_clients_or_exhaust_memory() {
+async fn request_floods_do_not_block_other_clients_or_exhaust_memory() {
     let process = Arc::new(Process::start().await);
     let before = process.peak();
     for Flood { name: flood, rounds, bytes } in

@@ -10,4 +10,4 @@ echo "NAVARCH_FUZZ_CASES=$NAVARCH_FUZZ_CASES NAVARCH_FUZZ_SEED=$NAVARCH_FUZZ_SEE
 cargo test --quiet --workspace --locked --no-fail-fast --lib --test navarch -- fuzz_ --nocapture
 # Run the fleet's property tests with the same seed.
 PROPTEST_RNG_SEED=$NAVARCH_FUZZ_SEED PROPTEST_CASES=$((NAVARCH_FUZZ_CASES / 10)) \
-    cargo test --quiet --workspace --locked --lib -- histories_keep_the_invariants
+    cargo test --quiet --workspace --locked --lib -- random_proposal_sequences_keep_invariants

@@ -136,7 +136,7 @@ fn invalid_scenario_exits_with_code_2_and_shows_position() {
 }
 
 #[test]
-fn live_mode_rejects_a_24_hour_scenario_unless_the_duration_limit_is_raised() {
+fn real_time_simulation_rejects_a_24_hour_scenario_unless_its_duration_limit_is_raised() {
     let output = navarch(&["sim", "run", "live-smoke", "scheduled-day", "--live"]);
     let error = text(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{error}");
@@ -222,7 +222,7 @@ fn failures(rate: u32) -> String {
 }
 
 #[test]
-fn compared_recovery_strategies_see_same_failures_and_spares_cut_waiting_time() {
+fn strategy_comparison_injects_identical_failures_and_spare_nodes_reduce_waiting_time() {
     let compared = training("240h", &format!("{}spares: 2", failures(50)), &["--compare"]);
     let [by_hand, replacement, repair, spares] = &compared["runs"].as_array().unwrap()[..] else {
         panic!("{compared}")
@@ -244,7 +244,7 @@ fn compared_recovery_strategies_see_same_failures_and_spares_cut_waiting_time() 
 }
 
 #[test]
-fn skipping_idle_time_changes_lost_gpu_hours_by_under_2_percent() {
+fn fast_forwarding_idle_simulation_time_changes_lost_gpu_hours_by_under_2_percent() {
     let play = |skips| training("8h", &format!("{}skip_idle_time: {skips}", failures(1_000)), &[]);
     let (quick, exact) = (play(true), play(false));
     assert!(

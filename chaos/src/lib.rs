@@ -14,6 +14,7 @@
 //! | [`sim`] | the real control plane in simulated time |
 //! | [`mutants`] | planted bugs, and the invariant that must detect each |
 //! | [`scenario`] | runs and checks scenario files that combine faults |
+//! | `node_calls`, `stand_in` | calls that inject faults into one node, and a substitute for its agent |
 //! | `operator` | operator actions at the end of a run: uncordon healthy nodes, close breakers |
 //! | [`runs`] | the subcommands of the `navarch-chaos` binary, one per file |
 //! | [`etcd`] | a three-member etcd cluster and a put workload, for comparison |
@@ -35,6 +36,7 @@ pub mod invariants;
 pub mod load;
 mod members;
 pub mod mutants;
+mod node_calls;
 mod operator;
 pub mod page;
 mod preload;
@@ -45,6 +47,7 @@ pub mod runs;
 pub mod scenario;
 pub mod shim;
 pub mod sim;
+mod stand_in;
 pub mod strace;
 mod wait;
 

@@ -157,6 +157,9 @@ enum BinaryCommand {
         /// Cloud API used to launch instances
         #[arg(long, value_enum, default_value_t)]
         cloud: CloudApi,
+        /// Test only the steps of these kinds of operation, without churn and cloud faults
+        #[arg(long, value_delimiter = ',', value_parser = runs::operation_names())]
+        operation: Vec<String>,
     },
     /// Drop half of the responses to agents; checks that each command runs once and its result is
     /// recorded
@@ -266,9 +269,12 @@ async fn run_with_binary(
             let options = runs::FleetOptions { nodes, interval, duration, clients, judge };
             print_report(&runs::fleet(host, group, options).await?, format)
         }
-        BinaryCommand::Steps { points, limit, random, cloud } => {
+        BinaryCommand::Steps { operation, .. } if !operation.is_empty() => {
+            print_report(&runs::operation_steps(host, &group, &operation).await?, format)
+        }
+        BinaryCommand::Steps { points, limit, random, cloud, .. } => {
             let options = runs::StepsOptions { points, limit, random, cloud };
-            print_report(&runs::steps(host, group, options).await?, format)
+            print_report(&runs::all_steps(host, group, options).await?, format)
         }
         BinaryCommand::Clocks(options) => {
             print_report(&runs::clocks(host, group, options).await?, format)

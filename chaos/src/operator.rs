@@ -58,7 +58,7 @@ impl Operator {
         let waiting = listed.into_iter().flat_map(|listed| listed.pools);
         for pool in waiting.filter(|pool| pool.failed_launches > 0 || !pool.held_reason.is_empty())
         {
-            let reason = "all faults are over".to_owned();
+            let reason = "the chaos test has stopped injecting faults".to_owned();
             self.call::<RetryPool>(api::RetryPoolRequest { name: pool.name, reason }).await;
         }
     }
@@ -74,7 +74,7 @@ impl Operator {
                 name: breaker.name,
                 open: false,
                 duration_ms: FORCED_MS,
-                reason: "all faults are over".to_owned(),
+                reason: "the chaos test has stopped injecting faults".to_owned(),
             };
             self.call::<OverrideBreaker>(request).await;
         }

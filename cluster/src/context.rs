@@ -273,7 +273,7 @@ impl Context {
     pub(crate) fn admit(&self, envelope: Option<&peer::Envelope>) -> Result<u64, Status> {
         let running = self.running().ok_or_else(|| {
             Status::failed_precondition(format!(
-                "replica {:?} with store {} has not joined a group",
+                "replica {:?} with store id {} has not joined a group",
                 self.config.name, self.store_id
             ))
         })?;
@@ -322,7 +322,7 @@ impl EnvelopeCheck<'_> {
             || envelope.to_store_id != self.store_id
         {
             return Err(refuse(format!(
-                "this is replica {} with store {}, but the message is for replica {} with store {}",
+                "this is replica {} (store id {}), but the message is for replica {} (store id {})",
                 self.identity.replica_id,
                 self.store_id,
                 envelope.to_replica_id,
@@ -332,16 +332,16 @@ impl EnvelopeCheck<'_> {
         match store_of(from.replica_id) {
             Some(store_id) if store_id == from.store_id => Ok(from.replica_id),
             Some(store_id) => Err(refuse(format!(
-                "replica {} is registered in this group with store {store_id}, but the message is from store {}; a replica that lost its data must be removed and added again",
+                "replica {} is registered with store id {store_id}, but the message is from \
+                 store id {}; a replica that lost its data must be removed and added again",
                 from.replica_id, from.store_id
             ))),
-            // An unknown sender may be a leader that joined the group after this lagging replica
-            // last updated its membership.
+            // An unknown sender may be a leader that joined after this replica's last update.
             None if self.membership_index.is_none_or(|own| envelope.membership_index > own) => {
                 Ok(from.replica_id)
             }
             None => Err(refuse(format!(
-                "replica {} with store {} is not in this group",
+                "replica {} with store id {} is not in this group",
                 from.replica_id, from.store_id
             ))),
         }
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn only_current_or_newly_added_members_are_admitted() {
+    fn peer_messages_are_accepted_only_from_current_or_newly_added_raft_members() {
         let identity = GroupIdentity { cluster_id: "group".to_owned(), replica_id: 1 };
         let store_of = |id| (id == 2).then_some("two");
         let cases = [

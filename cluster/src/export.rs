@@ -45,7 +45,7 @@ impl Exporter {
         };
         let chunks = file
             .chunks(self.context.raft_tasks.as_ref())
-            .map_err(StoreError::io("start a thread to send", file.path()))?;
+            .map_err(StoreError::io("start a thread to send the snapshot file", file.path()))?;
         Ok(chunks.map(move |chunk| {
             let _held = &permit;
             chunk

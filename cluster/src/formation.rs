@@ -118,7 +118,8 @@ pub(crate) async fn invite_all(context: &Arc<Context>, plan: &Plan) {
         let identity = GroupIdentity { cluster_id: plan.cluster_id.clone(), replica_id: id };
         async move {
             if let Err(reason) = invite(context, &identity, &info).await {
-                tracing::info!(replica = id, address = %info.address, %reason, "could not invite the replica; it will join by polling");
+                tracing::info!(replica = id, address = %info.address, %reason, "could not notify a replica that the group was formed; that replica will \
+                     join by polling");
             }
         }
     });

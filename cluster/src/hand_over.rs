@@ -100,8 +100,10 @@ fn choose_target(
             .max_by_key(|&id| matched(id))
             .map(ReplicaId)
             .ok_or_else(|| bad(own_id, "no other voter is reachable")),
-        Some(to) if !voters.any(|id| id == to.0) => Err(bad(to.0, "it is not a voter")),
-        Some(to) if !reachable(to.0) => Err(bad(to.0, "it is unreachable")),
+        Some(to) if !voters.any(|id| id == to.0) => {
+            Err(bad(to.0, "the target replica is not a voter"))
+        }
+        Some(to) if !reachable(to.0) => Err(bad(to.0, "the target replica is unreachable")),
         Some(to) => Ok(to),
     }
 }

@@ -222,8 +222,9 @@ impl Membership {
         for (id, other) in stored.nodes() {
             if other.name == name || other.address == address {
                 return Err(refused(format!(
-                    "replica {id} already has that name or address, with a different store; if \
-                     its data is lost, remove it first: navarch replica remove {id}"
+                    "replica {id} already has that name or address, with a different store (data \
+                     directory); if its data is lost, remove it first: navarch replica remove \
+                     {id}"
                 )));
             }
         }
@@ -287,7 +288,7 @@ impl Membership {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(MembershipError::Stopping),
             Err(_) => Err(MembershipError::Unknown {
-                reason: "the change was not committed before the deadline".to_owned(),
+                reason: "the membership change was not committed before the deadline".to_owned(),
             }),
         }
     }
@@ -312,7 +313,7 @@ impl Membership {
                 let nothing_more = ChangeMembers::AddVoterIds(BTreeSet::new());
                 let deadline = context.clock.now() + SETTLE_AFTER;
                 let settled = self.change(&committed, nothing_more, deadline).await;
-                tracing::info!(?settled, "resumed an interrupted voter change");
+                tracing::info!(?settled, "resumed an interrupted change of the Raft voter set");
             }
         }
     }

@@ -61,8 +61,8 @@ async fn removed_by_others(context: &Context, running: &Running) -> bool {
     let Some(known) = context.membership() else {
         return false;
     };
-    // A replica that is not yet listed in its log's membership cannot determine whether a peer's
-    // membership is older or newer than its addition to the group.
+    // A newly added replica has not received the log entry that adds it. A peer whose membership
+    // omits this replica may not have that entry either, so the omission does not prove a removal.
     if known.get_node(&running.identity.replica_id).is_none() {
         return false;
     }
@@ -91,7 +91,7 @@ mod tests {
 
     /// A snapshot from before a replica was added must not look like its removal.
     #[test]
-    fn membership_is_authoritative_only_for_replicas_added_at_an_earlier_log_index() {
+    fn raft_membership_can_show_removal_only_of_replicas_added_before_its_log_index() {
         let at = |index: Option<u64>| {
             let log_id = index.map(|index| LogId::new(LeaderId::new(1, 1), index));
             StoredMembership::new(log_id, Membership::default())

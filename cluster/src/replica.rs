@@ -245,7 +245,9 @@ impl Replica {
         match membership.transfer_leader(None, deadline).await {
             Ok(leader) => tracing::info!(%leader, "transferred leadership"),
             Err(MembershipError::NotLeader { .. } | MembershipError::Stopping) => {}
-            Err(error) => tracing::info!(%error, "stopping without a leadership transfer"),
+            Err(error) => {
+                tracing::info!(%error, "stopping this replica without a leadership transfer")
+            }
         }
         context.stop_with(StopReason::Shutdown);
         started.finish(context).await;

@@ -248,7 +248,9 @@ pub enum MembershipError {
         reason: String,
     },
     /// The change may or may not take effect; it is safe to repeat.
-    #[error("the outcome of the membership change is unknown: {reason}; it is safe to repeat")]
+    #[error(
+        "the outcome of the membership change is unknown: {reason}; the change is safe to repeat"
+    )]
     Unknown {
         /// The reason why no result arrived.
         reason: String,

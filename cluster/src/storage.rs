@@ -79,7 +79,8 @@ async fn open_files(
         Ok((Arc::new(lock), identity, Arc::new(snapshots)))
     };
     let opened = spawner.on_thread("open", open);
-    let opened = opened.map_err(StoreError::io("start a thread to open", "the store"))?;
+    let opened =
+        opened.map_err(StoreError::io("start a background thread to open", "the store"))?;
     opened.await.unwrap_or(Err(StoreError::Closed))
 }
 

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_outlier_clock_does_not_move_the_median() {
+    fn one_replica_with_a_wrong_clock_does_not_change_the_median_wall_clock_time() {
         assert_eq!(lower_median(vec![]), None);
         assert_eq!(lower_median(vec![7]), Some(7));
         assert_eq!(lower_median(vec![3_600_000, 5]), Some(5));

@@ -11,7 +11,7 @@ use navarch_cluster::{InitialReplica, StartError};
 const ROUNDS: u64 = 15;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_group_forms_despite_kills_during_formation() {
+async fn exactly_one_raft_group_forms_when_replicas_are_killed_during_bootstrap() {
     for round in 0..ROUNDS {
         let setups = setups(&["a", "b", "c"]);
         let mut live: Vec<Option<TestReplica>> = Vec::new();
@@ -79,7 +79,7 @@ async fn wiped_replica_cannot_rejoin_until_removed_and_added_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group_does_not_form_until_all_initial_replicas_respond() {
+async fn raft_group_does_not_form_until_all_initial_replicas_respond() {
     let setups = setups(&["a", "b", "c"]);
     let (a, b) = (setups[0].start().await, setups[1].start().await);
     a.clock.sleep(Duration::from_millis(700)).await;
@@ -90,7 +90,7 @@ async fn group_does_not_form_until_all_initial_replicas_respond() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bootstrap_forms_single_replica_group_but_never_a_second_group() {
+async fn bootstrap_forms_a_single_replica_raft_group_but_never_a_second_raft_group() {
     let setup = ReplicaSetup::new("solo");
     let mut config = setup.config();
     config.bootstrap = true;

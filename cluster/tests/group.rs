@@ -188,7 +188,7 @@ async fn leader_transfers_leadership_on_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn majority_wall_clock_is_close_to_system_time() {
+async fn wall_clock_time_reported_by_a_majority_of_replicas_is_close_to_system_time() {
     let setups = setups(&["a", "b", "c"]);
     let replicas = start_all(&setups).await;
     let first = leader(&replicas).await;
@@ -218,7 +218,7 @@ async fn isolated_follower_reports_no_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group_keeps_its_leader_when_callers_clock_stops_or_jumps() {
+async fn raft_leader_is_unchanged_when_the_application_clock_stops_or_jumps() {
     let time = FakeClock::new(1_000_000_000);
     let setup = ReplicaSetup::new("a");
     let mut config = setup.config();

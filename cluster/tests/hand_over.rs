@@ -52,7 +52,7 @@ impl Network for CountingNetwork {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_leader_skips_log_search_for_voters_with_matching_logs() {
+async fn new_leader_skips_log_probing_for_voters_whose_logs_match_its_own() {
     let mut setups = setups(&["a", "b", "c"]);
     let sent = Arc::<AtomicU64>::default();
     for setup in &mut setups {

@@ -32,7 +32,7 @@ fn assert_refused(refused: &Status, case: &str, named: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn peer_messages_with_wrong_group_replica_or_store_are_rejected() {
+async fn peer_messages_with_the_wrong_cluster_id_replica_id_or_store_id_are_rejected() {
     let setups = setups(&["a", "b", "c"]);
     let replicas = start_all(&setups).await;
     leader(&replicas).await;
@@ -73,7 +73,7 @@ async fn peer_messages_with_wrong_group_replica_or_store_are_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replica_declines_invitations_for_another_group_or_store() {
+async fn replica_rejects_join_requests_with_another_cluster_id_or_store_id() {
     let setup = ReplicaSetup::new("solo");
     let mut config = setup.config();
     config.bootstrap = true;
@@ -126,7 +126,7 @@ async fn assert_not_answered(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn peers_need_a_certificate_from_the_groups_ca() {
+async fn raft_peers_need_a_certificate_signed_by_the_cluster_ca() {
     let dir = tempfile::tempdir().unwrap();
     let setups = setups(&["a", "b", "c"]);
     let hosts: Vec<String> = setups.iter().map(host_of).collect();

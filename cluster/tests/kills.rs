@@ -20,9 +20,13 @@ use navarch_host::Clock;
 
 const KILLS: usize = 5;
 const WRITERS: usize = 4;
+/// The writes that each leader acknowledges before it is killed.
+const WRITES_PER_LEADER: usize = 20;
 
 /// The replica handles that writers use. A slot is empty from a kill until the restart.
 type Slots = Arc<Mutex<Vec<Option<Replica>>>>;
+/// The payloads of the acknowledged writes.
+type Acknowledged = Arc<Mutex<Vec<String>>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_kills_never_lose_or_duplicate_acknowledged_writes() {
@@ -31,36 +35,39 @@ async fn leader_kills_never_lose_or_duplicate_acknowledged_writes() {
     let slots: Slots =
         Arc::new(Mutex::new(replicas.iter().map(|live| Some(live.replica.clone())).collect()));
     let done = Arc::new(AtomicBool::new(false));
-    let writers: Vec<_> = (0..WRITERS)
-        .map(|writer| tokio::spawn(write(writer, Arc::clone(&slots), Arc::clone(&done))))
-        .collect();
-    let clock = Clock::system();
+    let acknowledged = Acknowledged::default();
+    let start = |writer| write(writer, slots.clone(), done.clone(), acknowledged.clone());
+    let writers: Vec<_> = (0..WRITERS).map(|writer| tokio::spawn(start(writer))).collect();
     for _ in 0..KILLS {
+        await_writes(&acknowledged).await;
         let first = common::leader(&replicas).await;
-        clock.sleep(Duration::from_millis(300)).await;
         slots.lock().unwrap()[first] = None;
         replicas.remove(first).kill();
         let back = setups[first].start().await;
         slots.lock().unwrap()[first] = Some(back.replica.clone());
         replicas.insert(first, back);
     }
-    common::leader(&replicas).await;
-    clock.sleep(Duration::from_millis(500)).await;
+    await_writes(&acknowledged).await;
     done.store(true, Ordering::Relaxed);
-    let mut acknowledged = Vec::new();
     for writer in writers {
-        acknowledged.extend(writer.await.unwrap());
+        writer.await.unwrap();
     }
-    assert!(acknowledged.len() > 50, "only {} writes were acknowledged", acknowledged.len());
+    let acknowledged = acknowledged.lock().unwrap().clone();
     for live in &replicas {
         assert_applied_once(live, &acknowledged).await;
     }
 }
 
-/// Writes unique payloads to the current leader until `done`, and returns the acknowledged ones.
-async fn write(writer: usize, slots: Slots, done: Arc<AtomicBool>) -> Vec<String> {
+async fn await_writes(acknowledged: &Acknowledged) {
+    let count = || acknowledged.lock().unwrap().len();
+    let wanted = count() + WRITES_PER_LEADER;
+    let is_reached = async || (count() >= wanted).then_some(());
+    within(Duration::from_secs(30), "the group acknowledges no more writes", is_reached).await;
+}
+
+/// Writes unique payloads to the current leader until `done`.
+async fn write(writer: usize, slots: Slots, done: Arc<AtomicBool>, acknowledged: Acknowledged) {
     let clock = Clock::system();
-    let mut acknowledged = Vec::new();
     let mut number = 0;
     let mut slot = 0;
     while !done.load(Ordering::Relaxed) {
@@ -73,7 +80,7 @@ async fn write(writer: usize, slots: Slots, done: Arc<AtomicBool>) -> Vec<String
         let deadline = clock.now() + Duration::from_millis(500);
         match replica.propose(Bytes::from(payload.clone()), deadline).await {
             Ok(_) => {
-                acknowledged.push(payload);
+                acknowledged.lock().unwrap().push(payload);
                 number += 1;
             }
             // The payload may have been applied, so it is not retried.
@@ -87,7 +94,6 @@ async fn write(writer: usize, slots: Slots, done: Arc<AtomicBool>) -> Vec<String
             }
         }
     }
-    acknowledged
 }
 
 async fn assert_applied_once(live: &TestReplica, acknowledged: &[String]) {

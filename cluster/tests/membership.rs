@@ -40,7 +40,7 @@ async fn assert_removed(live: &TestReplica) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group_grows_to_five_and_shrinks_to_three_without_failed_writes() {
+async fn raft_group_grows_to_five_replicas_and_shrinks_to_three_without_failed_writes() {
     let setups = setups(&["a", "b", "c"]);
     let mut replicas = start_all(&setups).await;
     let first = leader(&replicas).await;

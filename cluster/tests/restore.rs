@@ -34,7 +34,7 @@ fn restore_to(setup: &ReplicaSetup, saved: &SavedSnapshot) -> Result<String, Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn exported_snapshot_restores_into_an_independent_group() {
+async fn exported_snapshot_restores_into_an_independent_raft_group() {
     let setups = setups(&["a", "b", "c"]);
     let mut replicas = start_all(&setups).await;
     let first = leader(&replicas).await;

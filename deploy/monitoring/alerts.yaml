@@ -131,6 +131,15 @@ groups:
           summary: Controller {{ $labels.controller }} has been failing for 30 minutes
           runbook_url: docs/runbook.md#a-controller-fails
 
+      - alert: OperationBlocked
+        # During a leader change, two replicas may export the same operations.
+        expr: max by (job, pool) (sum by (job, instance, pool) (navarch_operations{state="blocked"})) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Blocked operations{{ with $labels.pool }} in pool {{ . }}{{ end }}: {{ $value }}"
+          runbook_url: docs/monitoring.md#a-blocked-operation
+
       - alert: PolicyUnusable
         expr: min by (job) (navarch_health_policy_usable) == 0
         for: 10m

@@ -324,3 +324,21 @@ tests:
             exp_annotations:
               summary: A replica cannot load the health policy, so GPU events only make nodes degraded
               runbook_url: docs/health-policy.md#shadow-rules-and-failing-rules
+
+  # The operation in `brief` continues after its first retry, and a waiting operation is not blocked.
+  - name: operations are blocked
+    interval: 1m
+    input_series:
+      - {series: 'navarch_operations{job="navarch",instance="r1",pool="a",cause="fault",step="reboot",state="blocked"}', values: '2x100'}
+      - {series: 'navarch_operations{job="navarch",instance="r1",pool="a",cause="preflight",step="preflight",state="blocked"}', values: '1x100'}
+      - {series: 'navarch_operations{job="navarch",instance="r1",pool="brief",cause="fault",step="reboot",state="blocked"}', values: '1x10 0x90'}
+      - {series: 'navarch_operations{job="navarch",instance="r1",pool="b",cause="fault",step="drain",state="waiting"}', values: '1x100'}
+    alert_rule_test:
+      - {alertname: OperationBlocked, eval_time: 14m, exp_alerts: []}
+      - alertname: OperationBlocked
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: navarch, pool: a}
+            exp_annotations:
+              summary: "Blocked operations in pool a: 3"
+              runbook_url: docs/monitoring.md#a-blocked-operation

@@ -84,10 +84,14 @@ async fn run_scenario(
     simulation.opened().await?;
     simulation.mute("rack-3");
     let one = |_: &Simulation, pool: &PoolInfo| pool.running == 1;
-    simulation.until("the minimum of one machine is running", 10 * MINUTE, one).await?;
+    simulation.until("the pool is running its minimum of one machine", 10 * MINUTE, one).await?;
 
     jobs.set(35);
-    simulation.until("35 jobs: the target is 5", 5 * MINUTE, |_, pool| pool.target == 5).await?;
+    simulation
+        .until("with 35 jobs queued, the pool's target rises to 5", 5 * MINUTE, |_, pool| {
+            pool.target == 5
+        })
+        .await?;
     simulation
         .until("four more machines are launched", 5 * MINUTE, |simulation, _| {
             simulation.machines() == 5
@@ -97,12 +101,16 @@ async fn run_scenario(
     println!("      explain: {}", explained.summary);
     let decided = "x-backlog: 35 jobs: 1 to 5";
     let logged = explained.events.iter().any(|event| event.reason == decided);
-    assert!(logged, "not in the event log: {decided}; {:?}", explained.events);
+    assert!(
+        logged,
+        "the scaling decision is not in the event log: {decided}; {:?}",
+        explained.events
+    );
     assert_eq!(explained.reproduced, Some(true), "the same metrics must give the same decision");
 
     simulation.report_xid("rack-1", 79).await?;
     let unhealthy = "rack-1 went from healthy to unhealthy";
-    simulation.until("an XID is reported", 5 * MINUTE, |_, _| recorder.has(unhealthy)).await?;
+    simulation.until("a GPU reports XID 79", 5 * MINUTE, |_, _| recorder.has(unhealthy)).await?;
     let stale = "rack-3 is stale";
     simulation
         .until("a machine's agent never starts", 20 * MINUTE, |_, _| recorder.has(stale))
@@ -112,13 +120,13 @@ async fn run_scenario(
     jobs.set(0);
     let cools =
         |_: &Simulation, pool: &PoolInfo| pool.reason.starts_with("x-backlog: cooling down");
-    simulation.until("no jobs: the cooldown delays scaling down", 5 * MINUTE, cools).await?;
+    simulation.until("the cooldown delays scaling the idle pool down", 5 * MINUTE, cools).await?;
     let pool = simulation.pool().await?;
     println!("      reason: {}", pool.reason);
     assert_eq!(pool.target, 5, "the cooldown must also apply to a custom autoscaler");
 
     let rested = |_: &Simulation, pool: &PoolInfo| pool.target == 1;
-    simulation.until("the cooldown is over: the target is 1", 61 * MINUTE, rested).await?;
+    simulation.until("the target drops to 1 after the cooldown", 61 * MINUTE, rested).await?;
     simulation
         .until("four machines are terminated", 10 * MINUTE, |simulation, _| {
             simulation.machines() == 1

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use navarch_proto::{
     api::{GpuMetrics, HealthCheckResult, HealthStatus},
     timestamp::from_unix_ms,
@@ -27,20 +29,23 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
     // must not be blamed on a GPU.
     let fault = source.driver_fault();
     let sample = shared.probe.sample().await;
+    let hung_for = shared.probe.hung_for();
     let fault = source.driver_fault().or(fault);
     let expected = shared.config.expected_gpus.unwrap_or(settings.gpus);
     let down = fault.as_ref().map(|fault| driver_down(shared, fault, expected));
     let without_driver = fault.zip(down.as_ref()).map(|(fault, down)| no_driver(fault.kind, down));
     // With `--expected-gpus 0`, the operator overrides the GPU count that the group has for the
-    // machine.
-    let report = (shared.config.expected_gpus != Some(0))
-        .then(|| down.map_or(DriverReport::Running, DriverReport::Down));
+    // machine. A driver that hangs is not known to be running.
+    let running = hung_for.is_none().then_some(DriverReport::Running);
+    let report = down.map(DriverReport::Down).or(running);
+    let report = report.filter(|_| shared.config.expected_gpus != Some(0));
     let (waiting, dropped) = shared.outbox.counts();
     let log = shared.kernel_log.watch();
     let view = XidView { driver: source.xid_watch(), log, waiting, dropped };
     let checks = settings.checks.iter().map(|name| {
         let (status, message) = match name.as_str() {
             "boot" | "nvml" if let Some(result) = &without_driver => result.clone(),
+            "boot" | "nvml" if let Some(result) = undecided(&sample, hung_for) => result,
             "boot" => boot(&sample, expected),
             "nvml" => driver(&sample, source.name(), expected),
             "xid" => xid(&view),
@@ -88,6 +93,17 @@ fn no_driver(kind: DriverFaultKind, down: &DriverDown) -> (HealthStatus, String)
         expected if down.is_booting => (HealthStatus::Degraded, down.message(expected)),
         expected => (HealthStatus::Unhealthy, down.message(expected)),
     }
+}
+
+/// Returns the result of the `boot` and `nvml` checks while samples have timed out for less than
+/// [`DRIVER_GRACE`]. A busy driver can be slow, so a timeout alone is not a fault.
+fn undecided(
+    sample: &Result<Vec<GpuMetrics>, GpuError>,
+    hung_for: Option<Duration>,
+) -> Option<(HealthStatus, String)> {
+    let error =
+        sample.as_ref().err().filter(|_| hung_for.is_some_and(|time| time < DRIVER_GRACE))?;
+    Some((HealthStatus::Unknown, error.to_string()))
 }
 
 /// The `boot` check: passes if at least the expected number of GPUs is present.
@@ -179,7 +195,7 @@ mod tests {
     #[case(gpus(0), 8, HealthStatus::Unhealthy, HealthStatus::Unhealthy)]
     #[case(hung(), 8, HealthStatus::Unhealthy, HealthStatus::Unhealthy)]
     #[case(hung(), 0, HealthStatus::Healthy, HealthStatus::Unhealthy)]
-    fn boot_and_nvml_checks_compare_found_with_expected_gpus(
+    fn boot_and_nvml_health_checks_compare_detected_gpu_count_with_expected_count(
         #[case] sample: Result<Vec<GpuMetrics>, GpuError>,
         #[case] expected: usize,
         #[case] boot_status: HealthStatus,
@@ -187,6 +203,19 @@ mod tests {
     ) {
         assert_eq!(boot(&sample, expected).0, boot_status);
         assert_eq!(driver(&sample, "nvml", expected).0, driver_status);
+    }
+
+    #[rstest]
+    #[case(None, None)]
+    #[case(Some(0), Some(HealthStatus::Unknown))]
+    #[case(Some(599), Some(HealthStatus::Unknown))]
+    #[case(Some(600), None)]
+    fn failed_sample_is_unknown_only_during_the_first_ten_minutes_of_timeouts(
+        #[case] hung_seconds: Option<u64>,
+        #[case] status: Option<HealthStatus>,
+    ) {
+        let result = undecided(&hung(), hung_seconds.map(Duration::from_secs));
+        assert_eq!(result.map(|(status, _)| status), status);
     }
 
     #[rstest]
@@ -209,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn xid_check_reports_unavailable_sources_and_dropped_events() {
+    fn xid_health_check_reports_unreadable_driver_events_or_kernel_log_and_dropped_events() {
         use HealthStatus::{Healthy, Unknown};
         let denied = || "permission denied".to_owned();
         let table = [

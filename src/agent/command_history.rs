@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use navarch_reports::command_failure::could_not_run;
 use serde::{Deserialize, Serialize};
 
 use super::AgentError;
@@ -22,15 +23,28 @@ pub(super) struct Outcome {
     pub(super) succeeded: bool,
     pub(super) output: String,
     pub(super) error: String,
+    /// Marks a failure that says nothing about the machine. Agents of earlier releases do not
+    /// record this field.
+    #[serde(default)]
+    pub(super) could_not_run: bool,
 }
 
 impl Outcome {
     pub(super) fn succeeded(output: impl Into<String>) -> Self {
-        Self { succeeded: true, output: output.into(), error: String::new() }
+        Self { succeeded: true, output: output.into(), ..Self::default() }
     }
 
     pub(super) fn failed(error: impl Into<String>) -> Self {
-        Self { succeeded: false, output: String::new(), error: truncate(error.into()) }
+        Self { error: truncate(error.into()), ..Self::default() }
+    }
+
+    pub(super) fn could_not_run(error: impl Into<String>) -> Self {
+        Self { could_not_run: true, ..Self::failed(error) }
+    }
+
+    /// Returns the outcome of a program that failed. `error` starts with its exit status.
+    pub(super) fn exited(error: String, output: String) -> Self {
+        Self { could_not_run: could_not_run(&error, &output), output, ..Self::failed(error) }
     }
 }
 
@@ -99,7 +113,7 @@ impl CommandHistory {
     }
 
     /// Records that a command is starting, and returns the time since it was first started. The
-    /// command must not run unless this call succeeds.
+    /// in-memory history is updated even if the file cannot be written.
     pub(super) fn begin(&mut self, command_id: &str, now_ms: u64) -> io::Result<Duration> {
         if let Some(entry) = self.entries.iter().find(|entry| entry.command_id == command_id) {
             let elapsed_ms = entry.begun_ms.map_or(0, |begun_ms| now_ms.saturating_sub(begun_ms));
@@ -110,11 +124,7 @@ impl CommandHistory {
         while self.entries.len() > MAX_ENTRIES {
             self.entries.pop_front();
         }
-        let saved = self.save();
-        if saved.is_err() {
-            self.entries.pop_back();
-        }
-        saved.map(|()| Duration::ZERO)
+        self.save().map(|()| Duration::ZERO)
     }
 
     /// Records a command's outcome. The in-memory history is updated even if the file cannot be
@@ -155,7 +165,7 @@ mod tests {
         assert_eq!(history.status("a"), CommandStatus::New);
         history.begin("a", 0).unwrap();
         history.begin("b", 0).unwrap();
-        let outcome = Outcome::succeeded("done");
+        let outcome = Outcome::could_not_run("busy");
         history.finish("a", &outcome).unwrap();
         let history = CommandHistory::open(Some(directory.path())).unwrap();
         assert_eq!(history.status("a"), CommandStatus::Done(outcome));
@@ -172,6 +182,15 @@ mod tests {
         let earlier_release = r#"[{"command_id":"a","outcome":null}]"#;
         fs::write(directory.path().join("commands.json"), earlier_release).unwrap();
         assert_eq!(open().begin("a", 61_000).unwrap(), Duration::ZERO);
+    }
+
+    #[test]
+    fn outcome_that_an_earlier_release_recorded_is_loaded() {
+        let directory = tempfile::tempdir().unwrap();
+        let text = r#"[{"command_id":"a","outcome":{"succeeded":false,"output":"","error":"e"}}]"#;
+        fs::write(directory.path().join("commands.json"), text).unwrap();
+        let history = CommandHistory::open(Some(directory.path())).unwrap();
+        assert_eq!(history.status("a"), CommandStatus::Done(Outcome::failed("e")));
     }
 
     #[test]

@@ -90,7 +90,16 @@ async fn execute_all(
         let Some(outcome) = outcome(shared, history, &command).await else {
             return true;
         };
-        if let Err(error) = acknowledge(shared, &command, outcome).await {
+        let is_repair = repair::of(&command).is_some();
+        if is_repair {
+            shared.check_requests.hold_for_repair().await;
+        }
+        let acknowledged = acknowledge(shared, &command, outcome).await;
+        // An acknowledgment that seems to have failed may have taken effect.
+        if is_repair {
+            repair::report_state(shared);
+        }
+        if let Err(error) = acknowledged {
             let id = &command.command_id;
             tracing::warn!(command = id, %error, "failed to acknowledge command; it will be redelivered");
             // Skip the remaining commands to preserve the execution order.
@@ -115,13 +124,12 @@ async fn outcome(
     command: &NodeCommand,
 ) -> Option<Outcome> {
     let id = &command.command_id;
-    let repair = repair::of(command);
+    let is_repeatable = is_repeatable(command);
     match history.status(id) {
         CommandStatus::Done(outcome) => return Some(outcome),
-        // Only repairs are resumed: they are safe to repeat and would otherwise be left half done.
-        CommandStatus::Interrupted if repair.is_none() => {
+        CommandStatus::Interrupted if !is_repeatable => {
             let text = "the agent exited while running this command; the command was not restarted";
-            return Some(Outcome::failed(text));
+            return Some(Outcome::could_not_run(text));
         }
         CommandStatus::Interrupted | CommandStatus::New => {}
     }
@@ -131,10 +139,13 @@ async fn outcome(
     }
     let elapsed = match history.begin(id, shared.clock.wall_ms()) {
         Ok(elapsed) => elapsed,
+        Err(error) if is_repeatable => {
+            tracing::warn!(command = id, %error, "cannot record the command in --state-dir; executing it anyway");
+            Duration::ZERO
+        }
         Err(error) => {
-            return Some(Outcome::failed(format!(
-                "command not started: cannot record it in --state-dir: {error}"
-            )));
+            let text = format!("command not started: cannot record it in --state-dir: {error}");
+            return Some(finish(history, id, Outcome::could_not_run(text)));
         }
     };
     tracing::info!(command = id, kind = ?command.r#type(), "executing command");
@@ -142,13 +153,24 @@ async fn outcome(
     let outcome = match shared.until_stopped(work).await {
         Some(outcome) => outcome,
         // A reboot also stops the agent, so an interrupted repair has not failed.
-        None if repair.is_some() => return None,
-        None => Outcome::failed("the agent was stopped while running this command"),
+        None if is_repeatable => return None,
+        None => Outcome::could_not_run("the agent was stopped while running this command"),
     };
+    Some(finish(history, id, outcome))
+}
+
+/// Returns whether a command is safe to execute twice: a preflight check or a repair. A reboot
+/// cannot repeat, because it runs only during the boot for which it was requested.
+fn is_repeatable(command: &NodeCommand) -> bool {
+    repair::of(command).is_some()
+        || command.parameters.get("for").is_some_and(|purpose| purpose == "preflight")
+}
+
+fn finish(history: &mut CommandHistory, id: &str, outcome: Outcome) -> Outcome {
     if let Err(error) = history.finish(id, &outcome) {
         tracing::error!(command = id, %error, "failed to persist the command outcome; keeping it in memory only");
     }
-    Some(outcome)
+    outcome
 }
 
 /// Executes a command. `elapsed` is the time since an earlier agent process first started the
@@ -162,7 +184,7 @@ async fn execute(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> O
                 "the control plane executes this command itself; nothing to do on the node",
             )
         }
-        NodeCommandType::Unknown => Outcome::failed(format!(
+        NodeCommandType::Unknown => Outcome::could_not_run(format!(
             "unknown command type {}; this agent may be too old",
             command.r#type
         )),
@@ -176,7 +198,7 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
         return repair::check_gpus(shared, command).await;
     }
     if allowed.is_empty() {
-        return Outcome::failed(
+        return Outcome::could_not_run(
             "no diagnostics are allowed on this node; allow some with --diagnostic NAME=/PROGRAM",
         );
     }
@@ -190,7 +212,7 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
         }
         None => {
             let names: Vec<_> = allowed.keys().map(String::as_str).collect();
-            Outcome::failed(format!(
+            Outcome::could_not_run(format!(
                 "diagnostic {name:?} is not allowed on this node; set name=... to one of {}",
                 names.join(", ")
             ))
@@ -214,6 +236,7 @@ async fn acknowledge(
         result: result.into(),
         output: outcome.output,
         error: outcome.error,
+        could_not_run: outcome.could_not_run,
     };
     let options = CallOptions::default();
     let client = shared.client();

@@ -97,7 +97,7 @@ impl Credential {
         if is_accepted && let Err(error) = node_secret.files.keep_offered() {
             // A failed rename is harmless. After a restart, the agent tries the startup token and
             // then the same secret again.
-            tracing::warn!(%error, "the group accepted the new node secret, but its file could not be renamed; the \
+            tracing::warn!(%error, "the replica group accepted the new node secret, but its file could not be renamed; the \
                  secret will be offered again after a restart");
         }
         node_secret.write(|current| current.is_accepted = is_accepted);

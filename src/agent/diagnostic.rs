@@ -83,25 +83,21 @@ impl Diagnostic {
         let program = self.program.display();
         match run_program(clock, command, limit, MAX_TEXT).await {
             Ok(Ok(ended)) => outcome(&ended),
-            Ok(Err(_)) => {
-                Outcome::failed(format!("{program} ran longer than {limit:?} and was killed"))
-            }
-            Err(error) => Outcome::failed(format!("cannot start {program}: {error}")),
+            Ok(Err(_)) => Outcome::could_not_run(format!(
+                "{program} ran longer than {limit:?} and was killed"
+            )),
+            Err(error) => Outcome::could_not_run(format!("cannot start {program}: {error}")),
         }
     }
 }
 
 fn outcome(ended: &ProgramEnd) -> Outcome {
     let text = |bytes: &[u8]| truncate(String::from_utf8_lossy(bytes).into_owned());
-    let (status, error) = (ended.status, text(&ended.errors));
-    Outcome {
-        succeeded: status.success(),
-        output: text(&ended.output),
-        error: match (status.success(), error.is_empty()) {
-            (true, _) => error,
-            (false, true) => status.to_string(),
-            (false, false) => truncate(format!("{status}: {error}")),
-        },
+    let (status, output, error) = (ended.status, text(&ended.output), text(&ended.errors));
+    match (status.success(), error.is_empty()) {
+        (true, _) => Outcome { error, ..Outcome::succeeded(output) },
+        (false, true) => Outcome::exited(status.to_string(), output),
+        (false, false) => Outcome::exited(format!("{status}: {error}"), output),
     }
 }
 
@@ -149,7 +145,23 @@ mod tests {
     #[tokio::test]
     async fn diagnostic_is_killed_on_timeout() {
         let outcome = shell("exec sleep 600", Duration::from_millis(50)).await;
-        assert!(outcome.error.contains("killed"), "{}", outcome.error);
+        assert!(outcome.error.contains("killed") && outcome.could_not_run, "{outcome:?}");
+    }
+
+    #[tokio::test]
+    async fn diagnostic_could_not_run_if_its_failure_says_nothing_about_the_machine() {
+        for (script, could_not_run) in [
+            ("exit 75", true),
+            ("/no/such/program", true),
+            ("kill -TERM $$", true),
+            ("echo 'Error: Unable to connect to host engine.'; exit 235", true),
+            ("echo 'In use by another client'", false),
+            ("echo 'GPU 3: Fail'; exit 1", false),
+        ] {
+            assert_eq!(shell(script, LONG).await.could_not_run, could_not_run, "{script}");
+        }
+        let missing: Diagnostic = "/no/such/program".parse().unwrap();
+        assert!(missing.run("missing", &Clock::system(), LONG, "c").await.could_not_run);
     }
 
     #[tokio::test]
@@ -174,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn diagnostic_gets_command_id_but_not_agent_environment() {
+    async fn diagnostic_process_receives_the_command_id_but_not_the_agents_environment_variables() {
         let outcome = shell("env; pwd", LONG).await;
         assert!(outcome.output.contains("NAVARCH_COMMAND_ID=command-7\n"), "{}", outcome.output);
         assert!(outcome.output.ends_with("\n/\n"), "{}", outcome.output);

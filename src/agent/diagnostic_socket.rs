@@ -23,8 +23,8 @@ pub(super) async fn request(path: &Path, line: &str, clock: &Clock, limit: Durat
     let shown = path.display();
     match clock.timeout(limit, exchange(path, line)).await {
         Ok(Ok(answer)) => outcome(&answer),
-        Ok(Err(error)) => Outcome::failed(format!("request to {shown} failed: {error}")),
-        Err(_) => Outcome::failed(format!("{shown} did not respond within {limit:?}")),
+        Ok(Err(error)) => Outcome::could_not_run(format!("request to {shown} failed: {error}")),
+        Err(_) => Outcome::could_not_run(format!("{shown} did not respond within {limit:?}")),
     }
 }
 
@@ -50,10 +50,10 @@ fn outcome(answer: &str) -> Outcome {
     let output = truncate(output.to_owned());
     match last.strip_prefix(STATUS).map(str::trim) {
         Some("0") => Outcome::succeeded(output),
-        Some(status) => {
-            Outcome { succeeded: false, error: format!("exit status {status}: {output}"), output }
+        Some(status) => Outcome::exited(format!("exit status {status}: {output}"), output),
+        None => {
+            Outcome::could_not_run(format!("the response ended without an exit status: {text}"))
         }
-        None => Outcome::failed(format!("the response ended without an exit status: {text}")),
     }
 }
 
@@ -69,7 +69,9 @@ mod tests {
         let bad = outcome("GPU 0 is in use\nexit 1\n");
         assert_eq!((bad.succeeded, &*bad.error), (false, "exit status 1: GPU 0 is in use"));
         for broken in ["", "GPU 0 was reset\n", "exit"] {
-            assert!(!outcome(broken).succeeded, "{broken:?}");
+            assert!(!outcome(broken).succeeded && outcome(broken).could_not_run, "{broken:?}");
         }
+        assert!(!bad.could_not_run);
+        assert!(outcome("GPU 0: In use by another client\nexit 255\n").could_not_run);
     }
 }

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_client::{Backoff, CallError, CallOptions, rpc::ReportHealth};
 use navarch_host::Instant;
-use navarch_proto::api::{HealthCheckResult, HealthEvent, ReportHealthRequest};
+use navarch_proto::api::ReportHealthRequest;
 use tonic::Code;
 
 use super::{
@@ -22,6 +22,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const TRIES: u32 = 3;
 /// Initial and maximum backoff after a failed event report.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+/// Maximum wait for collected events to reach the queue. It expires only if the disk hangs.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// State of the health reporting loop.
 struct Reporter {
@@ -31,48 +33,78 @@ struct Reporter {
     not_before: Instant,
     backoff: Backoff,
     first: bool,
+    /// The number of the latest repair whose events have been reported.
+    repair: u64,
 }
 
-/// Reports health until the agent stops. Checks are reported once per interval, and events shortly
-/// after they occur.
+/// Reports health until the agent stops. Checks are reported once per interval and on request, and
+/// events shortly after they occur.
 pub(super) async fn run(shared: &Shared) {
     let now = shared.clock.now();
     let backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
-    let mut reporter = Reporter { due: now, not_before: now, backoff, first: true };
+    let mut reporter = Reporter { due: now, not_before: now, backoff, first: true, repair: 0 };
     while shared.until_stopped(reporter.next(shared)).await.is_some() {}
 }
 
 impl Reporter {
     /// Sends the reports that are due, and then waits for new events or the next deadline.
     async fn next(&mut self, shared: &Shared) {
-        let now = shared.clock.now();
-        let checks_due = now >= self.due;
+        if shared.check_requests.take_request() {
+            self.due = shared.clock.now();
+        }
+        let released = shared.check_requests.released_repair();
+        if let Some(repair) = released.filter(|repair| *repair != self.repair)
+            && shared.clock.now() >= self.not_before
+            && self.report_all_events(shared).await
+        {
+            self.repair = repair;
+        }
+        let (now, is_held) = (shared.clock.now(), released != Some(self.repair));
+        let checks_due = !is_held && now >= self.due;
         if shared.outbox.counts().0 > 0 && (checks_due || now >= self.not_before) {
             // Report events first, because a hung driver delays the checks.
-            let delivered = report_events(shared).await;
-            self.not_before = match delivered {
-                true => {
-                    self.backoff.reset();
-                    shared.clock.now()
-                }
-                false => shared.clock.now() + self.backoff.next_delay(rand::random()),
-            };
+            self.report_batch(shared).await;
         }
         if checks_due {
-            report_checks(shared).await;
+            report_checks(shared, self.repair).await;
             let interval = shared.settings().health_check;
             let step = if self.first { jittered(interval, 0.5) } else { interval };
             self.due = shared.clock.now() + step;
             self.first = false;
         }
-        let next = match shared.outbox.counts().0 {
-            0 => self.due,
-            _ => self.due.min(self.not_before),
-        };
+        let has_events = shared.outbox.counts().0 > 0 || (is_held && released.is_some());
+        let deadlines = [(!is_held).then_some(self.due), has_events.then_some(self.not_before)];
+        let next = deadlines.into_iter().flatten().min();
         tokio::select! {
-            () = shared.clock.sleep_until(next) => {}
+            () = shared.clock.sleep_until(next.unwrap_or(now)), if next.is_some() => {}
+            () = shared.check_requests.changed() => {}
             () = shared.outbox.added() => shared.clock.sleep(COALESCE).await,
         }
+    }
+
+    /// Reports the events that have been collected so far. Returns `false` if a report failed.
+    async fn report_all_events(&mut self, shared: &Shared) -> bool {
+        let _ = shared.clock.timeout(WRITE_TIMEOUT, shared.outbox.written()).await;
+        // The first batch may be a smaller one that is being retried.
+        for _ in 0..=shared.outbox.counts().0.div_ceil(MAX_BATCH) {
+            if !self.report_batch(shared).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Reports one batch of events. After a failure, backs off and returns `false`.
+    async fn report_batch(&mut self, shared: &Shared) -> bool {
+        let delivered = report_events(shared).await;
+        self.not_before = match delivered {
+            true => {
+                self.backoff.reset();
+                shared.clock.now()
+            }
+            false => shared.clock.now() + self.backoff.next_delay(rand::random()),
+        };
+        delivered
     }
 }
 
@@ -81,8 +113,8 @@ impl Reporter {
 /// ID and would discard any new results in it.
 async fn report_events(shared: &Shared) -> bool {
     let Some(batch) = shared.outbox.batch(MAX_BATCH) else { return true };
-    let events = batch.events.clone();
-    match report(shared, Vec::new(), events, Some(batch.request_id.clone())).await {
+    let request = ReportHealthRequest { events: batch.events.clone(), ..Default::default() };
+    match report(shared, request, Some(batch.request_id.clone())).await {
         Ok(()) => {
             shared.outbox.acknowledged(&batch);
             true
@@ -96,26 +128,28 @@ async fn report_events(shared: &Shared) -> bool {
     }
 }
 
-/// Runs the health checks and reports the results under a new request ID.
-async fn report_checks(shared: &Shared) {
+/// Runs the health checks and reports the results and the cloud notices under a new request ID.
+/// The results are discarded if a repair after number `repair` has ended meanwhile.
+async fn report_checks(shared: &Shared, repair: u64) {
     if shared.is_resetting_gpus() {
         return;
     }
     let results = check_all(shared, &shared.settings()).await;
-    if !results.is_empty() {
+    let notices = shared.notice_set();
+    if !results.is_empty() || notices.is_some() {
+        let request = ReportHealthRequest { results, notices, ..Default::default() };
         // Do not retry a failed report, because the next check results supersede it.
-        let _ = report(shared, results, Vec::new(), None).await;
+        shared.check_requests.send_unless_held(repair, report(shared, request, None)).await;
     }
 }
 
 async fn report(
     shared: &Shared,
-    results: Vec<HealthCheckResult>,
-    events: Vec<HealthEvent>,
+    mut request: ReportHealthRequest,
     request_id: Option<String>,
 ) -> Result<(), CallError> {
     let registrations = shared.settings().registrations;
-    let request = ReportHealthRequest { node_id: shared.config.node_id.clone(), results, events };
+    request.node_id.clone_from(&shared.config.node_id);
     let options = CallOptions { request_id, tries: TRIES, ..CallOptions::within(CALL_TIMEOUT) };
     let answer = shared.client().call::<ReportHealth>(request, &options).await;
     match &answer {
@@ -140,6 +174,6 @@ fn is_refused(error: &CallError) -> bool {
 fn refused(shared: &Shared, batch: &Batch, error: &CallError) {
     if let Some(event) = shared.outbox.refused(batch) {
         let (id, message) = (&event.event_id, &event.message);
-        tracing::error!(event = id, message, %error, "the group rejected a health event; dropping it");
+        tracing::error!(event = id, message, %error, "the replica group rejected a health event; dropping it");
     }
 }

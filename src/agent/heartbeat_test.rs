@@ -94,7 +94,7 @@ async fn over<F: Future>(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn heartbeats_follow_configured_interval_and_skip_missed_ones() {
+async fn heartbeats_follow_the_configured_interval_and_missed_heartbeats_are_not_sent_later() {
     let fake = FakeClock::new(0);
     let (clock, stop) = (Clock::fake(Arc::clone(&fake)), CancellationToken::new());
     let shared = node(&clock, &stop);
@@ -150,7 +150,7 @@ async fn heartbeats_follow_configured_interval_and_skip_missed_ones() {
 
 /// A node whose replica is down or frozen must switch replicas before it is declared lost.
 #[tokio::test(flavor = "current_thread")]
-async fn heartbeat_after_failure_tries_all_replicas() {
+async fn agent_tries_all_replicas_for_the_heartbeat_that_follows_a_failed_heartbeat() {
     let fake = FakeClock::new(0);
     let (clock, stop) = (Clock::fake(Arc::clone(&fake)), CancellationToken::new());
     let blackhole = Arc::new(BlackholeNetwork::default());

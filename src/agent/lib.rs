@@ -9,10 +9,10 @@
 //! | `registration` | Registers, and re-registers (rate-limited) if the registration is lost or outdated |
 //! | [`heartbeat`] | Heartbeats at the interval that the group sets |
 //! | `collector` | Moves GPU events into the outbox |
-//! | `health`, `checks` | Reports health events and, separately, the configured health checks |
+//! | `health`, `checks`, `check_requests` | Reports health events and, separately, the configured health checks |
 //! | `outbox/` | Stores health events until the group acknowledges them |
 //! | `kernel_log/` | Reads XIDs from the kernel log |
-//! | [`NoticeSource`] (`notices`) | Polls the cloud for interruption notices |
+//! | [`NoticeSource`] (`notices`), `notice_reader`, `notice_dates` | Polls the cloud for interruption notices |
 //! | `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
 //! | `repair` | GPU resets and reboots |
 //! | `dcgm/` | Polls DCGM's health watches |
@@ -26,6 +26,7 @@
 //! driver calls, kernel log reads, outbox writes) runs on dedicated threads, so that a hang is
 //! reported and does not stop heartbeats.
 
+mod check_requests;
 mod checks;
 mod collector;
 mod command_history;
@@ -42,6 +43,8 @@ pub mod heartbeat;
 mod kernel_log;
 mod machine_id;
 mod node_agent;
+mod notice_dates;
+mod notice_reader;
 mod notices;
 mod outbox;
 mod registration;

@@ -63,19 +63,17 @@ pub(super) async fn execute(
     program: &Diagnostic,
     elapsed: Duration,
 ) -> Outcome {
-    let is_known = command.parameters.get("boot_id").is_some_and(|boot| !boot.is_empty());
-    if action == RepairAction::Reboot && !is_known {
-        // Without the boot ID, the agent could not detect that the reboot has happened and would
-        // reboot again.
-        return Outcome::failed(
-            "a reboot requires the current boot id; use `navarch node repair NODE --action \
-             reboot`, which sends it",
-        );
+    if action == RepairAction::Reboot
+        && let Err(why) = check_boot_id(shared, command)
+    {
+        return Outcome::could_not_run(why);
     }
     let is_pending = until_idle(shared, command, elapsed).await;
     shared.set_repair_wait(None);
     if !is_pending {
-        return Outcome::failed("canceled: the node is back in service");
+        return Outcome::could_not_run(
+            "the repair was canceled because the node is back in service",
+        );
     }
     shared.resets_gpus.store(true, Ordering::Release);
     if let Err(error) = shared.probe.release().await {
@@ -96,8 +94,30 @@ pub(super) async fn execute(
     {
         outcome = Outcome { succeeded: false, error: why, ..outcome };
     }
-    shared.repaired.notify_one();
     outcome
+}
+
+/// Checks that the machine is still in the boot for which a reboot was requested. Without the boot
+/// IDs, the agent could not detect that the reboot has happened and would reboot again.
+fn check_boot_id(shared: &Shared, command: &NodeCommand) -> Result<(), String> {
+    let requested = command.parameters.get("boot_id").filter(|boot| !boot.is_empty()).ok_or(
+        "a reboot requires the current boot id; use `navarch node repair NODE --action reboot`, \
+         which sends it",
+    )?;
+    match boot_id(&shared.config.proc_dir) {
+        Ok(current) if current == *requested => Ok(()),
+        Ok(_) => Err("the machine has restarted since the reboot was requested".to_owned()),
+        Err(error) => Err(format!("reboot not started: cannot read the boot id: {error}")),
+    }
+}
+
+/// Reports the machine's state after a repair was acknowledged: first the faults that DCGM still
+/// lists, then the checks.
+pub(super) fn report_state(shared: &Shared) {
+    match shared.dcgm {
+        Some(_) => shared.repaired.notify_one(),
+        None => shared.check_requests.polled_after(shared.check_requests.repair()),
+    }
 }
 
 /// Waits until no process uses the GPUs or the command's idle timeout expires, and returns whether

@@ -10,12 +10,13 @@ use std::{
 
 use navarch_client::{CallError, Client, Failure};
 use navarch_host::Clock;
-use navarch_proto::api::NodeConfig;
+use navarch_proto::api::{NodeConfig, NoticeSet};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     AgentConfig, AgentError, NoticeSource,
+    check_requests::CheckRequests,
     credential::Credential,
     gpu::{GpuMap, GpuProbe},
     kernel_log::KernelLog,
@@ -52,8 +53,11 @@ pub(super) struct Shared {
     settings: Mutex<Settings>,
     /// Set while the GPUs are being reset. The driver must not be queried during that time.
     pub(super) resets_gpus: AtomicBool,
-    /// Notified when a repair has ended, whether or not it succeeded.
+    /// Notified when a repair has been acknowledged, whether or not it succeeded.
     pub(super) repaired: Notify,
+    pub(super) check_requests: CheckRequests,
+    /// All current cloud notices. `None` until they are known.
+    notice_set: Mutex<Option<NoticeSet>>,
     repair_wait: Mutex<Option<String>>,
     /// The fatal error that stopped the agent, if any.
     failure: Mutex<Option<AgentError>>,
@@ -132,6 +136,8 @@ impl Shared {
             settings: Mutex::new(settings),
             resets_gpus: AtomicBool::new(false),
             repaired: Notify::new(),
+            check_requests: CheckRequests::default(),
+            notice_set: Mutex::new(None),
             repair_wait: Mutex::new(None),
             failure: Mutex::new(None),
         }
@@ -146,7 +152,7 @@ impl Shared {
         self.lock().clone()
     }
 
-    /// Applies the settings from a registration response.
+    /// Applies the settings from a registration response, and requests a report of the checks.
     pub(super) fn registered(&self, config: &NodeConfig, gpus: usize) {
         let mut settings = self.lock();
         settings.heartbeat = seconds(config.heartbeat_interval_seconds);
@@ -155,6 +161,17 @@ impl Shared {
         settings.registrations += 1;
         settings.gpus = gpus;
         settings.expected_gpus = config.expected_gpus as usize;
+        self.check_requests.request();
+    }
+
+    pub(super) fn notice_set(&self) -> Option<NoticeSet> {
+        self.notice_set.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces the current cloud notices, and requests a report that contains them.
+    pub(super) fn set_notice_set(&self, notices: NoticeSet) {
+        *self.notice_set.lock().unwrap_or_else(PoisonError::into_inner) = Some(notices);
+        self.check_requests.request();
     }
 
     /// Returns the error that prevents listing GPU processes, if that error is blocking a repair.

@@ -6,7 +6,7 @@ use std::{
 
 use navarch_cluster::Replica;
 use navarch_connect::listener::ListenerCounts;
-use navarch_fleet::{LogTime, Node, NodeId};
+use navarch_fleet::{Gate, LogTime, Node, NodeId};
 use navarch_host::{Clock, Instant, Spawner};
 use navarch_proto::{
     api::{ControllerReport, NodeInfo},
@@ -172,9 +172,21 @@ impl Api {
         Builder::from_unix_timestamp_millis(self.clock().wall_ms(), &random).into_uuid().to_string()
     }
 
+    /// Returns the gate for `view` at the current time. One response uses one gate, because a gate
+    /// scans each pool once.
+    pub(super) fn gate<'a>(&self, view: &'a View) -> Gate<'a> {
+        view.fleet.gate(LogTime::from_ms(self.store.log_time_ms()))
+    }
+
     /// Converts a node to its API message, with the last heartbeat known to this replica.
-    pub(super) fn node_info(&self, view: &View, node: &Node) -> NodeInfo {
-        node.to_info(self.liveness.last_seen(&view.fleet, node.number))
+    pub(super) fn node_info(&self, view: &View, node: &Node, gate: &mut Gate<'_>) -> NodeInfo {
+        let (fleet, now) = (&view.fleet, LogTime::from_ms(self.store.log_time_ms()));
+        NodeInfo {
+            conditions: fleet.conditions_info(node, now),
+            holds: fleet.holds_info(node, now),
+            operation: node.operation().map(|operation| fleet.operation_info(operation, gate)),
+            ..node.to_info(self.liveness.last_seen(fleet, node.number))
+        }
     }
 }
 
@@ -218,8 +230,8 @@ impl Call {
             return Ok(());
         }
         Err(Status::unavailable(
-            "this replica belongs to no group yet: use another replica, which can add this one \
-             with `navarch replica add`",
+            "this replica belongs to no group yet: use a replica that is already a member, which \
+             can add this replica with `navarch replica add`",
         ))
     }
 }

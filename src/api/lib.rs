@@ -21,6 +21,7 @@ mod call;
 mod cluster;
 mod deprecated;
 mod dispatch;
+mod durations;
 mod endpoints;
 mod errors;
 mod metrics;

@@ -16,7 +16,7 @@ pub(super) fn page<T, M: Message>(
     items: impl Iterator<Item = T>,
     size: u32,
     id: impl Fn(&T) -> String,
-    convert: impl Fn(&T) -> M,
+    mut convert: impl FnMut(&T) -> M,
 ) -> Result<(Vec<M>, String), Status> {
     let limit = if size == 0 { usize::MAX } else { size as usize };
     let mut items = items.peekable();

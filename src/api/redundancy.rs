@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn only_live_voters_count_toward_redundancy() {
+    fn only_reachable_voters_count_toward_raft_failure_tolerance() {
         let table: [(&[Progress], &str); 11] = [
             (&[LEADER], "no replica may fail"),
             (&[LEADER, UP], "no replica may fail"),
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn learners_neither_add_nor_remove_redundancy() {
+    fn learners_do_not_affect_raft_failure_tolerance() {
         assert_eq!(line(group(&[LEADER], &[UP, UP])), "no voter may fail");
         assert_eq!(line(group(&[LEADER, UP, UP], &[DOWN])), "one voter may fail");
         let expected = "r3 is unreachable; no further voter may fail";
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn new_leader_does_not_count_a_voter_that_has_not_answered() {
+    fn new_leader_excludes_voters_that_have_not_responded_from_failure_tolerance() {
         let expected = "unknown, because r3 has not answered the leader yet";
         assert_eq!(line(group(&[LEADER, UP, NO_DATA], &[])), expected);
         // For a voter that has not responded yet, a 0.2.0 leader reports its last contact with the
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn redundancy_is_unknown_when_reported_by_follower() {
+    fn raft_failure_tolerance_is_unknown_when_reported_by_a_follower() {
         let mut seen = group(&[NO_DATA, (None, 9_000), NO_DATA], &[]);
         seen.answered_by = 2;
         assert_eq!(line(seen.clone()), "unknown, because r2 answered instead of the leader");
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_states_set_by_leader_are_not_recomputed() {
+    fn failure_tolerance_summary_uses_the_replica_states_reported_by_the_leader() {
         let mut slow = group(&[LEADER, (Some(4_000), 9_000), DOWN], &[]);
         set_states(&mut slow, Duration::from_secs(20));
         assert_eq!(line(slow), "r3 is unreachable; no further replica may fail");

@@ -8,7 +8,7 @@ use super::{
     failure::Failure,
     file_argument::FileArgument,
     invocation::Invocation,
-    output::{Format, message, message_value},
+    output::{Format, message, message_value, one_line_of},
 };
 
 /// `navarch apply -f FILE [--dry-run] [--force]`
@@ -59,6 +59,18 @@ fn print(
     }
     for change in &answer.changes {
         invocation.printer.line(change)?;
+    }
+    for one in &answer.released_operations {
+        let planned = one.steps.iter().filter(|step| matches!(&*step.state, "running" | "pending"));
+        let steps: Vec<_> = planned.map(|step| step.name.as_str()).collect();
+        let verb = if dry_run { "would no longer be" } else { "is no longer" };
+        message(&one_line_of(&format!(
+            "operation {} on node {} {verb} held back by observe mode ({}): {}",
+            one.id,
+            one.node_id,
+            steps.join(", "),
+            one.reason
+        )));
     }
     let count = answer.changes.len();
     message(&match (count, dry_run) {

@@ -7,8 +7,8 @@ use super::{
     drain::DrainArguments, events::EventsArguments, explain::ExplainArguments, failure::Failure,
     fake_cloud::FakeCloudArguments, get::GetArguments, gpu::GpuCommand, instance::InstanceCommand,
     invocation::Invocation, list::ListArguments, man_pages::ManPagesArguments, node::NodeCommand,
-    node_command::CommandSubcommand, policy::PolicyCommand, pool::PoolCommand,
-    provider::ProviderCommand, replica::ReplicaCommand, server::ServerArguments,
+    node_command::CommandSubcommand, operation::OperationCommand, policy::PolicyCommand,
+    pool::PoolCommand, provider::ProviderCommand, replica::ReplicaCommand, server::ServerArguments,
     settings::GlobalArguments, sim::SimCommand, snapshot::SnapshotCommand, status::StatusArguments,
     tls::TlsCommand, token::TokenCommand, top::TopArguments, uncordon::UncordonArguments,
     version::VersionArguments,
@@ -48,6 +48,9 @@ pub(crate) enum Command {
     /// List, inspect, cordon, drain and delete nodes
     #[command(subcommand)]
     Node(NodeCommand),
+    /// List, inspect, cancel and retry repairs, replacements and other operations on nodes
+    #[command(subcommand)]
+    Operation(OperationCommand),
     /// Send commands to nodes
     #[command(name = "command", subcommand)]
     NodeCommands(CommandSubcommand),
@@ -130,6 +133,7 @@ impl Command {
             Self::Uncordon(arguments) => arguments.run(invocation).await,
             Self::Drain(arguments) => arguments.run(invocation).await,
             Self::Node(command) => command.run(invocation).await,
+            Self::Operation(command) => command.run(invocation).await,
             Self::NodeCommands(command) => command.run(invocation).await,
             Self::Instance(command) => command.run(invocation).await,
             Self::Gpu(command) => command.run(invocation).await,
@@ -234,7 +238,9 @@ mod tests {
         "navarch node drain ID --wait",
         "navarch node delete ID",
         "navarch cordon ID --reason because",
-        "navarch cordon ID ID",
+        "navarch cordon ID ID --for 4h",
+        "navarch operation list --pool P --node ID --all",
+        "navarch operation cancel op-1 --reason because",
         "navarch drain --pool P -l rack=7",
         "navarch uncordon ID",
         "navarch uncordon --rule NAME --pool P --reason because",

@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn backup_line_shows_failure_and_last_successful_backup() {
+    fn backup_status_shows_the_latest_failure_and_the_last_successful_backup() {
         let failing = BackupStatus {
             failing_since: Some(from_unix_ms(7_000_000)),
             failed_attempts: 6,

@@ -80,14 +80,14 @@ impl BreakerCommand {
             }
             Self::Override(arguments) => force(arguments, invocation).await,
             Self::Reset { target, reason } => {
-                let what = format!("reset the breaker of {}", target.describe());
+                let what = format!("reset the circuit breaker of {}", target.describe());
                 let (scope, name) = (target.scope.clone(), target.name());
                 let request = api::ResetBreakerRequest { scope, name, reason };
                 let answer = invocation.call::<ResetBreaker>(&what, request).await?;
                 let breaker = require_breaker(answer.breaker, &what)?;
                 let state = if breaker.open { "open" } else { "closed" };
                 let text = format!(
-                    "the override on the breaker of {} is removed; the breaker is {state}",
+                    "the override on the circuit breaker of {} is removed; the breaker is {state}",
                     target.describe()
                 );
                 print_result(&text, &breaker, invocation)
@@ -98,7 +98,7 @@ impl BreakerCommand {
 
 async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let OverrideArguments { target, duration, open, reason } = arguments;
-    let what = format!("override the breaker of {}", target.describe());
+    let what = format!("override the circuit breaker of {}", target.describe());
     let request = api::OverrideBreakerRequest {
         scope: target.scope.clone(),
         name: target.name(),
@@ -111,7 +111,8 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
     let until = breaker.override_until.map(|at| at.to_string()).unwrap_or_default();
     let effect = if open { "stop" } else { "resume; heartbeat timeouts restart now" };
     let text = format!(
-        "the breaker of {} is forced {} until {until}: loss detection and replacements {effect}",
+        "the circuit breaker of {} is forced {} until {until}: node loss detection and node \
+         replacements {effect}",
         target.describe(),
         breaker.r#override
     );
@@ -131,6 +132,7 @@ fn require_breaker(
     breaker: Option<api::BreakerInfo>,
     what: &str,
 ) -> Result<api::BreakerInfo, Failure> {
-    breaker
-        .ok_or_else(|| Failure::refused(format!("cannot {what}: the response contains no breaker")))
+    breaker.ok_or_else(|| {
+        Failure::refused(format!("cannot {what}: the response contains no circuit breaker"))
+    })
 }

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn setting_current_context_replaces_or_appends_one_line() {
+    fn switching_cli_context_replaces_or_appends_one_line_in_the_context_file() {
         let text = "# mine\ncurrent_context: a # home\ncontexts: {a: {server: a:1}, b-2: {}}";
         let changed = with_current(text, "b-2");
         assert!(changed.starts_with("# mine\ncurrent_context: \"b-2\"\ncontexts:"), "{changed}");

@@ -1,7 +1,11 @@
+use std::time::Duration;
+
 use clap::Args;
+use navarch_config::format_millis;
 
 use super::{
     choices::CommandTypeChoice,
+    duration,
     failure::Failure,
     invocation::Invocation,
     issue::{CommandRequest, run_all},
@@ -13,6 +17,9 @@ use super::{
 pub(crate) struct CordonArguments {
     #[command(flatten)]
     nodes: NodeSelection,
+    /// End the cordon after this time
+    #[arg(long = "for", value_parser = duration::parse_positive, value_name = "DURATION")]
+    lasts: Option<Duration>,
     /// Reason to record on the node and in the event log
     #[arg(long)]
     reason: Option<String>,
@@ -21,9 +28,13 @@ pub(crate) struct CordonArguments {
 impl CordonArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let nodes = self.nodes.resolve(invocation, |_| true).await?;
+        let lasts = self.lasts.map(|lasts| format_millis(duration::millis(lasts)));
         let requests = nodes.into_iter().map(|node| {
-            let done = format!("node {node} is cordoned");
-            (CommandRequest::new(&node, CommandTypeChoice::Cordon, self.reason.clone()), done)
+            let mut request =
+                CommandRequest::new(&node, CommandTypeChoice::Cordon, self.reason.clone());
+            request.parameters.extend(lasts.clone().map(|lasts| ("for".to_owned(), lasts)));
+            let limit = lasts.as_ref().map(|lasts| format!(" for {lasts}")).unwrap_or_default();
+            (request, format!("node {node} is cordoned{limit}"))
         });
         run_all(requests.collect(), invocation).await
     }

@@ -13,6 +13,7 @@ use super::{
     get,
     invocation::Invocation,
     issue::{CommandRequest, run_all, send_all},
+    maintenance,
     node_selection::NodeSelection,
     output::{ResultLine, message},
 };
@@ -52,6 +53,7 @@ impl DrainArguments {
             return run_all(requests, invocation).await;
         }
         let (accepted, mut failures) = send_all(requests, invocation).await?;
+        maintenance::note(accepted.len(), invocation).await;
         let mut done = Vec::new();
         for line in accepted {
             match await_drained(&line.name, invocation).await {
@@ -120,7 +122,7 @@ impl DrainStage {
         match self {
             Self::Draining => "still in progress",
             Self::Drained => "drained",
-            Self::Refused => "refused by the workload system",
+            Self::Refused => "rejected by the workload scheduler",
             Self::Canceled => "canceled",
             Self::Gone => "terminated",
         }
@@ -157,6 +159,9 @@ impl DrainWatch {
             let node = get::fetch(invocation, &self.node).await?;
             if node.status() == api::NodeStatus::Terminated {
                 return Ok(DrainStage::Gone);
+            }
+            if node.drained {
+                return Ok(DrainStage::Drained);
             }
             let waited = invocation.clock.now().since(self.started);
             if invocation.settings.timeout_given && waited >= invocation.settings.timeout {
@@ -199,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn drain_stage_follows_latest_drain_event() {
+    fn displayed_drain_progress_is_derived_from_the_latest_drain_event() {
         let stage =
             |kinds: &[&str]| kinds.iter().filter_map(|kind| DrainStage::after(kind)).next_back();
         assert_eq!(stage(&["node-registered"]), None);

@@ -65,11 +65,14 @@ fn text(explained: &api::ExplainResponse) -> String {
     if !explained.inputs.is_empty() {
         let replay = match explained.reproduced {
             Some(true) => "replaying these inputs gives the same decision",
-            Some(false) => "the autoscaling strategy has changed and would now decide differently",
-            None => "not replayed by this replica",
+            Some(false) => {
+                "the autoscaling strategy has changed, so these inputs would now give a \
+                 different decision"
+            }
+            None => "this replica did not replay the decision",
         };
         lines.push(String::new());
-        lines.push(format!("last decision's inputs ({replay}):"));
+        lines.push(format!("inputs of the last autoscaling decision ({replay}):"));
         lines.extend(pairs(&explained.inputs));
     }
     if !explained.events.is_empty() {

@@ -206,7 +206,7 @@ fn next_step(kind: FailureKind) -> Option<&'static str> {
              replica list` against each one to see which have a leader",
         ),
         FailureKind::TimedOut => {
-            Some("run `navarch status` to check the group, or increase --timeout")
+            Some("run `navarch status` to check the replica group, or increase --timeout")
         }
         FailureKind::NotAllowed => Some(
             "pass a token with --token-file, or set NAVARCH_AUTH_TOKEN to the token that the \
@@ -220,7 +220,10 @@ impl From<io::Error> for Failure {
     /// Converts an error from writing to stdout.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
-            return Self::new(FailureKind::OutputClosed, "the output was closed");
+            return Self::new(
+                FailureKind::OutputClosed,
+                "stdout was closed before all output was written",
+            );
         }
         Self::refused(format!("cannot write to stdout: {error}"))
     }

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn get_maps_resource_types_to_equivalent_commands() {
+    fn get_command_maps_each_resource_type_to_the_equivalent_cli_command() {
         let read = |node_id: &str, name: Option<&str>| {
             let arguments =
                 GetArguments { node_id: node_id.to_owned(), name: name.map(str::to_owned) };

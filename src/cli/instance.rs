@@ -1,16 +1,18 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use navarch_client::rpc::{AdoptInstance, GetInstance, ListInstances, TerminateInstance};
+use navarch_client::rpc::{
+    AdoptInstance, GetInstance, ListInstances, TerminateInstance, TerminateOrphans,
+};
 use navarch_proto::api;
 
 use super::{
     choices::InstanceStateChoice,
     drain, duration,
-    failure::Failure,
+    failure::{Failure, FailureKind},
     invocation::Invocation,
     level,
-    output::{Record as _, message_value},
+    output::{Cell, Column, Record, message, message_value},
 };
 
 /// Maximum number of instances per request.
@@ -52,7 +54,14 @@ pub(crate) struct AdoptArguments {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TerminateArguments {
     /// Instance ID, either Navarch's or the provider's
-    instance_id: String,
+    #[arg(required_unless_present = "orphans")]
+    instance_id: Option<String>,
+    /// Drain and terminate the orphaned machines that are on hold because there are too many
+    #[arg(long, conflicts_with_all = ["instance_id", "force", "deadline"])]
+    orphans: bool,
+    /// With `--orphans`, only list the machines
+    #[arg(long, requires = "orphans", conflicts_with = "instance_id")]
+    dry_run: bool,
     /// Terminate immediately without draining; running workloads are lost
     #[arg(long, conflicts_with = "deadline")]
     force: bool,
@@ -148,15 +157,30 @@ async fn terminate(
     arguments: TerminateArguments,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
-    let TerminateArguments { instance_id, force, deadline, reason } = arguments;
+    let TerminateArguments { instance_id, orphans, dry_run, force, deadline, reason } = arguments;
+    let Some(instance_id) = instance_id.filter(|_| !orphans) else {
+        return terminate_orphans(dry_run, reason.unwrap_or_default(), invocation).await;
+    };
     level::require(1, "terminating an instance manually", invocation).await?;
     let instance = fetch(&instance_id, invocation).await?;
+    let what = format!("terminate instance {instance_id}");
     let runs = instance.state() == api::InstanceState::Running && !instance.node_id.is_empty();
+    if runs && instance.observed {
+        let why = format!("cannot {what}: provider {} is in observe mode", instance.provider);
+        return Err(Failure::refused(why).help("the node was not drained"));
+    }
     if runs && !force {
         drain::drain_request(&instance.node_id, deadline, reason.clone()).send(invocation).await?;
-        drain::await_drained(&instance.node_id, invocation).await?;
+        drain::await_drained(&instance.node_id, invocation).await.map_err(
+            |failure| match failure.kind() {
+                FailureKind::TimedOut => failure.help(
+                    "the drain continues, but the instance is not terminated when it completes; \
+                     run this command again",
+                ),
+                _ => failure,
+            },
+        )?;
     }
-    let what = format!("terminate instance {instance_id}");
     let reason = reason.unwrap_or_default();
     let id = instance.instance_id.clone();
     let request = api::TerminateInstanceRequest { instance_id: id.clone(), reason, force };
@@ -171,4 +195,45 @@ async fn terminate(
     }
     let value = message_value(api::InstanceInfo::MESSAGE, &answer.instance.unwrap_or_default())?;
     invocation.printer.result(&text, &id, &value)
+}
+
+async fn terminate_orphans(
+    dry_run: bool,
+    reason: String,
+    invocation: &mut Invocation,
+) -> Result<(), Failure> {
+    let request = api::TerminateOrphansRequest { dry_run, reason };
+    let what = if dry_run {
+        "list the orphaned machines whose termination is on hold"
+    } else {
+        "allow the termination of the orphaned machines on hold"
+    };
+    let orphans = invocation.call::<TerminateOrphans>(what, request).await?.orphans;
+    invocation.printer.list(&orphans, "no orphaned machines are on hold")?;
+    if !(dry_run || orphans.is_empty()) {
+        message(
+            "these machines are released, and are terminated after their nodes are drained; \
+             `navarch status` says why any of them is kept",
+        );
+    }
+    Ok(())
+}
+
+impl Record for api::OrphanInfo {
+    const MESSAGE: &'static str = "navarch.OrphanInfo";
+    const COLUMNS: &'static [Column] = &[
+        Column::always("Machine"),
+        Column::always("Provider"),
+        Column::always("Pool"),
+        Column::always("Node"),
+    ];
+
+    fn name(&self) -> String {
+        self.provider_ref.clone()
+    }
+
+    fn cells(&self, _now_ms: u64) -> Vec<Cell> {
+        let texts = [&self.provider_ref, &self.provider, &self.pool, &self.node_id];
+        texts.into_iter().map(|text| text.as_str().into()).collect()
+    }
 }

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use navarch_client::rpc::IssueCommand;
+use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 use serde_json::{Value, json};
 
@@ -8,6 +9,7 @@ use super::{
     choices::{CommandTypeChoice, short},
     failure::Failure,
     invocation::Invocation,
+    level, maintenance,
     output::{ResultLine, message_value},
 };
 
@@ -32,6 +34,17 @@ impl CommandRequest {
     pub(crate) fn kind_name(&self) -> String {
         let kind = api::NodeCommandType::from(self.kind);
         short(kind.as_str_name(), "NODE_COMMAND_TYPE")
+    }
+
+    /// Fails if a leader of an earlier release could ignore one of the parameters.
+    pub(crate) async fn require_level(&self, invocation: &Invocation) -> Result<(), Failure> {
+        let has = |name: &str| self.parameters.contains_key(name);
+        let what = match self.kind {
+            CommandTypeChoice::Cordon if has("for") => "a cordon that expires",
+            CommandTypeChoice::Uncordon if has("keep_verdict") => "an uncordon with keep_verdict",
+            _ => return Ok(()),
+        };
+        level::require(LIFECYCLE_LEVEL, what, invocation).await
     }
 
     /// Sends the request to the control plane.
@@ -69,14 +82,18 @@ impl CommandRequest {
     }
 }
 
-/// Sends each request and prints its success message, such as `node n-1 is cordoned`.
+/// Sends each cordon or drain and prints its success message, such as `node n-1 is cordoned`.
 pub(crate) async fn run_all(
     requests: Vec<(CommandRequest, String)>,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
     let count = requests.len();
+    if let Some((first, _)) = requests.first() {
+        first.require_level(invocation).await?;
+    }
     let (done, failures) = send_all(requests, invocation).await?;
     invocation.printer.results(&done, count > 1)?;
+    maintenance::note(done.len(), invocation).await;
     Failure::of_many(failures, count)
 }
 

@@ -39,9 +39,9 @@ impl LevelArguments {
             _ => return show(invocation).await,
         };
         let what = match change {
-            LevelChange::Raise => "raise the group's feature level",
-            LevelChange::Hold => "hold the group's feature level",
-            _ => "release the hold on the group's feature level",
+            LevelChange::Raise => "raise the replica group's feature level",
+            LevelChange::Hold => "hold the replica group's feature level",
+            _ => "release the hold on the replica group's feature level",
         };
         let request = api::ChangeLevelRequest { change: change.into(), reason: self.reason };
         let answer = invocation.call::<ChangeLevel>(what, request).await?;
@@ -90,8 +90,13 @@ async fn read(invocation: &Invocation) -> Result<api::GetLevelResponse, Failure>
             );
             Failure::refused(what)
         }
-        _ => Failure::from_call("read the group's feature level", &error),
+        _ => Failure::from_call("read the replica group's feature level", &error),
     })
+}
+
+/// Returns whether the group is known to be at feature level `level` or higher.
+pub(crate) async fn is_reached(level: u32, invocation: &Invocation) -> bool {
+    read(invocation).await.is_ok_and(|answer| answer.level >= level)
 }
 
 /// Fails unless the group is at feature level `level` or higher. This avoids sending a request that
@@ -106,7 +111,7 @@ pub(crate) async fn require(
         return Ok(());
     }
     let why = match answer.obstacles.as_slice() {
-        [] => "every replica already supports the required level".to_owned(),
+        [] => "every replica already supports the required feature level".to_owned(),
         obstacles => obstacles.join("; "),
     };
     let at = answer.level;

@@ -11,6 +11,7 @@
 //! | `signals`, `telemetry` | signal handling; logging |
 //! | `server`, `dev`, `agent`, `fake_cloud` | long-running commands |
 //! | `list`, `get`, `cordon`, `uncordon`, `drain`, `node`, `repair`, `gpu` | nodes and their GPUs |
+//! | `operation`, `maintenance` | operations; output about nodes in maintenance |
 //! | `node_command`, `issue` | node commands |
 //! | `instance`, `pool`, `provider`, `breaker`, `apply`, `config`, `pool_check`, `policy/` | the fleet and its configuration |
 //! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the event log, the status screen, the group |
@@ -51,10 +52,12 @@ mod issue;
 mod level;
 mod list;
 mod log_filter;
+mod maintenance;
 mod man_pages;
 mod node;
 mod node_command;
 mod node_selection;
+mod operation;
 mod output;
 mod overview;
 mod policy;

@@ -7,6 +7,7 @@ use super::{
     backup,
     choices::short,
     failure::{Failure, FailureKind},
+    maintenance,
     output::{Cell, CellStyle, Column, Record, Screen, age, render, render_pairs},
 };
 
@@ -47,7 +48,7 @@ impl Overview {
                  docs/runbook.md",
             ),
             Outlook::NoLeader => (
-                "the replica that responded knows no leader, so writes through it fail".to_owned(),
+                "the responding replica has no known leader, so its writes fail".to_owned(),
                 "query the other replicas, and start those that are down; see \"The majority is \
                  lost\" in docs/runbook.md",
             ),
@@ -56,7 +57,8 @@ impl Overview {
     }
 
     pub(crate) fn render(&self, now_ms: u64, wide: bool, screen: Screen) -> String {
-        let mut parts = vec![render_pairs(&self.summary(now_ms), screen)];
+        let summary = [self.summary(now_ms), maintenance::lines(&self.fleet, now_ms)].concat();
+        let mut parts = vec![render_pairs(&summary, screen)];
         parts.extend(section(&self.group.replicas, now_ms, wide, screen));
         parts.extend(section(&self.fleet.pools, now_ms, wide, screen));
         parts.extend(controllers(&self.fleet.controllers, now_ms, wide, screen));
@@ -204,9 +206,10 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
     let count = fleet.single_replica_nodes;
     let named = &fleet.single_replica_node_ids;
     let more = if count as usize > named.len() { ", ..." } else { "" };
+    let subject = if count == 1 { "agent knows" } else { "agents know" };
     let text = format!(
-        "{count} agents are configured with only one replica and disconnect if it fails \
-         ({}{more}); give them the addresses of all replicas, or a DNS name that resolves to all",
+        "{count} {subject} only one replica and would be disconnected if it fails ({}{more}); \
+         give each agent the addresses of all replicas, or a DNS name that resolves to all",
         named.join(", ").replace(navarch_outbound::is_unprintable, " ")
     );
     Cell::styled(text, CellStyle::Warning)
@@ -267,133 +270,5 @@ fn controllers(
 }
 
 #[cfg(test)]
-mod tests {
-    use navarch_api::redundancy::with_states;
-
-    use super::*;
-
-    fn replica(id: u64, voter: bool, last_contact_ms: Option<u64>) -> ReplicaInfo {
-        ReplicaInfo {
-            id,
-            name: format!("r{id}"),
-            role: if id == 2 { "leader" } else { "follower" }.to_owned(),
-            voter,
-            term: 7,
-            applied_index: 90,
-            last_contact_ms,
-            ..Default::default()
-        }
-    }
-
-    fn overview() -> Overview {
-        Overview {
-            fleet: api::GetFleetStatusResponse {
-                nodes_by_status: [
-                    ("NODE_STATUS_ACTIVE".to_owned(), 15),
-                    ("NODE_STATUS_UNHEALTHY".to_owned(), 1),
-                ]
-                .into(),
-                pools: vec![api::PoolInfo { name: "training".to_owned(), ..Default::default() }],
-                session: 42,
-                ..Default::default()
-            },
-            group: with_states(api::ListReplicasResponse {
-                replicas: vec![
-                    replica(1, true, Some(80)),
-                    replica(2, true, None),
-                    replica(3, true, Some(60_000)),
-                    replica(4, false, Some(10)),
-                ],
-                leader_id: 2,
-                answered_by: 2,
-                ..Default::default()
-            }),
-        }
-    }
-
-    #[test]
-    fn status_answered_by_a_follower_omits_reachable_count_and_replication_progress() {
-        let mut overview = overview();
-        let replicas =
-            (1..=3).map(|id| ReplicaInfo { applied_index: 0, ..replica(id, true, None) });
-        overview.group.replicas = replicas.collect();
-        overview.group.answered_by = 1;
-        overview.group = with_states(overview.group);
-        let text = overview.render(0, false, Screen::default());
-        assert!(text.contains("Redundancy: unknown") && !text.contains("1 of 3"), "{text}");
-        let leader = text.lines().find(|line| line.starts_with("2 ")).unwrap();
-        assert!(!leader.split_whitespace().any(|cell| cell == "0"), "{leader}");
-    }
-
-    #[test]
-    fn require_majority_fails_without_quorum_or_leader() {
-        let mut overview = overview();
-        assert!(overview.require_majority().is_ok());
-        overview.group.replicas[0].state = "unreachable".to_owned();
-        let failure = overview.require_majority().unwrap_err();
-        assert_eq!(failure.kind(), FailureKind::Unreachable);
-        assert!(failure.to_string().contains("r1 and r3 are unreachable"), "{failure}");
-        // A follower does not know which replicas the leader can reach.
-        overview.group.answered_by = 1;
-        overview.group.replicas.iter_mut().for_each(|replica| replica.state.clear());
-        assert!(overview.require_majority().is_ok());
-        overview.group.leader_id = 0;
-        assert!(overview.require_majority().is_err());
-    }
-
-    #[test]
-    fn status_shows_adopt_mode_on_first_line() {
-        let mut overview = overview();
-        overview.fleet.adopt_mode = Some(api::AdoptMode {
-            adopted: 3,
-            unknown_agents: 1,
-            unknown_agent_ids: vec!["old-1".to_owned()],
-            ..Default::default()
-        });
-        let text = overview.render(0, false, Screen::default());
-        assert!(
-            text.starts_with("Adopt mode: launches, terminations and scaling are paused"),
-            "{text}"
-        );
-        let counts = "3 machines adopted; 1 unregistered agents are sending heartbeats (old-1)";
-        assert!(text.contains(counts), "{text}");
-    }
-
-    #[test]
-    fn status_warns_about_agents_configured_with_one_replica() {
-        let mut overview = overview();
-        overview.fleet.single_replica_nodes = 7;
-        overview.fleet.single_replica_node_ids = vec!["n-1".to_owned(), "n-2".to_owned()];
-        let text = overview.render(0, false, Screen::default());
-        assert!(
-            text.contains(
-                "7 are configured with only one replica and disconnect if it fails (n-1, n-2, \
-                 ...)"
-            ),
-            "{text}"
-        );
-        // A single-replica group has no other address to configure, so the warning is omitted.
-        overview.group.replicas.truncate(1);
-        assert!(!overview.render(0, false, Screen::default()).contains("only one replica"));
-    }
-
-    #[test]
-    fn status_shows_leader_voters_nodes_and_pools() {
-        let text = overview().render(0, false, Screen::default());
-        for part in [
-            "Leader:     r2 (term 7, session 42)",
-            "Voters:     2 of 3 reachable, 2 needed",
-            "Redundancy: r3 is unreachable; no further voter may fail",
-            "Nodes:      16 (15 active, 1 unhealthy)",
-            "Breakers:   none",
-            "training",
-            "follower (unreachable)",
-            "60s",
-        ] {
-            assert!(text.contains(part), "{part} is missing in\n{text}");
-        }
-        assert!(
-            Overview::default().render(0, false, Screen::default()).contains("Leader:     none")
-        );
-    }
-}
+#[path = "overview_test.rs"]
+mod tests;

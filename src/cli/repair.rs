@@ -7,7 +7,7 @@ use super::{
     failure::Failure,
     invocation::Invocation,
     node_selection::NodeSelection,
-    output::{ResultLine, message_value},
+    output::{ResultLine, message_value, one_line_of},
 };
 
 /// `navarch node repair ID...`
@@ -68,7 +68,10 @@ impl RepairArguments {
                         "" => format!("{action} requested"),
                         next => next.to_owned(),
                     };
-                    let text = format!("node {node_id}: {next}");
+                    let text = one_line_of(&match answer.operation_id.as_str() {
+                        "" => format!("node {node_id}: {next}"),
+                        id => format!("node {node_id}: operation {id}: {next}"),
+                    });
                     let value = message_value("navarch.RepairNodeResponse", &answer)?;
                     done.push(ResultLine { text, name: node_id, value });
                 }

@@ -269,8 +269,8 @@ impl SecretArguments {
         let written = writeln!(file, "{}", secret.text()).and_then(|()| file.sync_all());
         written.map_err(|error| {
             let known =
-                "the token already exists in the group; run `navarch token rotate` to generate a \
-                 new secret";
+                "the token was created, but its secret was not saved; run `navarch token rotate` \
+                 to generate a new secret";
             cannot_write(path, &error).help(known)
         })?;
         response

@@ -36,9 +36,12 @@ impl UncordonArguments {
             return clear(rule, pool, reason.unwrap_or_default(), invocation).await;
         }
         // Selection by pool or label skips unhealthy nodes, because an operator should inspect each
-        // node before clearing its verdict.
-        let is_cordoned =
-            |node: &api::NodeInfo| node.status() == api::NodeStatus::Cordoned && !node.spare;
+        // node before clearing its verdict. It also skips nodes whose operation would be canceled.
+        let is_cordoned = |node: &api::NodeInfo| {
+            node.status() == api::NodeStatus::Cordoned
+                && !node.spare
+                && node.holds.iter().all(|hold| hold.owner != "operation")
+        };
         let mut before = BTreeMap::new();
         let mut requests = Vec::new();
         for node in nodes.resolve(invocation, is_cordoned).await? {
@@ -53,7 +56,10 @@ impl UncordonArguments {
         let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
         for line in &mut done {
             let after = get::fetch(invocation, &line.name).await.ok();
-            let faults = before.get(&line.name).map(overridden).unwrap_or_default();
+            let faults = before.get(&line.name).map_or_else(String::new, |before| {
+                let lasting = after.as_ref().map(|after| consequences(before, after));
+                overridden(before) + lasting.unwrap_or_default().as_str()
+            });
             let text = format!("node {} {}{faults}", line.name, outcome(after.as_ref()));
             line.text = one_line_of(&text);
             if !shows_text && !faults.is_empty() {
@@ -70,7 +76,7 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
     let Some(node) = after else { return "is uncordoned".to_owned() };
     let obstacle = match node.status() {
         _ if node.lost => "sends no heartbeats".to_owned(),
-        _ if node.spare => "is kept as a spare".to_owned(),
+        _ if node.spare => "is kept as a spare node".to_owned(),
         api::NodeStatus::Active if node.cordoned_in_scheduler.is_empty() => {
             return "is schedulable again".to_owned();
         }
@@ -85,7 +91,7 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
 /// Describes the faults that the node had before the uncordon, or returns an empty string if it had
 /// none.
 fn overridden(before: &api::NodeInfo) -> String {
-    const CLEARED: &str = "; its unhealthy verdict is cleared";
+    const CLEARED: &str = "; the node's unhealthy status is cleared";
     if !before.unhealthy_reasons.is_empty() {
         return format!("{CLEARED}: {}", before.unhealthy_reasons.join("; "));
     }
@@ -97,9 +103,46 @@ fn overridden(before: &api::NodeInfo) -> String {
         _ if before.status() == api::NodeStatus::Unhealthy && !before.lost => {
             format!("{CLEARED}: {}", before.reason)
         }
-        api::HealthStatus::Degraded => format!("; it is degraded: {}", before.health_rule),
+        api::HealthStatus::Degraded => {
+            format!("; the node is degraded according to health rule {}", before.health_rule)
+        }
         _ => String::new(),
     }
+}
+
+/// Describes the conditions that the uncordon overrode and that are still reported, and the
+/// operation that it canceled.
+fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
+    let is_new = |one: &&api::NodeCondition| {
+        let is_same = |old: &api::NodeCondition| {
+            (&old.rule, &old.component, old.interrupts_at)
+                == (&one.rule, &one.component, one.interrupts_at)
+        };
+        one.overridden && !before.conditions.iter().any(|old| old.overridden && is_same(old))
+    };
+    let conditions = after.conditions.iter().filter(is_new).map(|one| match one.interrupts_at {
+        Some(at) => {
+            format!("; the cloud's notice is overridden, but the interruption is still due at {at}")
+        }
+        None => format!(
+            "; {} {} still reports a fault, which is ignored unless it clears and then recurs",
+            one.source, one.rule
+        ),
+    });
+    let has_ended =
+        |one: &&api::OperationInfo| after.operation.as_ref().is_none_or(|new| new.id != one.id);
+    let ended = before.operation.as_ref().filter(has_ended);
+    conditions.chain(ended.map(canceled)).collect()
+}
+
+fn canceled(operation: &api::OperationInfo) -> String {
+    let effect = match operation.cause.as_str() {
+        "preflight" => ", so the node skips its preflight check",
+        "scale-down" => ", but the pool is still above its target, so a node may be drained again",
+        "orphan" => ", but the machine is still an orphan, so it may be drained again",
+        _ => "",
+    };
+    format!("; operation {} is canceled{effect}", operation.id)
 }
 
 async fn clear(
@@ -108,10 +151,11 @@ async fn clear(
     reason: String,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
-    let what = format!("clear the verdicts of rule {rule}");
+    let what = format!("clear the unhealthy statuses set by health rule {rule}");
     let request = api::ClearRuleVerdictsRequest { rule: rule.clone(), pool, reason };
     let answer = invocation.call::<ClearRuleVerdicts>(&what, request).await?;
-    let mut text = format!("cleared {} unhealthy verdicts of health rule {rule}", answer.cleared);
+    let mut text =
+        format!("cleared {} unhealthy statuses set by health rule {rule}", answer.cleared);
     if answer.remaining > 0 {
         text += &format!("; {} remain, run the command again to clear them", answer.remaining);
     }
@@ -128,22 +172,37 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_lists_verdicts_of_draining_node_that_reports_healthy() {
+    fn uncordon_output_lists_cleared_unhealthy_reasons_even_if_draining_node_is_now_healthy() {
         let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Healthy);
         assert_eq!(overridden(&before), "");
         before.unhealthy_reasons = vec!["XID 79".to_owned(), "XID 48".to_owned()];
-        assert_eq!(overridden(&before), "; its unhealthy verdict is cleared: XID 79; XID 48");
+        assert_eq!(overridden(&before), "; the node's unhealthy status is cleared: XID 79; XID 48");
     }
 
     #[test]
-    fn uncordon_names_the_rule_if_replica_reports_no_reasons() {
+    fn uncordon_output_names_a_newly_overridden_check_and_the_canceled_operation() {
+        let with_check = |overridden| {
+            let (source, rule) = ("check".to_owned(), "nvml".to_owned());
+            let check = api::NodeCondition { source, rule, overridden, ..Default::default() };
+            api::NodeInfo { conditions: vec![check], ..Default::default() }
+        };
+        let (mut before, after) = (with_check(false), with_check(true));
+        before.operation = Some(api::OperationInfo { id: "op-3".to_owned(), ..Default::default() });
+        let expected = "; check nvml still reports a fault, which is ignored unless it clears and \
+                        then recurs; operation op-3 is canceled";
+        assert_eq!(consequences(&before, &after), expected);
+        assert_eq!(consequences(&after, &after), "");
+    }
+
+    #[test]
+    fn uncordon_output_names_the_health_rule_if_the_server_returns_no_unhealthy_reasons() {
         let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Unhealthy);
         before.health_rule = "fatal-xid".to_owned();
-        assert_eq!(overridden(&before), "; its unhealthy verdict is cleared: fatal-xid");
+        assert_eq!(overridden(&before), "; the node's unhealthy status is cleared: fatal-xid");
     }
 
     #[test]
-    fn uncordon_of_lost_node_reports_missing_heartbeats_and_no_verdict() {
+    fn uncordon_of_lost_node_reports_missing_heartbeats_instead_of_a_failed_check() {
         let mut lost = node(api::NodeStatus::Unhealthy, api::HealthStatus::Unhealthy);
         lost.lost = true;
         assert_eq!(overridden(&lost), "");
@@ -151,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_reports_node_still_cordoned_in_scheduler() {
+    fn uncordon_output_warns_if_the_workload_scheduler_still_has_the_node_cordoned() {
         let mut after = node(api::NodeStatus::Active, api::HealthStatus::Healthy);
         assert_eq!(outcome(Some(&after)), "is schedulable again");
         after.cordoned_in_scheduler = "new cables".to_owned();

@@ -37,18 +37,19 @@ impl Address {
                 return Err(wrong(format!("scheme {scheme} is neither http nor https")));
             }
         };
-        let authority = uri.authority().ok_or_else(|| wrong("it has no host".to_owned()))?;
+        let authority =
+            uri.authority().ok_or_else(|| wrong("the address has no host".to_owned()))?;
         if !matches!(uri.path(), "" | "/") || uri.query().is_some() {
-            return Err(wrong("it has a path".to_owned()));
+            return Err(wrong("the address must not have a path".to_owned()));
         }
         if authority.host().is_empty() || authority.as_str().contains('@') {
-            return Err(wrong("it has no host".to_owned()));
+            return Err(wrong("the address has no host".to_owned()));
         }
         let rest = authority.as_str().len() > authority.host().len();
         let port = match authority.port_u16() {
             Some(port) if port > 0 => port,
             None if !rest => DEFAULT_PORT,
-            _ => return Err(wrong("its port is not a number from 1 to 65535".to_owned())),
+            _ => return Err(wrong("the port is not a number from 1 to 65535".to_owned())),
         };
         let name = format!("{}:{port}", authority.host().to_lowercase());
         let authority =

@@ -250,7 +250,7 @@ impl<'a> Call<'a> {
             Some((index, error)) => {
                 format!("{}: {error}", self.inner.picker.replicas()[*index].address.name)
             }
-            None => "no attempt was made".to_owned(),
+            None => "no attempt was made to call a replica".to_owned(),
         };
         match last {
             Some((

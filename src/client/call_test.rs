@@ -118,7 +118,7 @@ async fn connection_attempt_continues_after_its_call_times_out() {
 
 /// Reconnecting would add handshake load to a replica that is already overloaded.
 #[tokio::test]
-async fn slow_replica_keeps_its_connection() {
+async fn client_keeps_its_connection_to_a_replica_that_responds_slowly() {
     let fixture = Fixture::new();
     for _ in 0..20 {
         assert_eq!(fixture.time_out(SECOND).await, 1);
@@ -126,7 +126,7 @@ async fn slow_replica_keeps_its_connection() {
 }
 
 #[tokio::test]
-async fn next_call_replaces_connection_with_unanswered_ping() {
+async fn client_reconnects_on_the_next_call_if_a_ping_went_unanswered() {
     let fixture = Fixture::new();
     assert_eq!(fixture.time_out(SECOND).await, 1);
     fixture.replica.frozen.cancel();

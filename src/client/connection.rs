@@ -291,7 +291,7 @@ mod tests {
     const FIRST: Duration = Duration::from_secs(1);
 
     #[tokio::test]
-    async fn extended_ping_timeout_applies_only_to_the_first_ping() {
+    async fn only_the_first_ping_on_a_new_connection_gets_a_longer_timeout() {
         for answers in [false, true] {
             let fake = FakeClock::new(0);
             let (near, far) = tokio::io::duplex(1 << 16);

@@ -268,7 +268,7 @@ pub(super) enum TryError {
     #[error("{0}")]
     Unsure(Arc<str>),
     /// The attempt timed out.
-    #[error("no answer in time")]
+    #[error("the replica gave no answer in time")]
     Silent,
 }
 

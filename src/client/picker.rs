@@ -195,7 +195,7 @@ mod tests {
 
     /// Following the hint would send the token to an unconfigured address.
     #[test]
-    fn leader_hint_outside_configured_replicas_is_ignored() {
+    fn client_ignores_a_leader_address_that_is_not_among_its_configured_replicas() {
         let picker = picker(3, Balance::EachCall, 0, &clock());
         picker.leader_is("r1:1");
         picker.leader_is("elsewhere:1");
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn sticky_clients_keep_their_replica_and_fail_over_evenly() {
+    fn sticky_clients_stay_on_one_replica_and_spread_evenly_over_the_others_on_failover() {
         let clock = clock();
         let mut seconds = BTreeSet::new();
         for random in 0..6 {

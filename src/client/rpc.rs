@@ -75,6 +75,10 @@ methods! {
         ListTokens(ListTokensRequest) -> ListTokensResponse: false, false;
         GetGpuHistory(GetGpuHistoryRequest) -> GetGpuHistoryResponse: false, false;
         RepairNode(RepairNodeRequest) -> RepairNodeResponse: true, false;
+        ListOperations(ListOperationsRequest) -> ListOperationsResponse: false, false;
+        GetOperation(GetOperationRequest) -> GetOperationResponse: false, false;
+        CancelOperation(CancelOperationRequest) -> CancelOperationResponse: true, false;
+        RetryOperation(RetryOperationRequest) -> RetryOperationResponse: true, false;
         ForgiveGpu(ForgiveGpuRequest) -> ForgiveGpuResponse: true, false;
         ListBreakers(ListBreakersRequest) -> ListBreakersResponse: false, false;
         OverrideBreaker(OverrideBreakerRequest) -> OverrideBreakerResponse: true, false;
@@ -85,6 +89,7 @@ methods! {
         ListCommands(ListCommandsRequest) -> ListCommandsResponse: false, false;
         EndAdoption(EndAdoptionRequest) -> EndAdoptionResponse: true, false;
         TerminateInstance(TerminateInstanceRequest) -> TerminateInstanceResponse: true, false;
+        TerminateOrphans(TerminateOrphansRequest) -> TerminateOrphansResponse: true, false;
         AdoptInstance(AdoptInstanceRequest) -> AdoptInstanceResponse: true, false;
         ListInstanceTypes(ListInstanceTypesRequest) -> ListInstanceTypesResponse: false, false;
         CheckProvider(CheckProviderRequest) -> CheckProviderResponse: false, false;

@@ -51,7 +51,7 @@ fn load_root_store(path: &Path) -> Result<RootCertStore, ClientError> {
         store.add(certificate).map_err(|error| wrong(error.to_string()))?;
     }
     if store.is_empty() {
-        return Err(wrong("it contains no certificate".to_owned()));
+        return Err(wrong("the file contains no certificate".to_owned()));
     }
     Ok(store)
 }

@@ -40,7 +40,7 @@ mod tests {
     use crate::{load::parse_whole, mistakes_test::refusal};
 
     #[test]
-    fn require_token_and_metrics_access_are_parsed() {
+    fn config_keys_for_required_tokens_and_metrics_access_are_parsed() {
         let access = |text: &str| parse_whole(text, "f.yaml").unwrap().1.access;
         let both = AccessConfig { require_token: true, metrics: MetricsAccess::Token };
         assert_eq!(access("server: {require_token: true, metrics: token}"), both);

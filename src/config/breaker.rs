@@ -43,8 +43,8 @@ impl BreakerSettings {
             block.problem("window", message);
         }
         if settings.close_percent > settings.open_percent {
-            let message = "must not be above `open_above_percent`: the breaker would open and close at the \
-                 same time";
+            let message = "must not be above `open_above_percent`: the circuit breaker would open \
+                 and close at the same time";
             block.problem("close_below_percent", message);
         }
         settings

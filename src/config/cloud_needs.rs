@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_cloud_requirements_produce_warnings() {
+    fn config_warns_if_a_setting_required_by_the_cloud_provider_is_missing() {
         let table = [
             ("type: lambda, api_key_env: K, region: eu", ", ssh_keys: [a]", None),
             ("type: lambda, api_key_env: K, region: eu", "", Some("without an SSH key")),

@@ -105,7 +105,7 @@ fn block_changes<T: Named>(
             continue;
         };
         if before.retiring() && !spec.retiring() {
-            lines.push(format!("{path}: kept after all (it was being removed)"));
+            lines.push(format!("{path}: kept after all (its pending removal is canceled)"));
         }
         lines.extend(before.leaves(&path).changes(&spec.leaves(&path)));
     }
@@ -152,6 +152,8 @@ fn settings_leaves(leaves: &mut Leaves, settings: &Settings) {
         leaves.put(key.to_owned(), format_millis(millis));
     }
     for (key, millis) in [
+        ("server.interruption_lead", settings.interruption_lead_ms),
+        ("server.maintenance_limit", settings.maintenance_limit_ms),
         ("instance_manager.boot_timeout", settings.boot_timeout_ms),
         ("instance_manager.min_ready_time", settings.min_ready_ms),
         ("instance_manager.launch_backoff", settings.launch_backoff_ms),
@@ -160,6 +162,7 @@ fn settings_leaves(leaves: &mut Leaves, settings: &Settings) {
     }
     let checks = list(&settings.enabled_health_checks);
     leaves.put("server.enabled_health_checks".to_owned(), checks);
+    leaves.put("server.standalone_repair".to_owned(), list(&settings.standalone_repairs));
     let orphans = if settings.orphans_report_only { "report" } else { "terminate" };
     leaves.put("instance_manager.orphans".to_owned(), orphans);
     // The default is stored as an empty value, as in earlier releases that lacked this key, so that

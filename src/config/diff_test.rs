@@ -88,7 +88,7 @@ fn diff_is_empty_for_equal_specs_and_detects_policy_changes() {
 }
 
 #[test]
-fn config_diff_reports_a_removed_pool_once_with_its_drain_note() {
+fn config_diff_reports_a_removed_pool_once_and_notes_that_the_pool_is_draining() {
     let old = fleet(OLD);
     let mut new = old.clone();
     new.pools.retain(|pool| pool.name != "batch");
@@ -99,7 +99,10 @@ fn config_diff_reports_a_removed_pool_once_with_its_drain_note() {
     let batch = retires.pools.iter_mut().find(|pool| pool.name == "batch").unwrap();
     batch.retiring = true;
     assert_eq!(diff(&retires, &new), [""; 0]);
-    assert_eq!(diff(&retires, &old), ["pools.batch: kept after all (it was being removed)"]);
+    assert_eq!(
+        diff(&retires, &old),
+        ["pools.batch: kept after all (its pending removal is canceled)"]
+    );
 }
 
 #[test]
@@ -107,4 +110,18 @@ fn diff_from_empty_spec_lists_added_pools_and_settings() {
     let lines = diff(&FleetSpec::default(), &fleet(OLD));
     assert!(lines.contains(&"pools.training: added".to_owned()), "{lines:#?}");
     assert!(lines.contains(&"server.heartbeat_interval: unset -> 30s".to_owned()), "{lines:#?}");
+}
+
+#[test]
+fn interruption_maintenance_and_standalone_keys_are_unset_unless_the_file_has_them() {
+    let with_keys =
+        "server: {interruption_lead: 24h, maintenance_limit: 72h, standalone_repair: [reboot]}";
+    assert_eq!(
+        diff(&fleet("server: {}"), &fleet(with_keys)),
+        [
+            "server.interruption_lead: unset -> 24h",
+            "server.maintenance_limit: unset -> 72h",
+            "server.standalone_repair: unset -> [reboot]",
+        ]
+    );
 }

@@ -24,6 +24,9 @@ server:
   max_registered_nodes: 1000
   max_heartbeats_per_second: 500
   max_registrations_per_second: 50
+  interruption_lead: 65m
+  maintenance_limit: 12h
+  standalone_repair: [reset-gpu, reboot]
   require_token: true
   shared_agent_token: refuse
   metrics: token
@@ -120,6 +123,9 @@ fn all_server_and_instance_manager_keys_are_parsed() {
     assert_eq!(settings.boot_timeout_ms, 3_600_000);
     assert_eq!((settings.min_ready_ms, settings.launch_backoff_ms), (180_000, 60_000));
     assert_eq!(settings.max_heartbeats_per_second, 500);
+    assert_eq!(settings.interruption_lead_ms, 3_900_000);
+    assert_eq!(settings.maintenance_limit_ms, 43_200_000);
+    assert_eq!(settings.standalone_repairs, ["reset-gpu", "reboot"]);
     assert_eq!(
         (
             settings.breaker_window_ms,

@@ -100,7 +100,7 @@ fn heartbeat_timeout_defaults_to_three_intervals() {
 #[case::all_keys_set("health: {unhealthy_after: 3, auto_replace: true}", "", (3, true))]
 #[case::from_the_defaults("", "health: {unhealthy_after: 4}", (4, false))]
 #[case::the_pool_wins("health: {auto_replace: true}", "health: {unhealthy_after: 4}", (2, true))]
-fn pool_health_comes_from_pool_then_defaults_then_built_in_values(
+fn pool_health_settings_override_config_defaults_which_override_built_in_values(
     #[case] of_pool: &str,
     #[case] of_defaults: &str,
     #[case] expected: (u32, bool),
@@ -198,7 +198,7 @@ fn health_policy_is_read_relative_to_config_file() {
 }
 
 #[test]
-fn parse_fleet_rejects_config_whose_policy_text_is_missing() {
+fn config_is_rejected_if_it_names_a_health_policy_whose_text_is_not_supplied() {
     let text = "server: {health_policy: p.yaml}\n";
     let refused = parse_fleet(text, "").expect_err("no policy");
     assert!(refused.to_string().contains("is missing from the request"), "{refused}");

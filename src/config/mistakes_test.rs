@@ -79,6 +79,31 @@ pub(super) const BASE: &str = "provider: f\ninstance_type: t\nmax_nodes: 8\n";
     "server: {enabled_health_checks: xid}",
     "expected a list, found the text `xid`"
 )]
+#[case::short_interruption_lead(
+    "server: {interruption_lead: 64m59s}",
+    "f.yaml:1:29: server.interruption_lead: `1h4m59s` is too short, because the drain starts 1h5m before an interruption; use at least `1h5m`"
+)]
+#[case::interruption_lead_zero("server: {interruption_lead: 0s}", "`0s` is too short")]
+#[case::maintenance_limit_zero(
+    "server: {maintenance_limit: 0s}",
+    "server.maintenance_limit: must be greater than zero"
+)]
+#[case::unknown_standalone_repair(
+    "server: {standalone_repair: [reboot, restart]}",
+    "server.standalone_repair: unknown repair `restart`; valid repairs are `reset-gpu` and `reboot`"
+)]
+#[case::standalone_replacement(
+    "server: {standalone_repair: [replace]}",
+    "`replace` needs a provider"
+)]
+#[case::standalone_host_repair(
+    "server: {standalone_repair: [repair-host]}",
+    "`repair-host` needs a provider"
+)]
+#[case::standalone_repair_twice(
+    "server: {standalone_repair: [reboot, reboot]}",
+    "`reboot` is named twice"
+)]
 #[case::limit_zero("server: {max_registered_nodes: 0}", "`0` is out of range: 1 to")]
 #[case::notifier_type(
     "server: {notifier: {type: webhok}}",

@@ -7,7 +7,7 @@ use super::mistakes_test::{BASE, in_pool, refusal};
 #[rstest]
 #[case::provider(
     "instance_type: t\nmax_nodes: 8\nprovider: g",
-    "f.yaml:6:15: pools.p.provider: `g` is not one of `providers`; configured providers: f"
+    "f.yaml:6:15: pools.p.provider: provider `g` is not defined in `providers`; configured providers: f"
 )]
 #[case::no_provider("instance_type: t\nmax_nodes: 8", "f.yaml:3:3: pools.p.provider: missing")]
 #[case::both(

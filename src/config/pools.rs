@@ -298,13 +298,13 @@ fn check_known(section: &Section<'_>, key: &str, name: &str, known: &Providers) 
         (None, true) => "the file has no `providers`".to_owned(),
         (None, false) => format!("configured providers: {}", names.join(", ")),
     };
-    section.problem(key, format!("`{name}` is not one of `providers`; {hint}"));
+    section.problem(key, format!("provider `{name}` is not defined in `providers`; {hint}"));
 }
 
 fn labels(section: &Section<'_>) -> Vec<(String, String)> {
     let labels = section.text_map("labels");
     if labels.len() > MAX_LABELS {
-        let message = format!("{} labels, and at most {MAX_LABELS} are allowed", labels.len());
+        let message = format!("has {} labels, but at most {MAX_LABELS} are allowed", labels.len());
         section.problem("labels", message);
     }
     for (key, _) in &labels {

@@ -258,7 +258,9 @@ fn read_initial(cluster: &Section<'_>) -> Vec<InitialReplica> {
         let count = replicas.len();
         cluster.problem(
             KEY,
-            format!("{count} replicas, and at most {MAX_INITIAL} are allowed; 3 or 5 are usual"),
+            format!(
+                "lists {count} replicas, but at most {MAX_INITIAL} are allowed; 3 or 5 are usual"
+            ),
         );
     }
     replicas

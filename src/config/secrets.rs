@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_rules_apply_to_bmc_passwords_and_notification_urls() {
+    fn secret_destination_restrictions_apply_to_bmc_passwords_and_notification_urls() {
         let rules = rules("server: {secrets: {KEY: [https://listed.example]}}");
         let notifications = NotificationsSpec {
             url_env: "HOOK".to_owned(),
@@ -256,18 +256,18 @@ mod tests {
     }
 
     #[test]
-    fn config_warns_if_secret_rules_forbid_sending_a_token_to_its_provider() {
+    fn config_warns_if_a_provider_url_is_not_an_allowed_destination_for_its_token() {
         let text = "server: {secrets: {RACK: [https://other.example]}}\n\
                     providers: {rack: {type: http, url: 'https://racks.example', token_env: RACK}}";
         let warnings = parse_whole(text, "f.yaml").unwrap().0.warnings;
         assert!(
-            warnings.iter().any(|one| one.contains("RACK go to https://racks")),
+            warnings.iter().any(|one| one.contains("RACK to be sent to https://racks")),
             "{warnings:?}"
         );
     }
 
     #[test]
-    fn invalid_secret_rules_are_rejected() {
+    fn invalid_secret_destination_restrictions_are_rejected() {
         for (secrets, expected) in [
             ("{RACK: [https://racks.example/v1]}", "HOST:PORT"),
             ("{RACK: [racks]}", "not a URL"),

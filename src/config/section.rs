@@ -61,7 +61,7 @@ impl<'a> Section<'a> {
         };
         let mut section = Self { report, path, at, entries: Vec::with_capacity(all.len()) };
         if all.len() > MAX_ENTRIES {
-            let message = format!("{} keys, and at most {MAX_ENTRIES} are allowed", all.len());
+            let message = format!("has {} keys, but at most {MAX_ENTRIES} are allowed", all.len());
             report.problem(&section.path, section.at.clone(), message);
             return None;
         }
@@ -185,7 +185,8 @@ impl<'a> Section<'a> {
             return Vec::new();
         };
         if items.len() > MAX_ENTRIES {
-            let message = format!("{} items, and at most {MAX_ENTRIES} are allowed", items.len());
+            let message =
+                format!("has {} items, but at most {MAX_ENTRIES} are allowed", items.len());
             self.problem(key, message);
             return Vec::new();
         }

@@ -1,8 +1,15 @@
+use navarch_fleet::RepairAction;
 use navarch_proto::fleet::Settings;
 
-use super::{breaker::BreakerSettings, notifications, notifier, section::Section, values::Zero};
+use super::{
+    breaker::BreakerSettings,
+    duration::format_millis,
+    notifications, notifier,
+    section::{Section, shown},
+    values::Zero,
+};
 
-pub(crate) const SERVER_KEYS: [&str; 20] = [
+pub(crate) const SERVER_KEYS: [&str; 23] = [
     "address",
     "external_address",
     "tls",
@@ -17,6 +24,9 @@ pub(crate) const SERVER_KEYS: [&str; 20] = [
     "max_registered_nodes",
     "max_heartbeats_per_second",
     "max_registrations_per_second",
+    "interruption_lead",
+    "maintenance_limit",
+    "standalone_repair",
     "breaker",
     "backup",
     "require_token",
@@ -44,6 +54,13 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// Upper bound for the node count and rate limits in `server`.
 const MAX_NODES: u32 = 10_000_000;
+
+/// The drain of a node starts this long before an announced interruption, so its cordon cannot come
+/// later.
+const MIN_INTERRUPTION_LEAD_MS: u64 = 65 * MINUTE_MS;
+
+/// The repairs that need no provider.
+const STANDALONE_REPAIRS: [RepairAction; 2] = [RepairAction::ResetGpu, RepairAction::Reboot];
 
 /// Reads the fleet settings from the `server` and `instance_manager` blocks.
 pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) -> Settings {
@@ -94,7 +111,46 @@ pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) 
         shared_agent_token_refused: server
             .and_then(|server| server.choice("shared_agent_token", &["accept", "refuse"]))
             .is_some_and(|choice| choice == "refuse"),
+        // These default to 0 or empty, so that only a file that sets them requires feature level 2.
+        interruption_lead_ms: server.and_then(interruption_lead_ms).unwrap_or(0),
+        maintenance_limit_ms: period(server, "maintenance_limit").unwrap_or(0),
+        standalone_repairs: server.and_then(standalone_repairs).unwrap_or_default(),
     }
+}
+
+fn interruption_lead_ms(server: &Section<'_>) -> Option<u64> {
+    const KEY: &str = "interruption_lead";
+    let lead_ms = server.duration_ms(KEY, Zero::Allowed)?;
+    if lead_ms < MIN_INTERRUPTION_LEAD_MS {
+        let (lead, min) = (format_millis(lead_ms), format_millis(MIN_INTERRUPTION_LEAD_MS));
+        let message = format!(
+            "`{lead}` is too short, because the drain starts {min} before an interruption; use at \
+             least `{min}`, or omit the key to use the default"
+        );
+        server.problem(KEY, message);
+    }
+    Some(lead_ms)
+}
+
+fn standalone_repairs(server: &Section<'_>) -> Option<Vec<String>> {
+    const KEY: &str = "standalone_repair";
+    let repairs = server.texts(KEY)?;
+    let valid = STANDALONE_REPAIRS.map(RepairAction::name).join("` and `");
+    for (position, repair) in repairs.iter().enumerate() {
+        let message = match RepairAction::named(repair) {
+            None => format!("unknown repair `{}`; valid repairs are `{valid}`", shown(repair)),
+            Some(action) if !STANDALONE_REPAIRS.contains(&action) => format!(
+                "`{repair}` needs a provider, and no provider manages a standalone node; valid \
+                 repairs are `{valid}`"
+            ),
+            Some(_) if repairs[..position].contains(repair) => {
+                format!("`{repair}` is named twice; keep one")
+            }
+            Some(_) => continue,
+        };
+        server.problem(KEY, message);
+    }
+    Some(repairs)
 }
 
 fn health_checks(server: Option<&Section<'_>>) -> Vec<String> {

@@ -31,8 +31,8 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
         fleet.pools.iter().find(|one| one.name == *name && one.name != pool.name && one.spares > 0);
     let lender = lender.ok_or_else(|| {
         format!(
-            "`{name}` is not another pool with `spares`; specify a different pool that has \
-             `spares` set"
+            "cannot use the spare nodes of `{name}`: the name must refer to a different pool \
+             that sets `spares` above 0"
         )
     })?;
     let providers = |pool: &PoolSpec| {
@@ -57,8 +57,8 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     ];
     match same.iter().find(|(_, is_same)| !is_same) {
         Some((key, _)) => Err(format!(
-            "pool {name} has a different `{key}`, so its machines cannot serve as spares; make \
-             the two equal, or set `spares` here"
+            "pool {name} has a different `{key}`, so its machines cannot serve as spares for \
+             this pool; use the same value in both pools, or set `spares` in this pool"
         )),
         None => Ok(()),
     }
@@ -71,7 +71,7 @@ fn notifier<'a>(fleet: &'a FleetSpec, pool: &'a PoolSpec) -> Option<&'a Notifier
 #[cfg(test)]
 mod tests {
     #[test]
-    fn unusable_spare_settings_are_rejected() {
+    fn invalid_spare_node_settings_are_rejected() {
         let read = |keys: &str| {
             let pool = "provider: c, max_nodes: 4, instance_type";
             let text = format!(
@@ -82,7 +82,7 @@ mod tests {
         assert_eq!(read("h100-8x, spares_from: a"), Ok(()));
         for (keys, expected) in [
             ("h100-8x, min_nodes: 3, spares: 2", "raise it to 5"),
-            ("h100-8x, spares: 1, spares_from: b", "`b` is not another pool"),
+            ("h100-8x, spares: 1, spares_from: b", "cannot use the spare nodes of `b`"),
             ("a100-8x, spares_from: a", "a different `instance_type`"),
         ] {
             assert!(read(keys).unwrap_err().contains(expected), "{keys}");

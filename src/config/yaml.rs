@@ -83,7 +83,9 @@ impl Yaml {
         match self {
             Self::Map(entries) => entries,
             Self::Null | Self::Scalar(_) | Self::List(_) => {
-                unreachable!("the value was just converted to a map")
+                unreachable!(
+                    "the YAML value was just converted to a map, so it cannot be of another type"
+                )
             }
         }
     }
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn yaml_set_replaces_existing_key_and_map_mut_creates_maps() {
+    fn yaml_editing_replaces_existing_keys_and_creates_missing_maps() {
         let mut yaml = Yaml::Null;
         yaml.map_mut("server").set("address", Yaml::text(":1"));
         yaml.map_mut("server").set("address", Yaml::text(":2"));

@@ -59,8 +59,10 @@ pub(super) fn accepts_gzip(list: &str) -> bool {
 pub(super) fn unpack(packed: &[u8], limit: usize, out: &mut BytesMut) -> Result<(), Status> {
     let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
     let mut writer = out.writer();
-    let unpacked = io::copy(&mut MultiGzDecoder::new(packed).take(most), &mut writer)
-        .map_err(|error| Status::invalid_argument(format!("the body is not gzip: {error}")))?;
+    let unpacked =
+        io::copy(&mut MultiGzDecoder::new(packed).take(most), &mut writer).map_err(|error| {
+            Status::invalid_argument(format!("the body is not valid gzip data: {error}"))
+        })?;
     if unpacked >= most {
         return Err(Status::resource_exhausted(format!(
             "the message is longer than the limit of {limit} bytes after decompression; send \

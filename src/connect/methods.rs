@@ -126,7 +126,7 @@ mod tests {
     const SERVICES: [&str; 2] = ["navarch.ControlPlaneService", "navarch.OperatorService"];
 
     #[test]
-    fn method_table_reads_streaming_mode_and_safety_from_descriptors() {
+    fn rpc_method_table_reads_streaming_mode_and_read_only_flag_from_protobuf_descriptors() {
         let table = MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES).unwrap();
         let of = |path: &str| table.get(path).map(|method| (method.shape, method.safe));
         let cases = [

@@ -42,8 +42,10 @@ impl Offload {
                  in one call"
             ))
         })?;
-        converting
-            .await
-            .unwrap_or_else(|_| Err(Status::internal("the message conversion was aborted")))
+        converting.await.unwrap_or_else(|_| {
+            Err(Status::internal(
+                "the conversion of a message between JSON and protobuf was aborted",
+            ))
+        })
     }
 }

@@ -172,7 +172,7 @@ impl StreamBody {
                 frame::frame(&message, 0).map(Some)
             }
             Some((flags, _)) => Err(Status::internal(format!(
-                "the service sent a message with flags {flags:#010b}"
+                "the service sent a message with unexpected flags {flags:#010b}"
             ))),
         }
     }

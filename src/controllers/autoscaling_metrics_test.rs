@@ -53,7 +53,7 @@ fn pass(world: &TestFleet) -> (u32, String) {
 #[tokio::test(flavor = "current_thread")]
 async fn queue_strategy_scales_on_pushed_queue_depth() {
     let mut world = TestFleet::new(vec![queue(10)]);
-    let silent = "no recent queue depth data (pushed: no value was pushed, or the last one has expired): holding 1";
+    let silent = "no recent queue depth data (pushed: no value was pushed for this metric, or the last pushed value has expired): holding 1";
     assert_eq!(pass(&world), (1, silent.to_owned()));
     report(&world, 70, 0);
     world.advance(12).await;
@@ -67,7 +67,7 @@ async fn queue_strategy_scales_on_pushed_queue_depth() {
     report(&world, 55, 60_000);
     assert_eq!(pass(&world).0, 6);
     world.advance(60).await;
-    let silent = "no recent queue depth data (pushed: no value was pushed, or the last one has expired): holding 6";
+    let silent = "no recent queue depth data (pushed: no value was pushed for this metric, or the last pushed value has expired): holding 6";
     assert_eq!(pass(&world), (6, silent.to_owned()), "missing data must not be treated as zero");
     let events = world.events("pool-decided").len();
     world.advance(30).await;
@@ -143,7 +143,7 @@ async fn utilization_sample_is_pool_mean_at_one_instant() {
 /// Without this history, a predictive pool would use its fallback strategy for minutes after each
 /// failover.
 #[tokio::test(flavor = "current_thread")]
-async fn follower_builds_utilization_history_from_replicated_heartbeat_digests() {
+async fn follower_builds_utilization_history_from_replicated_heartbeat_batches() {
     let world = running(predictive(3), 1);
     let follower = Heartbeats::new(Arc::default());
     for percent in [50.0, 60.0, 70.0] {
@@ -158,7 +158,7 @@ async fn follower_builds_utilization_history_from_replicated_heartbeat_digests()
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn predictive_strategy_forecasts_by_pool_provisioning_delay() {
+async fn predictive_autoscaler_forecasts_as_far_ahead_as_the_pool_takes_to_provision_a_node() {
     let world = TestFleet::new(vec![predictive(3)]);
     assert_eq!(provisioning_delay_ms(&world.fleet(), "a"), DEFAULT_DELAY_MS);
     world.order("i1", "a");

@@ -157,7 +157,7 @@ impl Backups {
             Ok(backup) => {
                 tracing::info!(path = backup.path, bytes = backup.bytes, "backup saved");
                 report.steps += 1;
-                report.summary = format!("saved {}", backup.path);
+                report.summary = format!("saved backup {}", backup.path);
                 self.parts.outcomes.succeeded(backup);
             }
             Err(error) => {

@@ -151,7 +151,7 @@ async fn each_backup_interval_produces_one_readable_backup() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn backups_are_recorded_in_log_from_feature_level_1() {
+async fn backups_are_recorded_in_raft_log_from_feature_level_1() {
     let fixture = Fixture::new("");
     let mut backups = fixture.session();
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);

@@ -63,9 +63,14 @@ impl Controller for Level {
 /// Returns the feature level to raise the group to, or a message that explains the delay.
 fn plan(next: &NextLevel, now_ms: u64) -> Result<u32, String> {
     let Some(level) = next.next else { return Err(String::new()) };
-    let waits = |what: String| Err(format!("the group is staying at level {}: {what}", next.level));
+    let waits = |what: String| {
+        Err(format!("the replica group is staying at feature level {}: {what}", next.level))
+    };
     if next.hold.held {
-        return waits(format!("an operator has put the level on hold ({})", next.hold.reason));
+        return waits(format!(
+            "an operator has put the feature level on hold ({})",
+            next.hold.reason
+        ));
     }
     if let Some(obstacle) = next.obstacles().first() {
         return waits(obstacle.clone());
@@ -74,8 +79,8 @@ fn plan(next: &NextLevel, now_ms: u64) -> Result<u32, String> {
         Some(left_ms @ 1..) => {
             let hours = left_ms.div_ceil(3_600_000);
             waits(format!(
-                "level {level} will be raised in {hours} h; to raise it now, run `navarch \
-                 replica level --raise`"
+                "the feature level will be raised to {level} in {hours} h; to raise it now, run \
+                 `navarch replica level --raise`"
             ))
         }
         _ => Ok(level),
@@ -123,9 +128,13 @@ mod tests {
             (
                 "silence",
                 next(&[known, known, Err("refused")], false),
-                Err("replica r3 does not answer"),
+                Err("replica r3 does not respond"),
             ),
-            ("held", next(&[known, known], true), Err("an operator has put the level on hold")),
+            (
+                "held",
+                next(&[known, known], true),
+                Err("an operator has put the feature level on hold"),
+            ),
             ("no replicas to query", next(&[], false), Ok(1)),
         ];
         for (case, next, expected) in table {

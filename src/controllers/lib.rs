@@ -10,7 +10,8 @@
 //! | `breaker` | detects lost and failing nodes, and suspends remediation on mass failures |
 //! | `bootstrap` | sets up new machines over SSH |
 //! | `provisioning` | launches instances until each pool reaches its target |
-//! | `replacement` | replaces lost and unhealthy nodes |
+//! | `operations` | repairs, replaces and removes machines, step by step |
+//! | `replacement` | plans repairs and replacements below feature level 2 |
 //! | `scaling` | sets pool sizes |
 //! | `cleanup` | terminates instances and deletes old records |
 //! | `level` | raises the feature level once every replica supports it |
@@ -26,6 +27,7 @@ mod cleanup;
 mod cloud;
 mod level;
 mod notify;
+mod operations;
 mod periods;
 mod provisioning;
 mod replacement;
@@ -98,6 +100,7 @@ pub struct ControllerParts {
 }
 
 /// Creates all controllers for a new leader session.
+#[expect(clippy::too_many_lines, reason = "a table with one entry for each controller")]
 pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
     let ControllerParts { liveness, providers, metrics, autoscalers, notifiers, observers } = parts;
     let (busy_keys, unresolved_launches, missing_instances) =
@@ -107,7 +110,10 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone()))
     });
     let mut all: Vec<Box<dyn Controller>> = vec![
-        Box::new(scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())),
+        Box::new(
+            scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())
+                .with_rng(providers.rng().clone()),
+        ),
         Box::new(
             scaling::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
                 .with_schedulers(schedulers.clone()),
@@ -134,8 +140,14 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .aware_of(missing_instances.clone())
                 .with_schedulers(schedulers.clone()),
         ),
-        Box::new(replacement::host_repairs::HostRepairs::new(Arc::clone(providers))),
-        Box::new(replacement::restarter::Restarter::new(Arc::clone(providers))),
+        Box::new(operations::controller::Operations {
+            providers: Arc::clone(providers),
+            liveness: Arc::clone(liveness),
+            missing_instances: missing_instances.clone(),
+            schedulers: schedulers.clone(),
+        }),
+        Box::new(operations::host_repairs::HostRepairs::new(Arc::clone(providers))),
+        Box::new(operations::restarter::Restarter::new(Arc::clone(providers))),
         Box::new(
             cleanup::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
                 .with_unresolved_launches(unresolved_launches)
@@ -151,7 +163,11 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(breaker::digest::Digest::new(Arc::clone(liveness))),
         Box::new(cleanup::retention::Retention),
         Box::new(level::Level),
-        Box::new(notify::alerts::Alerts::default().with_source(Box::new(schedulers))),
+        Box::new(
+            notify::alerts::Alerts::default()
+                .with_source(Box::new(schedulers))
+                .with_source(Box::new(cleanup::orphans_limit::OrphanAlerts(Arc::clone(liveness)))),
+        ),
         Box::new(scaling::retirement::Retirement::default()),
         Box::new(cleanup::adopter::Adopter::new(Arc::clone(providers))),
     ];

@@ -197,6 +197,20 @@ event_kinds! {
     InstanceMoved = "instance-moved";
     /// A provider reported a machine as running, and its agent had not registered yet.
     InstanceBooted = "instance-booted";
+    /// An operation was created. Its first step starts when the gate allows it.
+    OperationCreated = "operation-created";
+    /// An operation got another goal, such as a stronger repair.
+    OperationReplanned = "operation-replanned";
+    /// A step of an operation started.
+    OperationStepStarted = "operation-step-started";
+    /// A step of an operation succeeded, failed, was skipped or could not run.
+    OperationStepFinished = "operation-step-finished";
+    /// A step of an operation repeatedly could not run.
+    OperationBlocked = "operation-blocked";
+    /// An operator ended the pause before a step's next attempt.
+    OperationRetried = "operation-retried";
+    /// An operation succeeded, failed or was canceled.
+    OperationFinished = "operation-finished";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.
@@ -317,6 +331,16 @@ impl<'a> Context<'a> {
         self.origin.clone_into(&mut event.origin);
         event.log_index = self.index;
         self.events.push(event);
+    }
+
+    /// Returns whether a controller, rather than an API client, made the proposal.
+    pub(crate) fn is_by_controller(&self) -> bool {
+        self.actor.starts_with("controller:")
+    }
+
+    /// Returns the subjects of the emitted events.
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = &str> {
+        self.events.iter().map(|event| event.subject.as_str())
     }
 
     /// Returns whether any event was emitted.

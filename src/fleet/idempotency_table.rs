@@ -107,7 +107,6 @@ impl IdempotencyTable {
     }
 
     /// Returns whether the time index and byte count match a full scan.
-    #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self::default();
         for (id, stored) in self.iter() {

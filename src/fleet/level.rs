@@ -22,17 +22,26 @@ pub const HIGHEST_LEVEL: u32 = 2;
 ///
 /// An older replica would stop at an unknown kind and silently drop an unknown field. The match is
 /// exhaustive, so every new kind needs a decision. New fields of existing kinds must be added here
-/// too, which `fleet_test/level_fields.rs` checks.
+/// too, which `tests/fleet/level_fields.rs` checks.
 #[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
+        Kind::RecordOrphan(orphan) if !orphan.node_id.is_empty() => 2,
+        Kind::CordonNode(cordon) if cordon.until_ms > 0 => 2,
+        Kind::AcknowledgeCommand(answer) if answer.could_not_run => 2,
+        Kind::RecordVerdict(verdict)
+            if verdict.lists_notices || !verdict.observations.is_empty() =>
+        {
+            2
+        }
+        Kind::RecordSchedulerNodes(seen) if seen.nodes.iter().any(|node| node.is_automatic) => 2,
         // The proposal that raises the feature level is applied while the group is still one level
         // lower. Replica support for the new level is checked separately.
         Kind::SetLevel(raise) => raise.level.saturating_sub(1),
         Kind::PausePool(pause) => u32::from(pause.until_ms != 0 || pause.pool_revision != 0),
         Kind::ScalePool(scale) => u32::from(!scale.reason.is_empty()),
-        Kind::ApplyFleetSpec(apply) if sets_boot_timeout(apply) => 2,
+        Kind::ApplyFleetSpec(apply) if has_level_two_setting(apply) => 2,
         Kind::ApplyFleetSpec(apply) => u32::from(is_new(apply)),
         Kind::RecordPurchase(purchase) => {
             u32::from(purchase.gpu_count > 0 || purchase.created_ms > 0)
@@ -92,7 +101,12 @@ pub fn required_level(kind: &Kind) -> u32 {
         | Kind::HoldScaleDown(_)
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_) => 1,
-        Kind::RecordBoot(_) => 2,
+        Kind::RecordBoot(_)
+        | Kind::CreateOperation(_)
+        | Kind::AdvanceOperation(_)
+        | Kind::RefreshNodes(_)
+        | Kind::CancelOperation(_)
+        | Kind::RetryOperation(_) => 2,
     }
 }
 
@@ -115,9 +129,14 @@ fn names_action(verdict: &RecordVerdict) -> bool {
     })
 }
 
-fn sets_boot_timeout(apply: &ApplyFleetSpec) -> bool {
+fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
     let settings = apply.spec.as_ref().and_then(|spec| spec.settings.as_ref());
-    settings.is_some_and(|settings| settings.boot_timeout_ms > 0)
+    settings.is_some_and(|one| {
+        one.boot_timeout_ms > 0
+            || one.interruption_lead_ms > 0
+            || one.maintenance_limit_ms > 0
+            || !one.standalone_repairs.is_empty()
+    })
 }
 
 /// Returns whether a configuration uses fields that the first release does not support.

@@ -10,8 +10,8 @@
 //! | `tokens` | API token queries |
 //! | `spending` | instance costs |
 //! | `breakers` | breaker queries and their API form |
-//! | `repairs` | progress of a node's repair |
-//! | `restarts` | progress of a provider's restart of a lost machine |
+//! | `lifecycle/` | conditions, holds, operations and the gate |
+//! | `repairs`, `restarts` | repair actions, and the progress of repairs below feature level 2 |
 //! | `forecast` | predicted effects of ending adopt mode |
 //! | `wire` | conversion of records to API messages |
 //! | `model/` | nodes, instances, pools, node commands, with their transition tables |
@@ -24,6 +24,7 @@
 //! | `journal` | the event log |
 //! | `event` | [`EventKind`], the kinds of fleet event |
 //! | `level` | [`required_level`], each proposal's feature level |
+//! | `inspection` | checks of private state, for the tests in `tests/fleet` |
 //! | `wording/` | stored texts that differ between feature levels |
 //! | `outcome` | [`Applied`], [`ApplyFault`] |
 //! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
@@ -39,9 +40,11 @@ mod gpu_driver;
 mod host_repairs;
 mod idempotency_table;
 mod ids;
+mod inspection;
 mod journal;
 mod launches;
 mod level;
+mod lifecycle;
 pub mod limits;
 mod model;
 mod outcome;
@@ -61,9 +64,6 @@ mod view;
 mod wire;
 mod wording;
 
-#[cfg(test)]
-mod fleet_test;
-
 pub use audit::is_audited;
 pub use codec::{ENVELOPE_FORMAT, SNAPSHOT_FORMAT, SnapshotError};
 pub use event::EventKind;
@@ -73,6 +73,11 @@ pub use ids::{
     Revision, SessionId,
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
+pub use lifecycle::{
+    Cause, Condition, ConditionClass, ConditionSource, Denial, DrainRequest, FinishedStep, Gate,
+    GateRule, LIFECYCLE_LEVEL, NEAR_MS, Operation, OperationId, OperationState, OperatorHold,
+    Permit, Step, StepResult,
+};
 #[allow(deprecated, reason = "the old names stay available")]
 pub use model::{Administrative, GivenUpGpu};
 pub use model::{

@@ -142,3 +142,12 @@ pub const MAX_SNAPSHOT_ITEM_BYTES: usize = 16 * 1024 * 1024;
 
 /// Maximum alerts firing concurrently.
 pub const MAX_ALERTS: usize = 10_000;
+
+/// Maximum conditions per node. The least severe one is dropped first.
+pub const MAX_CONDITIONS: usize = 32;
+/// Maximum finished steps that an operation retains. The oldest are evicted first.
+pub const MAX_FINISHED_STEPS: usize = 32;
+/// Maximum finished operations that are retained. The oldest are evicted first.
+pub const MAX_FINISHED_OPERATIONS: usize = 5_000;
+/// Maximum nodes per `RefreshNodes` proposal.
+pub const MAX_REFRESHED: usize = 500;

@@ -1,6 +1,5 @@
-//! Repair of an unhealthy node, escalating from GPU reset to replacement. Progress is derived from
-//! replicated state (the verdict, drain, commands and GPU history), so a new leader resumes the
-//! repair.
+//! The repairs of an unhealthy node, from GPU reset to replacement. Below feature level 2, their
+//! progress is derived from the verdict, the drain, the commands and the GPU history.
 
 use std::sync::Arc;
 
@@ -11,6 +10,7 @@ use navarch_proto::{
 };
 
 use crate::{
+    lifecycle::Operation,
     limits::REPAIR_HOLDS_MS,
     model::{CommandState, Drain, Health, Node, NodeCommand, SchedulingState},
     state::FleetState,
@@ -108,8 +108,12 @@ impl NodeCommand {
 
 impl FleetState {
     /// Returns the next repair for an unhealthy node. `None` leaves the node to the replacement
-    /// logic, which acts on its health reports.
+    /// logic, which acts on its health reports. From feature level 2 on, the result is
+    /// derived from [`Node::operation`].
     pub fn repair(&self, node: &Node) -> Option<Repair> {
+        if self.has_operations() {
+            return node.operation().and_then(Operation::as_repair);
+        }
         let latched_at = node.health.latched_at.filter(|_| node.has_unhealthy_verdict())?;
         let instance = self.instance_of(node);
         if self.level() == 0 || instance.is_some_and(|one| one.is_being_replaced()) {
@@ -159,14 +163,7 @@ impl FleetState {
                 return Some(Repair { action, step: RepairStep::Done });
             }
             Some((made, _)) => Some(made),
-            None => {
-                let gpu = gpu_of(node, event);
-                // While another node reports the same GPU UUID, this node's incidents are recorded
-                // under its node ID instead of the UUID.
-                let by_record_key =
-                    self.repaired_before(&self.gpu_record_key(node, Arc::clone(&gpu)), since);
-                by_record_key.max(self.repaired_before(&gpu, since))
-            }
+            None => self.recent_repair(node, event, since),
         };
         let least = failed.map_or(wanted, |failed| wanted.max(failed.next()));
         let may = |action: &RepairAction| action.is_made_by(spec) && node.allows_repair(*action);
@@ -197,6 +194,21 @@ impl FleetState {
     pub(crate) fn gpu_record_key(&self, node: &Node, gpu: Arc<str>) -> Arc<str> {
         let is_shared = self.level() > 0 && self.nodes.is_gpu_shared(&node.id, &gpu);
         if is_shared { Arc::from(node.id.as_str()) } else { gpu }
+    }
+
+    /// Returns the most disruptive repair that the event's GPU had in the week before `since`.
+    pub(crate) fn recent_repair(
+        &self,
+        node: &Node,
+        event: Option<&DecidingEvent>,
+        since: LogTime,
+    ) -> Option<RepairAction> {
+        let gpu = gpu_of(node, event);
+        // While another node reports the same GPU UUID, this node's incidents are recorded under its
+        // node ID instead of the UUID.
+        let by_record_key =
+            self.repaired_before(&self.gpu_record_key(node, Arc::clone(&gpu)), since);
+        by_record_key.max(self.repaired_before(&gpu, since))
     }
 
     /// Returns the most disruptive recent repair of the GPU. The GPU has failed again, so that

@@ -7,6 +7,7 @@ use navarch_proto::fleet::{FailureKind, FleetSpec};
 
 use crate::{
     ids::PoolName,
+    lifecycle::Operation,
     model::{
         Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope,
         BreakerTrip, NodeHistory,
@@ -101,6 +102,10 @@ impl FleetState {
                 within.alerts.insert(Arc::clone(key), Arc::clone(alert));
             }
         }
+        let is_visible =
+            |one: &&Arc<Operation>| one.pool.as_ref().is_some_and(|pool| scope.has(pool.as_str()));
+        let finished = self.finished_operations().filter(is_visible);
+        within.finished_operations = finished.map(|one| (one.id, Arc::clone(one))).collect();
         within.backoffs = self.backoffs_caused_by(&within);
         for (uuid, quarantine) in &self.given_up_gpus {
             if self.pool_of_gpu(uuid).is_some_and(|pool| scope.has(pool.as_str())) {

@@ -34,6 +34,9 @@ pub(crate) fn default_settings() -> Settings {
         launch_backoff_ms: 120_000,
         shared_agent_token_refused: false,
         notifications: None,
+        interruption_lead_ms: 86_400_000,
+        maintenance_limit_ms: 259_200_000,
+        standalone_repairs: Vec::new(),
     }
 }
 
@@ -41,7 +44,7 @@ pub(crate) fn default_settings() -> Settings {
 pub(crate) fn effective(given: &Settings) -> Settings {
     let default = default_settings();
     let or = |given: u64, default: u64| if given == 0 { default } else { given };
-    let percent = |given: u32, default: u32| if given == 0 { default } else { given };
+    let count = |given: u32, default: u32| if given == 0 { default } else { given };
     let heartbeat_interval_ms = or(given.heartbeat_interval_ms, default.heartbeat_interval_ms);
     let registration_timeout_ms =
         or(given.registration_timeout_ms, default.registration_timeout_ms);
@@ -68,18 +71,15 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         launch_timeout_ms: or(given.launch_timeout_ms, default.launch_timeout_ms),
         notifier: given.notifier.clone().or(default.notifier),
         notifications: given.notifications.clone(),
-        max_registered_nodes: match given.max_registered_nodes {
-            0 => default.max_registered_nodes,
-            given => given,
-        },
-        max_heartbeats_per_second: match given.max_heartbeats_per_second {
-            0 => default.max_heartbeats_per_second,
-            given => given,
-        },
-        max_registrations_per_second: match given.max_registrations_per_second {
-            0 => default.max_registrations_per_second,
-            given => given,
-        },
+        max_registered_nodes: count(given.max_registered_nodes, default.max_registered_nodes),
+        max_heartbeats_per_second: count(
+            given.max_heartbeats_per_second,
+            default.max_heartbeats_per_second,
+        ),
+        max_registrations_per_second: count(
+            given.max_registrations_per_second,
+            default.max_registrations_per_second,
+        ),
         orphan_sweep_interval_ms: or(
             given.orphan_sweep_interval_ms,
             default.orphan_sweep_interval_ms,
@@ -87,9 +87,9 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         orphan_min_age_ms: or(given.orphan_min_age_ms, default.orphan_min_age_ms),
         orphans_report_only: given.orphans_report_only,
         breaker_window_ms: or(given.breaker_window_ms, default.breaker_window_ms),
-        breaker_open_percent: percent(given.breaker_open_percent, default.breaker_open_percent),
-        breaker_close_percent: percent(given.breaker_close_percent, default.breaker_close_percent),
-        losses_a_minute_percent: percent(
+        breaker_open_percent: count(given.breaker_open_percent, default.breaker_open_percent),
+        breaker_close_percent: count(given.breaker_close_percent, default.breaker_close_percent),
+        losses_a_minute_percent: count(
             given.losses_a_minute_percent,
             default.losses_a_minute_percent,
         ),
@@ -98,6 +98,9 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         min_ready_ms: or(given.min_ready_ms, registration_timeout_ms / 2),
         launch_backoff_ms: or(given.launch_backoff_ms, registration_timeout_ms / 5),
         shared_agent_token_refused: given.shared_agent_token_refused,
+        interruption_lead_ms: or(given.interruption_lead_ms, default.interruption_lead_ms),
+        maintenance_limit_ms: or(given.maintenance_limit_ms, default.maintenance_limit_ms),
+        standalone_repairs: given.standalone_repairs.clone(),
     }
 }
 

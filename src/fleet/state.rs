@@ -14,6 +14,7 @@ use crate::{
     idempotency_table::{IdempotencyTable, Lookup, RequestId, StoredOutcome},
     ids::{CommandId, PoolName, SessionId},
     journal::Journal,
+    lifecycle::{Operation, OperationId},
     model::{
         Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerKey, Pool, PoolMetrics, Quarantine,
         RuleNotice, RuleNoticeKey, SpendingKey, Token,
@@ -95,6 +96,9 @@ pub struct FleetState {
     pub(crate) spending: OrdMap<SpendingKey, u64>,
     /// Firing alerts, by key. Empty at level 0.
     pub(crate) alerts: OrdMap<Arc<str>, Arc<Alert>>,
+    /// The number of the last operation. Current operations are stored with their nodes.
+    pub(crate) last_operation: u64,
+    pub(crate) finished_operations: OrdMap<OperationId, Arc<Operation>>,
     pub(crate) texts: SharedTexts,
 }
 
@@ -132,6 +136,8 @@ impl Default for FleetState {
             last_backup: None,
             spending: OrdMap::new(),
             alerts: OrdMap::new(),
+            last_operation: 0,
+            finished_operations: OrdMap::new(),
             texts: SharedTexts::default(),
         }
     }
@@ -288,7 +294,11 @@ impl FleetState {
 
     /// Builds a rejection outcome and logs its event, unless that repeats the previous event.
     fn refuse(&self, refusal: Refusal, context: &mut Context<'_>) -> Outcome {
-        debug_assert!(!context.has_events(), "validate first, then mutate");
+        debug_assert!(
+            !context.has_events(),
+            "a rejected proposal emitted events; validation must finish before the state is \
+             changed"
+        );
         if let Some(event) = refusal.event
             && !self.journal.last().is_some_and(|last| event.repeats(last))
         {

@@ -8,6 +8,7 @@ use navarch_proto::{
 };
 
 use crate::{
+    lifecycle::Gate,
     model::{
         CommandState, Drain, GpuIncident, Instance, InstanceState, LastSeen, Node, NodeCommand,
         Pool, SchedulingState,
@@ -17,7 +18,7 @@ use crate::{
 };
 
 impl Node {
-    /// Converts the node to its API message.
+    /// Converts the node to its API message, without its conditions, holds and operation.
     pub fn to_info(&self, last_seen: Option<LastSeen>) -> api::NodeInfo {
         let inventory = self.inventory();
         let scheduler = self.scheduler.as_deref().cloned().unwrap_or_default();
@@ -50,6 +51,7 @@ impl Node {
                 self.administrative,
                 SchedulingState::Draining(Drain { drained: true, .. })
             ),
+            ..api::NodeInfo::default()
         }
     }
 }
@@ -161,7 +163,17 @@ fn strategy_name(autoscaling: Option<&Autoscaling>) -> &'static str {
 impl FleetState {
     /// Returns a node's API message, including its last heartbeat time.
     pub fn node_info(&self, node: &Node) -> api::NodeInfo {
-        node.to_info(self.last_seen(node.number))
+        self.node_info_with(node, &mut self.gate(self.log_time()))
+    }
+
+    /// Like [`Self::node_info`]. Use one `gate` for all nodes of a response.
+    pub fn node_info_with(&self, node: &Node, gate: &mut Gate<'_>) -> api::NodeInfo {
+        api::NodeInfo {
+            conditions: self.conditions_info(node, self.log_time()),
+            holds: self.holds_info(node, self.log_time()),
+            operation: node.operation().map(|operation| self.operation_info(operation, gate)),
+            ..node.to_info(self.last_seen(node.number))
+        }
     }
 
     /// Returns an instance's API message, including its pool's labels.
@@ -169,6 +181,7 @@ impl FleetState {
         let labels = self.pool_spec(instance.pool.as_str()).map(|spec| spec.labels.clone());
         api::InstanceInfo {
             labels: labels.unwrap_or_default().into_iter().collect(),
+            observed: self.level() >= crate::LIFECYCLE_LEVEL && self.is_observed(instance),
             ..instance.to_info()
         }
     }

@@ -17,17 +17,22 @@ pub(super) const MAX_EVENT: usize = 64 * 1024;
 
 /// Checks that a health report is within the size limits.
 pub(super) fn check(report: &ReportHealthRequest) -> Result<(), ReportError> {
-    let count = report.events.len();
-    if count > MAX_EVENTS {
-        let limit = MAX_EVENTS;
-        return Err(ReportError::TooManyEvents { count, limit });
-    }
     let count = report.results.len();
     if count > MAX_RESULTS {
         let limit = MAX_RESULTS;
         return Err(ReportError::TooManyResults { count, limit });
     }
-    report.events.iter().enumerate().try_for_each(|(position, event)| check_event(position, event))
+    check_events(&report.events)
+}
+
+/// Checks that a report's events, or its cloud notices, are within the size limits.
+pub(super) fn check_events(events: &[HealthEvent]) -> Result<(), ReportError> {
+    let count = events.len();
+    if count > MAX_EVENTS {
+        let limit = MAX_EVENTS;
+        return Err(ReportError::TooManyEvents { count, limit });
+    }
+    events.iter().enumerate().try_for_each(|(position, event)| check_event(position, event))
 }
 
 fn check_event(position: usize, event: &HealthEvent) -> Result<(), ReportError> {

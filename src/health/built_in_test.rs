@@ -145,7 +145,7 @@ fn expected_status(kind: Type, system: System, metrics: &[(&str, &str)]) -> Heal
 
 /// Covers interactions between rules, which the cases in `ROWS` do not.
 #[test]
-fn built_in_policy_matches_reference_for_all_types_systems_and_metrics() {
+fn built_in_health_policy_agrees_with_reference_implementation_for_all_event_types() {
     const METRIC_SETS: [&[(&str, &str)]; 16] = [
         &[],
         &[("xid_code", "79")],
@@ -180,14 +180,14 @@ fn built_in_policy_matches_reference_for_all_types_systems_and_metrics() {
 }
 
 #[test]
-fn unknown_event_type_and_system_numbers_are_healthy() {
+fn health_events_with_unknown_type_or_system_enum_values_are_rated_healthy() {
     let future = HealthEvent { event_type: 99, system: -5, ..HealthEvent::default() };
     let verdict = judge(vec![future]);
     assert_eq!((verdict.overall, verdict.failures), (HEALTHY, vec![]));
 }
 
 #[test]
-fn worst_event_determines_the_verdict() {
+fn most_severe_event_determines_the_node_health_status() {
     let mut fatal = event(Type::Xid, System::Unknown, &[("xid_code", "79")]);
     fatal.gpu_index = 3;
     fatal.message = "fallen off\nthe bus".to_owned();
@@ -207,7 +207,7 @@ fn worst_event_determines_the_verdict() {
 }
 
 #[test]
-fn verdict_is_the_worst_of_check_results_and_events() {
+fn node_health_status_is_the_worst_of_health_check_results_and_events() {
     let check = |name: &str, status: HealthStatus| HealthCheckResult {
         check_name: name.to_owned(),
         status: status.into(),

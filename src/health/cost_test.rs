@@ -95,7 +95,7 @@ fn metric(value: &str) -> HealthEvent {
 
 /// An invalid sensor reading must not silently pass as a low temperature.
 #[test]
-fn rule_comparison_fails_on_nan_or_text_metric_but_works_on_infinity() {
+fn health_rule_comparison_returns_an_error_for_nan_or_text_metric_but_not_for_infinity() {
     use HealthStatus::{Degraded, Healthy};
     for (value, condition, expected) in [
         // An ordering comparison with a non-number is reported as a rule failure and does not

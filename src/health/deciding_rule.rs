@@ -60,7 +60,7 @@ impl DecidingRule {
         unhealthy.map(Self::of_check)
     }
 
-    fn of_check(result: &HealthCheckResult) -> Self {
+    pub(super) fn of_check(result: &HealthCheckResult) -> Self {
         Self {
             status: result.status(),
             name: one_line(&result.check_name),

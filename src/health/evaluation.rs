@@ -8,6 +8,7 @@ use super::{
     deciding_rule::{DecidingRule, describe},
     event,
     history::{History, HistoryResolver},
+    observations::Observations,
     rule::{Rule, Rules},
     verdict::{RuleFailure, ShadowedRule, one_line, severity},
     xid,
@@ -25,6 +26,8 @@ pub(super) struct Evaluation {
     pub(super) failures: Vec<RuleFailure>,
     /// Shadow rule matches, one entry per rule, in order of first match.
     pub(super) shadowed: Vec<ShadowedRule>,
+    /// The distinct degraded and unhealthy events. `None` if the caller does not need them.
+    pub(super) observations: Option<Observations>,
 }
 
 impl Evaluation {
@@ -38,6 +41,11 @@ impl Evaluation {
     ) {
         let (status, rule) = self.first_match(rules, event, history, current);
         let decider = || DecidingRule::of_event(event, rule, status, &rules.xid_actions);
+        if let Some(observations) = &mut self.observations
+            && status != HealthStatus::Healthy
+        {
+            observations.add_event(event, decider());
+        }
         if self.worst.as_ref().is_none_or(|worst| severity(status) > severity(worst.status)) {
             self.worst = Some(decider());
         } else if status == HealthStatus::Unhealthy {

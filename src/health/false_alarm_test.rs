@@ -64,7 +64,7 @@ fn dcgm_failure_from_old_agent_is_classified_by_its_message() {
 }
 
 #[test]
-fn xid_actions_apply_to_the_dcgm_xids_of_an_old_agent() {
+fn configured_xid_actions_apply_to_xids_that_older_agents_report_through_dcgm() {
     let policy =
         include_str!("built_in.yaml").to_owned() + "xid_actions: {94: reboot, 119: none}\n";
     let verdict = |code| {
@@ -75,7 +75,7 @@ fn xid_actions_apply_to_the_dcgm_xids_of_an_old_agent() {
 }
 
 #[test]
-fn history_counts_a_repeatedly_reported_fault_once() {
+fn node_health_history_counts_a_repeatedly_reported_fault_once() {
     let dcgm = old_dcgm("Internal error: Detected XID 94 for GPU 0, Detected XID 31 for GPU 0");
     let verdict = judge("", vec![xid("log", 94, ""), dcgm]);
     assert_eq!(verdict.reported.iter().map(|event| event.code).collect::<Vec<_>>(), [94, 31]);

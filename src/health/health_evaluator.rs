@@ -1,10 +1,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
-use navarch_fleet::{FleetState, LogTime};
-use navarch_proto::api::ReportHealthRequest;
+use navarch_fleet::{FleetState, LogTime, Node};
+use navarch_proto::{api::ReportHealthRequest, fleet::RecordVerdict};
 
 use super::{
-    Policy, PolicyError, ReportContext, ReportError, Verdict, report_evaluation::ReportEvaluation,
+    Policy, PolicyError, ReportContext, ReportError, Verdict, observations::Observations,
+    report_evaluation::ReportEvaluation,
 };
 
 /// How long a report is evaluated before yielding to other tasks, in microseconds. Elapsed time is
@@ -40,10 +41,49 @@ impl HealthEvaluator {
         now: LogTime,
         request_id: &str,
     ) -> Result<Verdict, ReportError> {
+        Ok(self.observe(fleet, report, now, request_id).await?.0)
+    }
+
+    /// Like [`Self::evaluate`], but also returns the proposal that records the verdict for `node`.
+    /// Unlike [`Verdict::proposal`], from feature level 2 it lists every finding of the report and
+    /// withdraws the cloud notices that the report no longer lists.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReportError`] if the report exceeds a size limit. No part of it is evaluated.
+    pub async fn evaluate_with_proposal(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+        report: &ReportHealthRequest,
+        now: LogTime,
+        request_id: &str,
+    ) -> Result<(Verdict, RecordVerdict), ReportError> {
+        let (verdict, events) = self.observe(fleet, report, now, request_id).await?;
+        let mut proposal = verdict.clone().proposal(fleet, node, request_id.to_owned());
+        if let Some(events) = events {
+            proposal.lists_notices = report.notices.is_some() && !events.has_dropped_notice;
+            proposal.observations = Observations::of_checks(&report.results).into_vec();
+            proposal.observations.extend(events.into_vec());
+        }
+        Ok((verdict, proposal))
+    }
+
+    /// Returns the verdict and, from feature level 2, the observations of events and notices.
+    async fn observe(
+        &self,
+        fleet: &FleetState,
+        report: &ReportHealthRequest,
+        now: LogTime,
+        request_id: &str,
+    ) -> Result<(Verdict, Option<Observations>), ReportError> {
         let history = fleet.history(&report.node_id).map(|history| &**history);
         let past = ReportContext { history, now: now.max(fleet.log_time()), request_id };
         let policy = self.compiled(fleet).policy;
         let mut report_evaluation = ReportEvaluation::begin(&policy.rules, report, past)?;
+        if fleet.level() >= 2 {
+            report_evaluation.observe()?;
+        }
         let (max_cost_us, mut spent_us) = (policy.max_cost_us(), 0);
         while report_evaluation.step() {
             spent_us += max_cost_us;
@@ -52,7 +92,8 @@ impl HealthEvaluator {
                 tokio::task::yield_now().await;
             }
         }
-        Ok(report_evaluation.verdict())
+        let observations = report_evaluation.take_observations();
+        Ok((report_evaluation.verdict(), observations))
     }
 
     /// The old form of [`HealthEvaluator::evaluate`].

@@ -29,13 +29,14 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
         node_id: "n1".to_owned(),
         results: results.iter().map(result).collect(),
         events: vec![xid; events],
+        notices: None,
     }
 }
 
 /// A policy can fail to compile when the leader runs an older version than the replica that
 /// accepted the policy.
 #[tokio::test(flavor = "current_thread")]
-async fn uncompilable_policy_keeps_check_results_and_rates_all_events_as_degraded() {
+async fn if_health_policy_does_not_compile_checks_still_apply_and_events_are_rated_degraded() {
     use HealthStatus::{Degraded, Healthy, Unhealthy};
 
     let fleet = skewed();

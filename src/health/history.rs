@@ -47,15 +47,20 @@ impl<'a> History<'a> {
         history
     }
 
-    /// Adds the report's next event to the history. A duplicate event is counted only once.
-    pub(super) fn join(&mut self, position: usize, event: &HealthEvent) -> RememberedEvent {
-        let entry = RememberedEvent {
+    /// Returns the form in which the history would store an event.
+    pub(super) fn entry(&self, position: usize, event: &HealthEvent) -> RememberedEvent {
+        RememberedEvent {
             at: self.past.now,
             identity: identity(event, self.past.request_id, position),
             kind: event.event_type(),
             code: code(event),
             gpu_index: event.gpu_index,
-        };
+        }
+    }
+
+    /// Adds the report's next event to the history. A duplicate event is counted only once.
+    pub(super) fn join(&mut self, position: usize, event: &HealthEvent) -> RememberedEvent {
+        let entry = self.entry(position, event);
         let known = self.of_kind(entry.kind).iter().any(|one| one.identity == entry.identity);
         if !known && entry.kind != HealthEventType::Unknown {
             self.push(entry);

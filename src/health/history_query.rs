@@ -86,7 +86,9 @@ impl HistoryQueries {
             return Ok(number);
         }
         if queries.len() == MAX_QUERIES {
-            return Err(format!("more than {MAX_QUERIES} distinct history queries in one policy"));
+            return Err(format!(
+                "the health policy has more than {MAX_QUERIES} distinct history queries"
+            ));
         }
         queries.push(query);
         Ok(queries.len() - 1)

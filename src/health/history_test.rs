@@ -60,7 +60,7 @@ fn xid(code: u32, gpu_index: i32) -> HealthEvent {
 }
 
 #[test]
-fn history_count_rule_matches_on_fifth_event_within_its_time_window() {
+fn health_rule_that_counts_past_events_matches_on_fifth_event_within_its_time_window() {
     let mut node = Node::new("history.count('xid:63', '24h') >= 5");
     for _ in 0..4 {
         assert!(!node.minutes_later(60).fires(xid(63, 0)));
@@ -72,7 +72,7 @@ fn history_count_rule_matches_on_fifth_event_within_its_time_window() {
 }
 
 #[test]
-fn rule_can_count_past_events_per_gpu_or_per_node() {
+fn health_rule_can_count_past_events_per_gpu_or_per_node() {
     let mut per_gpu = Node::new("history.gpu.count('xid', '10m') > 1");
     let mut all = Node::new("history.count('xid', '10m') > 1");
     for (gpu, per_gpu_fires, all_fires) in [(0, false, false), (1, false, true), (0, true, true)] {
@@ -92,7 +92,7 @@ fn history_distinct_function_counts_different_xid_codes() {
 }
 
 #[test]
-fn history_since_function_returns_time_since_previous_event_or_retention_period() {
+fn health_rule_since_function_returns_age_of_previous_event_or_else_retention_period() {
     let mut node = Node::new("history.since('xid') < duration('10m')");
     assert!(!node.fires(xid(13, 0)), "the first event has no previous event within ten minutes");
     assert!(node.minutes_later(9).fires(xid(13, 1)));
@@ -150,7 +150,7 @@ fn resent_event_counts_once() {
 }
 
 #[test]
-fn events_of_one_report_are_counted_in_order() {
+fn events_in_one_health_report_are_added_to_health_history_in_order() {
     let mut node = Node::new("history.count('xid', '24h') == 3");
     let verdict = node.report(vec![xid(1, 0), xid(2, 1), xid(3, 2), xid(4, 3)]);
     let event = verdict.event.expect("the deciding event");
@@ -163,7 +163,7 @@ fn events_of_one_report_are_counted_in_order() {
 
 /// A verdict that depends on the history conflicts with concurrent reports from the same node.
 #[test]
-fn verdict_has_history_revision_only_if_rules_query_history() {
+fn health_result_records_event_history_revision_only_if_health_rules_read_the_history() {
     let built_in = Policy::compile("", 1).expect("compiles");
     assert!(!built_in.looks_back());
     let events = vec![xid(79, 0), HealthEvent::default()];
@@ -209,7 +209,7 @@ const INVALID_CONDITIONS: [(&str, &str, &str); 17] = [
     ("history.distinct('ecc_sbe', '10m') > 3", "5:7", "accepts only \"xid\"; use `count`"),
     ("history.counts('xid', '10m') > 3", "", "unknown function `counts`"),
     ("history.node.count('xid', '10m') > 3", "", "unknown"),
-    ("history == 3", "5:7", "call `count`, `distinct` or `since` on it"),
+    ("history == 3", "5:7", "call `count`, `distinct` or `since` on `history`"),
     ("event.metrics.all(history, true)", "", "`history` cannot be a loop's variable"),
 ];
 

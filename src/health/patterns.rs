@@ -39,10 +39,10 @@ impl Patterns {
         }
         let limit = MAX_COMPILED.min(MAX_ALL_COMPILED.saturating_sub(self.bytes));
         let compiled = compile(pattern, limit).map_err(|error| match error {
-            Some(error) => format!("not a regular expression: {error}"),
+            Some(error) => format!("invalid regular expression: {error}"),
             None if limit < MAX_COMPILED => format!(
-                "the policy's regular expressions together need more than {MAX_ALL_COMPILED} bytes \
-                 of memory; use fewer"
+                "the policy's regular expressions together need more than {MAX_ALL_COMPILED} \
+                 bytes of memory; use fewer regular expressions"
             ),
             None => format!(
                 "the regular expression needs more than {MAX_COMPILED} bytes of memory; use \

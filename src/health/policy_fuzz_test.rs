@@ -61,6 +61,7 @@ fn report() -> ReportHealthRequest {
             event(HealthEventType::EccSbe, &[("count", "9223372036854775807")]),
         ],
         results: vec![HealthCheckResult { check_name: "nvml".to_owned(), ..Default::default() }],
+        notices: None,
     }
 }
 

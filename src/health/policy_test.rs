@@ -92,7 +92,7 @@ fn rules_can_read_all_documented_event_fields() {
 
 /// Invalid conditions, each with the expected error position (empty if not checked) and message.
 const INVALID_CONDITIONS: [(&str, &str, &str); 19] = [
-    ("event.message.matches('a(b')", "", "not a regular expression"),
+    ("event.message.matches('a(b')", "", "invalid regular expression"),
     (
         "event.event_typ == 'xid'",
         "5:12",
@@ -161,7 +161,7 @@ fn oversized_or_deeply_nested_conditions_are_rejected() {
 }
 
 #[test]
-fn deepest_allowed_condition_does_not_overflow_worker_stack() {
+fn most_deeply_nested_valid_health_rule_condition_does_not_overflow_the_stack() {
     let calls = 18;
     let deep = format!("{}'a'{} == 'a'", "string(".repeat(calls), ")".repeat(calls));
     let policy = Policy::compile(&policy(&[(&deep, "unhealthy")]), 1).expect("compiles");
@@ -171,7 +171,7 @@ fn deepest_allowed_condition_does_not_overflow_worker_stack() {
 }
 
 #[test]
-fn rule_evaluation_errors_are_reported_and_yield_degraded_only_if_all_rules_fail() {
+fn health_rule_errors_are_reported_and_give_degraded_status_only_if_all_rules_fail() {
     let failing = ("event.metrics.absent > 1", "unhealthy");
     let judge = |rules: &[(&str, &str)], events: usize| {
         let policy = Policy::compile(&policy(rules), 1).expect("compiles");
@@ -228,7 +228,7 @@ fn oversized_reports_are_rejected() {
 
 /// Policy files for the Go implementation have no `version`, but 0.1.0 replicas require one.
 #[test]
-fn policy_without_version_compiles_but_is_incompatible_with_0_1_0() {
+fn health_policy_without_version_compiles_but_is_incompatible_with_release_0_1_0() {
     let rules = "rules:\n  - {name: a, condition: 'true', result: healthy}\n";
     let versions = [rules.to_owned(), format!("version: v1\n{rules}")]
         .map(|text| Policy::compile(&text, 0).unwrap().for_first_release().is_ok());
@@ -292,7 +292,7 @@ fn invalid_policy_yaml_is_rejected_with_position() {
 /// Clearing one rule's verdict must not release a node that another rule found unhealthy in the
 /// same report.
 #[test]
-fn verdict_lists_every_unhealthy_rule_and_check() {
+fn health_evaluation_lists_every_rule_and_check_that_found_the_node_unhealthy() {
     let rules = "version: v1\nrules:\n  \
         - {name: pcie, condition: 'event.event_type == \"pcie\"', result: unhealthy}\n  \
         - {name: heat, condition: 'event.event_type == \"thermal\"', result: unhealthy}\n  \
@@ -328,7 +328,7 @@ fn verdict_lists_every_unhealthy_rule_and_check() {
 }
 
 #[test]
-fn xid_actions_override_the_catalog_and_are_validated() {
+fn xid_actions_in_health_policy_are_validated_and_override_the_built_in_actions() {
     let rule = "rules:\n  - {name: reset, condition: event.xid.action == \"reset-gpu\", result: unhealthy}\n";
     let policy = |actions: &str| Policy::compile(&format!("version: v1\n{actions}{rule}"), 0);
     let judge = |actions: &str, code: &str| {

@@ -103,7 +103,7 @@ pub(super) fn check(root: &IdedExpr, patterns: &mut Patterns) -> Vec<Refusal> {
     if checker.refusals.is_empty() && never_boolean(&root.expr) {
         checker.refuse(
             root.id,
-            "the condition is not a boolean; compare it with something".to_owned(),
+            "the condition is not a boolean; use a comparison such as `==` or `>`".to_owned(),
         );
     }
     checker.refusals
@@ -182,8 +182,9 @@ impl<'a> Checker<'a> {
         if !known {
             let hint = match plain {
                 "history" => {
-                    "call `count`, `distinct` or `since` on it, as in `history.count(\"xid\", \
-                     \"24h\")`; use `history.gpu` to consider only the event's own GPU"
+                    "call `count`, `distinct` or `since` on `history`, as in \
+                     `history.count(\"xid\", \"24h\")`; use `history.gpu` to consider only the \
+                     event's own GPU"
                 }
                 _ => "the variables are `event` and `history`; strings must be quoted",
             };
@@ -208,7 +209,7 @@ impl<'a> Checker<'a> {
         if !FIELDS.contains(&field) {
             let hint = match navarch_config::nearest(field, &FIELDS) {
                 Some(near) => format!("did you mean `event.{near}`?"),
-                None => format!("an event has {}", FIELDS.join(", ")),
+                None => format!("valid fields are {}", FIELDS.join(", ")),
             };
             self.refuse(id, format!("unknown field `event.{field}`; {hint}"));
         }
@@ -285,7 +286,7 @@ impl<'a> Checker<'a> {
             self.refuse(
                 id,
                 format!(
-                    "more than {MAX_LOOPS} loops in one condition; split it into several rules"
+                    "the condition has more than {MAX_LOOPS} loops; split it into several rules"
                 ),
             );
         }

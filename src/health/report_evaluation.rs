@@ -10,6 +10,7 @@ use super::{
     deciding_rule::DecidingRule,
     evaluation::Evaluation,
     history::History,
+    observations::Observations,
     rule::Rules,
     verdict::{severity, worse},
 };
@@ -26,6 +27,8 @@ pub(super) struct ReportEvaluation<'a> {
     /// Events that were derived from the previous event in the report and have not been evaluated
     /// yet.
     upgraded: std::vec::IntoIter<HealthEvent>,
+    /// The cloud notices that have not been evaluated yet.
+    notices: std::slice::Iter<'a, HealthEvent>,
 }
 
 impl<'a> ReportEvaluation<'a> {
@@ -45,7 +48,23 @@ impl<'a> ReportEvaluation<'a> {
             evaluation,
             next: 0,
             upgraded: Vec::new().into_iter(),
+            notices: [].iter(),
         })
+    }
+
+    /// Also collects observations and evaluates the report's set of cloud notices, as feature level
+    /// 2 requires. Fails if the set exceeds a size limit.
+    pub(super) fn observe(&mut self) -> Result<(), ReportError> {
+        let notices = self.report.notices.as_ref().map_or(&[][..], |set| &set.events);
+        bounds::check_events(notices)?;
+        self.notices = notices.iter();
+        self.evaluation.observations = Some(Observations::default());
+        Ok(())
+    }
+
+    /// Returns the observations of the events and notices, if [`Self::observe`] was called.
+    pub(super) fn take_observations(&mut self) -> Option<Observations> {
+        self.evaluation.observations.take()
     }
 
     /// Evaluates the next event. Returns `false` if no events remain.
@@ -55,7 +74,7 @@ impl<'a> ReportEvaluation<'a> {
             self.evaluation.evaluate(self.rules, &event, &self.history, current);
             return true;
         }
-        let Some(event) = self.report.events.get(self.next) else { return false };
+        let Some(event) = self.report.events.get(self.next) else { return self.step_notice() };
         match upgrade_dcgm_event(event) {
             Some(events) => self.upgraded = events.into_iter(),
             None => {
@@ -67,11 +86,21 @@ impl<'a> ReportEvaluation<'a> {
         true
     }
 
+    /// Evaluates the next cloud notice. Every report repeats the set, so its entries are not added
+    /// to the history, and an entry that is not a notice is ignored.
+    fn step_notice(&mut self) -> bool {
+        let is_notice = |event: &&HealthEvent| event.metrics.contains_key("notice");
+        let Some(notice) = self.notices.find(is_notice) else { return false };
+        let current = self.history.entry(self.next, notice);
+        self.evaluation.evaluate(self.rules, notice, &self.history, current);
+        true
+    }
+
     /// Combines the check results and the evaluated events into a verdict.
     pub(super) fn verdict(self) -> Verdict {
-        let Self { rules, report, past, history, evaluation, next: _, upgraded: _ } = self;
+        let Self { rules, report, past, history, evaluation, .. } = self;
         let check = DecidingRule::of_checks(&report.results);
-        let Evaluation { worst: event, also, failures, shadowed } = evaluation;
+        let Evaluation { worst: event, also, failures, shadowed, observations: _ } = evaluation;
         let checks = check.as_ref().map_or(HealthStatus::Unknown, |check| check.status);
         let events = event.as_ref().map_or(HealthStatus::Unknown, |event| event.status);
         let overall = worse(checks, events);

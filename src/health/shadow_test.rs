@@ -22,7 +22,7 @@ fn judge(rules: &str) -> Verdict {
 }
 
 #[test]
-fn shadow_rule_is_reported_but_does_not_affect_verdict() {
+fn match_of_health_rule_in_shadow_mode_is_reported_but_does_not_change_node_health() {
     let trial = "  - {name: trial, condition: 'true', result: unhealthy, shadow: true}\n";
     let real = "  - {name: real, condition: 'true', result: degraded}\n";
     let with = judge(&format!("{trial}{real}"));
@@ -49,7 +49,7 @@ fn shadow_rule_is_reported_but_does_not_affect_verdict() {
 }
 
 #[test]
-fn verdict_proposal_lists_rules_that_failed_to_evaluate_and_shadow_rule_matches() {
+fn raft_proposal_for_health_result_lists_rule_errors_and_matches_of_shadow_mode_rules() {
     let mut fleet = FleetState::default();
     let register = navarch_proto::fleet::Envelope {
         format: navarch_fleet::ENVELOPE_FORMAT,

@@ -42,7 +42,8 @@ pub struct Verdict {
 
 impl Verdict {
     /// Builds the proposal that records this verdict for `node`. `request_id` is the health
-    /// report's request ID.
+    /// report's request ID. The proposal has only the findings that the verdict names; see
+    /// [`HealthEvaluator::evaluate_with_proposal`](crate::HealthEvaluator::evaluate_with_proposal).
     pub fn proposal(
         mut self,
         fleet: &FleetState,
@@ -73,6 +74,8 @@ impl Verdict {
             remarks,
             deciding_event: self.event,
             also_found: self.also,
+            observations: Vec::new(),
+            lists_notices: false,
         }
     }
 

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn default_build_enables_no_bugs_planted_for_mutation_testing() {
+    fn default_build_contains_no_active_mutation_testing_bugs() {
         const NONE: bool = is(Bug::SkipSync);
         const { assert!(!NONE) };
         assert!(Bug::ALL.iter().all(|bug| !is(*bug)));

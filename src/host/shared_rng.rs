@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn same_seed_produces_the_same_sequence() {
+    fn random_generators_with_equal_seeds_produce_equal_sequences() {
         let draws = |seed| {
             let generator = SharedRng::seeded(seed);
             (generator.bytes::<10>(), generator.below(1_000_000), generator.share())

@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn header_variables_are_expanded_and_never_appear_in_errors() {
+    fn environment_variables_in_webhook_headers_are_expanded_and_never_appear_in_errors() {
         let table = [
             ("plain", Ok("plain")),
             ("Bearer ${TOKEN}", Ok("Bearer s3cret")),

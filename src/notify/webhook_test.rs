@@ -176,7 +176,7 @@ async fn webhook_requests_match_the_documented_format() {
 
 /// An outage must not cancel a drain, and a rejection must not be retried until the deadline.
 #[tokio::test]
-async fn client_errors_are_refusals_and_other_errors_are_retryable() {
+async fn webhook_403_response_is_a_refusal_but_408_429_and_500_are_retryable() {
     let (served, _arrivals) = serve().await;
     let refused = NotifyError::Refused("403 Forbidden: job 7 must not move".to_owned());
     assert_eq!(drain(&served, "/refuse").await, Err(refused));
@@ -207,7 +207,7 @@ async fn redirects_are_reported_and_not_followed() {
 }
 
 #[tokio::test]
-async fn malformed_or_oversized_drain_status_is_a_failure() {
+async fn malformed_or_oversized_drain_status_response_from_webhook_is_an_error() {
     let (served, _arrivals) = serve().await;
     let error = status(&served, "/garbage").await.unwrap_err().to_string();
     assert!(error.starts_with("drain_status_url: 200 OK with a body that is not"), "{error}");
@@ -236,7 +236,7 @@ async fn hanging_webhook_call_times_out() {
 }
 
 #[tokio::test]
-async fn missing_header_variable_fails_without_sending_a_request() {
+async fn webhook_call_fails_before_sending_if_a_header_uses_an_unset_environment_variable() {
     let (served, _arrivals) = serve().await;
     let mut spec = at(&served, "/take");
     spec.headers.insert("x-key".to_owned(), "${ABSENT}".to_owned());

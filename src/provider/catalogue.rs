@@ -133,7 +133,9 @@ pub fn abstract_types() -> impl Iterator<Item = &'static AbstractType> {
 #[doc(hidden)]
 pub fn other_gpu(kind: ProviderKind, instance_type: &str) -> Option<&'static str> {
     let is_l4 = kind == ProviderKind::Gcp && instance_type == "a10-1x";
-    is_l4.then_some("Google Cloud has no A10: g2-standard-4 has an L4")
+    is_l4.then_some(
+        "Google Cloud offers no A10 GPU, so g2-standard-4 with an L4 GPU is used instead",
+    )
 }
 
 /// Returns the name of `instance_type` on a provider of the given kind. A name that is not an
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn unavailable_abstract_type_error_suggests_a_native_type() {
+    fn error_for_unsupported_generic_instance_type_suggests_a_cloud_specific_type() {
         let refused = provider_type(ProviderKind::Lambda, "l4-1x").unwrap_err();
         assert_eq!(
             refused.to_string(),

@@ -268,7 +268,7 @@ mod tests {
     /// Treating a new machine as nonexistent would leave it running and billed without being
     /// tracked.
     #[tokio::test]
-    async fn not_found_is_trusted_only_after_the_grace_period() {
+    async fn provider_not_found_response_counts_as_machine_gone_only_after_the_grace_period() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let not_found = NotFoundTracker::new(Duration::from_secs(300));

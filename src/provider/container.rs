@@ -36,7 +36,9 @@ impl ContainerBoot {
         }
         serde_json::from_str(user_data).map_err(|error| {
             ProviderError::Invalid(format!(
-                "the user data of a container is JSON like {{\"arguments\": [\"agent\"], \"environment\": {{\"NAME\": \"value\"}}}}: {error}"
+                "a container's user data must be JSON like \
+                 {{\"arguments\": [\"agent\"], \"environment\": {{\"NAME\": \"value\"}}}}: \
+                 {error}"
             ))
         })
     }

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn launch_credential_is_valid_only_for_its_instance_and_key() {
+    fn agent_launch_credential_is_valid_only_for_its_instance_id_and_signing_key() {
         let proof = key().proof("i-1");
         assert_eq!(key().instance_of_credential(&proof), Some("i-1"));
         assert_eq!(key().instance_of_credential(&proof.replace("i-1", "i-2")), None);

@@ -119,7 +119,7 @@ fn failed_operation(code: &str) -> Response {
 }
 
 #[tokio::test]
-async fn google_errors_after_an_accepted_insert_are_ambiguous() {
+async fn gcp_errors_after_an_accepted_insert_request_leave_the_launch_outcome_unknown() {
     let absent = || google_error(404, "notFound");
     let table = [
         ("connection refused", 3_600, vec![]),
@@ -137,7 +137,7 @@ async fn google_errors_after_an_accepted_insert_are_ambiguous() {
 }
 
 #[tokio::test]
-async fn failed_google_operation_is_final_only_if_no_instance_exists() {
+async fn failed_gcp_operation_counts_as_a_failed_launch_only_if_no_instance_exists() {
     let running = json(200, &json!({ "name": "m", "status": "RUNNING" }));
     let stockout = failed_operation("ZONE_RESOURCE_POOL_EXHAUSTED");
     let (exists, absent) = tokio::join!(
@@ -149,7 +149,7 @@ async fn failed_google_operation_is_final_only_if_no_instance_exists() {
 }
 
 #[tokio::test]
-async fn http_408_and_499_are_ambiguous_on_aws_lambda_and_kubernetes() {
+async fn http_408_and_499_leave_launch_outcome_unknown_on_aws_lambda_and_kubernetes() {
     let clock = Clock::system();
     let caller = Caller { user_agent: "test", clock: &clock };
     let folder = tempfile::tempdir().unwrap();
@@ -181,7 +181,7 @@ async fn http_408_and_499_are_ambiguous_on_aws_lambda_and_kubernetes() {
 }
 
 #[tokio::test]
-async fn docker_daemon_exit_after_create_makes_launch_ambiguous() {
+async fn docker_daemon_exit_after_container_creation_leaves_the_launch_outcome_unknown() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn agent_delivery_depends_on_pool_settings_and_provider_type() {
+    fn agent_installation_method_depends_on_pool_settings_and_provider_type() {
         let plain = PoolSpec::default();
         let own = PoolSpec { user_data: "id=${NAVARCH_NODE_ID}".into(), ..PoolSpec::default() };
         let none = PoolSpec { agent_delivery: "none".into(), ..PoolSpec::default() };

@@ -77,7 +77,7 @@ fn claim(view: &PoolView, target: u32, cause: Cause) -> Decision {
 }
 
 #[test]
-fn custom_autoscaler_cannot_bypass_limits_cooldown_or_hold() {
+fn custom_autoscaler_cannot_bypass_pool_limits_cooldown_or_operator_scaling_pause() {
     type Case = (fn(&PoolView) -> Decision, ScalingHolds, u32, Cause);
     let cases: [Case; 12] = [
         (|view| claim(view, 90, Cause::Demand), FREE, 8, Cause::Demand),
@@ -116,7 +116,7 @@ fn custom_autoscaler_cannot_bypass_limits_cooldown_or_hold() {
 }
 
 #[test]
-fn custom_autoscaler_panic_keeps_the_target_and_is_reported() {
+fn custom_autoscaler_panic_is_reported_and_leaves_the_target_pool_size_unchanged() {
     let autoscalers = custom("x-breaks", |_| panic!("division by zero"));
     let decision = autoscalers.plan(&pool("a"), &view(), FREE);
     assert_eq!((decision.target, decision.cause), (4, Cause::NoData));

@@ -18,7 +18,7 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         let missing = missing.join("; ");
         return Decision::no_data(
             view,
-            &format!("none of {member_count} strategies has data [{missing}]"),
+            &format!("none of the {member_count} scaling strategies has data [{missing}]"),
         );
     }
     let targets = votes.iter().map(|vote| vote.target);
@@ -129,7 +129,7 @@ mod tests {
 
     /// The cause must be preserved, because only repairs bypass a cooldown.
     #[test]
-    fn composite_autoscaler_keeps_repair_as_the_cause_of_a_scale_up() {
+    fn composite_autoscaler_reports_unhealthy_node_replacement_as_the_cause_of_a_scale_up() {
         let composite = Composite { mode: "max".to_owned(), autoscalers: vec![reactive()] };
         let mut view = view(None, Some(50.0));
         view.limits.min = 3;

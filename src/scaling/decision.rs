@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn target_outside_limits_is_clamped() {
+    fn target_pool_size_is_clamped_to_the_pool_minimum_and_maximum() {
         for (target, min, max, expected, cause) in [
             (3, 2, 8, 3, Cause::Steady),
             (2, 2, 8, 2, Cause::Steady),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn decision_reason_includes_metrics_change_and_limit() {
+    fn autoscaler_decision_reason_includes_the_metric_the_size_change_and_any_pool_limit() {
         let demand = |wanted| Decision::demand(&view(4, 2, 8), wanted, "queue 70").reason;
         assert_eq!(demand(6), "queue 70: 4 to 6");
         assert_eq!(demand(4), "queue 70: stay at 4");

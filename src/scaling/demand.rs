@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn demand_strategy_sets_target_within_limits_and_keeps_target_without_data() {
+    fn demand_autoscaler_sets_pool_size_within_limits_and_keeps_the_size_without_data() {
         let view = PoolView { target: 4, limits: Limits { min: 1, max: 8 }, ..PoolView::default() };
         for (nodes, target, cause) in [
             (Some(6), 6, Cause::Demand),

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decision_inputs_round_trip() {
+    fn autoscaler_decision_inputs_survive_a_serialization_round_trip() {
         let view = PoolView {
             target: 1,
             size: 2,

@@ -89,7 +89,8 @@ impl fmt::Display for LaunchHold {
         match self {
             Self::Paused => out.write_str("an operator paused the pool"),
             Self::BreakerOpen => out.write_str(
-                "a breaker is open: until it closes, the pool is refilled only up to min_nodes",
+                "a circuit breaker is open because too many nodes failed or an operator opened \
+                 it: until the breaker closes, the pool is refilled only up to min_nodes",
             ),
             Self::AtMaxNodes => out.write_str(
                 "max_nodes is reached, counting instances whose termination is not confirmed yet",
@@ -132,10 +133,14 @@ impl fmt::Display for LaunchHold {
             }
             Self::NoZoneOffered { provider, instance_type, regions } => {
                 let regions = regions.join(", ");
-                write!(out, "{provider} has listed no zone with {instance_type} in {regions}")
+                write!(out, "{provider} lists no zone that offers {instance_type} in {regions}")
             }
             Self::ZonesOutsideRegions { provider, regions } => {
-                write!(out, "none of the pool's zones is in {} of {provider}", regions.join(", "))
+                write!(
+                    out,
+                    "none of the pool's zones is in the configured regions ({}) of {provider}",
+                    regions.join(", ")
+                )
             }
             Self::Unconfirmed { provider, error } => {
                 write!(out, "{provider} has not confirmed a launch request: {error}")

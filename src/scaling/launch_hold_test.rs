@@ -13,7 +13,7 @@ fn label(hold: &LaunchHold) -> &'static str {
 }
 
 #[test]
-fn cost_budget_launch_hold_is_labeled_budget_and_other_holds_share_one_label() {
+fn launches_blocked_by_cost_budget_are_labeled_budget_and_other_causes_share_one_label() {
     let name = || "a".to_owned();
     let spent = LaunchHold::CostBudgetSpent { pool: name(), dollars: 10.0 };
     assert_eq!(label(&spent), "budget");
@@ -49,7 +49,7 @@ fn cost_budget_launch_hold_is_labeled_budget_and_other_holds_share_one_label() {
 }
 
 #[test]
-fn launch_hold_label_for_several_locations_prefers_capacity_then_quota_errors() {
+fn label_for_launches_blocked_in_all_locations_prefers_capacity_then_quota_errors() {
     let mut holds = Vec::new();
     for (error, expected) in [
         ("refused: x", "unauthorized"),
@@ -62,7 +62,7 @@ fn launch_hold_label_for_several_locations_prefers_capacity_then_quota_errors() 
 }
 
 #[test]
-fn launch_hold_reasons_stored_by_earlier_releases_map_to_the_same_labels() {
+fn blocked_launch_reasons_stored_by_earlier_releases_keep_their_labels() {
     for line in include_str!("launch_hold_released.txt").lines() {
         let (expected, text) = line.split_once(' ').unwrap();
         assert_eq!(hold_label(text), expected, "{text}");

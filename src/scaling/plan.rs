@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn cooldown_allows_repair_scale_up_and_operator_hold_allows_only_clamping_to_limits() {
+    fn cooldown_allows_replacing_unhealthy_nodes_but_operator_pause_only_enforces_pool_limits() {
         let cases = [
             ("demand", view(4, 4, 90.0), [5, 4, 4]),
             ("steady", view(4, 4, 50.0), [4, 4, 4]),
@@ -140,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn pool_without_strategy_is_only_clamped_to_its_limits() {
+    fn pool_without_autoscaling_strategy_is_resized_only_to_stay_within_its_limits() {
         for (target, expected) in [(0, 2), (5, 5), (9, 8)] {
             assert_eq!(plan_target(&None, &view(target, 0, 99.0), FREE).target, expected);
         }
     }
 
     #[test]
-    fn blocked_scaling_reason_names_the_cooldown_or_hold_and_the_intended_change() {
+    fn blocked_scaling_reason_names_the_cooldown_or_operator_pause_and_the_intended_change() {
         let plan = plan_target(&Some(reactive()), &view(4, 4, 90.0), COOLING);
         assert_eq!(
             plan.reason,

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn predictive_target_follows_forecast_at_end_of_provisioning_delay() {
+    fn predictive_autoscaler_sizes_pool_for_the_load_forecast_for_when_new_nodes_are_ready() {
         for (samples, growth, expected, cause) in [
             // Utilization of 62% that rises by 4 points per minute for 5 minutes reaches 82%. At
             // the 70% target, the pool needs 10 * 82 / 70 = 11.7 nodes.

@@ -96,7 +96,7 @@ fn holds() -> impl Strategy<Value = ScalingHolds> {
 
 proptest! {
     #[test]
-    fn cooldown_blocks_only_load_driven_changes_in_its_direction(
+    fn scale_up_or_scale_down_cooldown_blocks_only_load_driven_scaling_in_that_direction(
         autoscaling in autoscaling(),
         view in view(),
         holds in holds(),
@@ -144,7 +144,7 @@ proptest! {
     }
 
     #[test]
-    fn target_is_always_within_the_effective_limits(
+    fn target_pool_size_always_stays_within_the_current_minimum_and_maximum(
         autoscaling in autoscaling(),
         view in view(),
         holds in holds(),

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn queue_strategy_applies_pool_limits_without_queue_depth_or_with_zero_jobs_per_node() {
+    fn queue_autoscaler_enforces_pool_limits_if_queue_depth_is_missing_or_jobs_per_node_is_0() {
         for (target, expected) in [(0, 2), (9, 8)] {
             assert_eq!(decide(&Queue { jobs_per_node: 10 }, &view(target, None)).target, expected);
             assert_eq!(

@@ -67,7 +67,8 @@ fn repair(view: &PoolView) -> Option<Decision> {
         limits: view.limits,
         cause: Cause::Repair,
         reason: format!(
-            "{healthy} healthy and {booting} starting are below the minimum {min}: {} to {target}",
+            "the pool has {healthy} healthy and {booting} starting nodes, fewer than the minimum \
+             {min}: {} to {target}",
             view.target
         ),
     })
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn autoscaler_adds_node_for_unhealthy_ones_only_if_none_is_booting_or_being_replaced() {
+    fn autoscaler_adds_a_node_for_unhealthy_nodes_only_if_no_node_is_booting_or_being_replaced() {
         for (healthy, booting, replacing, size, expected, cause) in [
             (1, 0, 0, 4, 5, Cause::Repair),
             (0, 0, 0, 4, 5, Cause::Repair),

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn fallback_strategy_target_is_clamped_to_the_limits_of_the_schedule_window() {
+    fn scheduled_autoscaler_clamps_its_fallback_pool_size_to_the_active_time_windows_limits() {
         let mut scheduled = schedule();
         scheduled.fallback = Some(Box::new(Autoscaling {
             strategy: Some(Strategy::Queue(Queue { jobs_per_node: 1 })),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_fleet::{
-    FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
+    Cause, FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
 };
 
 /// The sort key for scale-down: draining nodes first, then unhealthy, cordoned, least utilized, and
@@ -53,6 +53,7 @@ pub fn removal_order<'a>(
 
 fn condition(node: &Node) -> u8 {
     match node.administrative {
+        _ if node.operation().is_some_and(|operation| operation.cause == Cause::ScaleDown) => 0,
         SchedulingState::Draining(_) | SchedulingState::Terminated => 0,
         SchedulingState::Active | SchedulingState::Cordoned
             if node.health.latched || node.is_lost() =>

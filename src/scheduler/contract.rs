@@ -109,6 +109,9 @@ pub struct SchedulerNode {
     pub cordoned_by_us: Option<String>,
     /// Another party's reason for cordoning the node, or `None` if no other party has.
     pub cordoned_by_others: Option<String>,
+    /// Whether the scheduler set `cordoned_by_others` by itself, because it found a problem. If
+    /// false, an administrator or another controller did.
+    pub is_cordoned_automatically: bool,
     /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,
 }

@@ -30,7 +30,8 @@ pub(super) fn booter(
     match SimulatedAgents::start(options, Arc::default(), clock, spawner, stop.clone()) {
         Ok(agents) => Arc::new(agents),
         Err(error) => {
-            tracing::error!(%error, "the fake provider's machines run without agents");
+            tracing::error!(%error, "failed to start the simulated agents, so the fake provider's machines will run \
+                 without agents");
             Arc::new(NoAgents)
         }
     }

@@ -69,7 +69,7 @@ fn prepare(config: &BackupConfig, replica: &str, host: &Host, outcomes: &Outcome
     let prepare = move || {
         let _turn = turn;
         if let Err(error) = directory.prepare(&replica) {
-            tracing::warn!(%error, "this replica would not be able to save backups");
+            tracing::warn!(%error, "cannot prepare the backup directory, so this replica cannot save backups");
         }
         if let Some(program) = program
             && find_program(&program).is_none()

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn issuer_is_matched_against_every_ca_in_the_bundle() {
+    fn certificate_issuer_is_compared_with_every_ca_in_the_bundle() {
         let [old, new] = ["old", "new"].map(|name| {
             let mut params = CertificateParams::default();
             params.distinguished_name.push(DnType::CommonName, name);

@@ -43,7 +43,10 @@ impl Scene {
             Step::CapacityOutage(outage) => self.set_capacity_outage(outage, true),
             Step::CapacityOutageEnds(outage) => self.set_capacity_outage(outage, false),
             Step::CloudFault { provider, fault } => {
-                let cloud = self.clouds.get(provider).ok_or("there is no such provider")?;
+                let cloud = self
+                    .clouds
+                    .get(provider)
+                    .ok_or("the timeline step names a provider that is not in the scenario")?;
                 cloud.set_fault(*fault);
                 Ok(String::new())
             }
@@ -139,7 +142,10 @@ impl Scene {
 
     fn set_capacity_outage(&self, outage: &CapacityOutage, dry: bool) -> Result<String, String> {
         let CapacityOutage { provider, instance_type } = outage;
-        let cloud = self.clouds.get(provider).ok_or("there is no such provider")?;
+        let cloud = self
+            .clouds
+            .get(provider)
+            .ok_or("the timeline step names a provider that is not in the scenario")?;
         cloud.set_capacity_outage(instance_type.as_deref(), dry);
         Ok(String::new())
     }

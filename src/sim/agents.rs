@@ -160,15 +160,22 @@ impl Agents {
         }
     }
 
-    /// Marks an agent as registered. Its first health report is delayed by a random part of the
-    /// interval to spread out the reports.
+    /// Makes an agent send a health report now, as a real one does after a repair.
+    pub(super) fn report_now(&self, id: &str, now_ms: u64) {
+        if let Some(agent) = self.lock().get_mut(id) {
+            agent.next_report_ms = now_ms;
+        }
+    }
+
+    /// Marks an agent as registered. On a new machine, its first health report is delayed by a
+    /// random part of the interval to spread out the reports.
     pub(super) fn registered(&self, id: &str, settings: &Settings, now_ms: u64) {
         let interval = usize::try_from(settings.health_check_interval_ms).unwrap_or(usize::MAX);
         let offset = self.rng.below(interval) as u64;
         if let Some(agent) = self.lock().get_mut(id) {
             agent.registered = true;
             agent.next_heartbeat_ms = now_ms;
-            agent.next_report_ms = now_ms + offset;
+            agent.next_report_ms = if agent.boots > Some(1) { now_ms } else { now_ms + offset };
         }
     }
 

@@ -142,7 +142,10 @@ impl Condition {
 
 fn pool(state: Option<&PoolSnapshot>, wanted: [(&str, Option<Range>); 3]) -> Finding {
     let Some(state) = state else {
-        return Finding { holds: false, evidence: "there is no such pool".to_owned() };
+        return Finding {
+            holds: false,
+            evidence: "the pool named in the assertion does not exist".to_owned(),
+        };
     };
     let seen = [state.target, state.size, state.healthy];
     let checked = wanted.iter().zip(seen);
@@ -178,10 +181,20 @@ impl fmt::Display for When {
         match *self {
             Self::At(at) => write!(formatter, "at {}", format_millis(at)),
             Self::Within(from, until) => {
-                write!(formatter, "once in {} to {}", format_millis(from), format_millis(until))
+                write!(
+                    formatter,
+                    "at least once from {} to {}",
+                    format_millis(from),
+                    format_millis(until)
+                )
             }
             Self::Throughout(from, until) => {
-                write!(formatter, "all of {} to {}", format_millis(from), format_millis(until))
+                write!(
+                    formatter,
+                    "continuously from {} to {}",
+                    format_millis(from),
+                    format_millis(until)
+                )
             }
         }
     }

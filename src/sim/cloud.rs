@@ -91,7 +91,9 @@ impl Cloud {
 impl Provider for Cloud {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
         if self.hardware.as_ref().is_some_and(|hardware| !hardware.lock().has_free_host()) {
-            return Err(ProviderError::Capacity("the reservation has no free host".to_owned()));
+            return Err(ProviderError::Capacity(
+                "the capacity reservation has no free host".to_owned(),
+            ));
         }
         let machine = self.inner.order(order, session).await?;
         if let Some(hardware) = &self.hardware {

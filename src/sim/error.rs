@@ -32,28 +32,28 @@ pub enum SimError {
     )]
     Ended,
     /// The group has machines that are not simulated.
-    #[error("the group already has a fleet, so nothing was changed: {found}")]
+    #[error("the replica group already manages a fleet, so the scenario was not run: {found}")]
     HasFleet {
         /// Description of the group's existing resources.
         found: String,
     },
     /// The group already has a configuration, but no real machines.
-    #[error("the group is already configured, so nothing was changed: {found}")]
+    #[error("the replica group is already configured, so nothing was changed: {found}")]
     HasConfiguration {
         /// Description of the group's existing resources.
         found: String,
     },
     /// The group has simulated machines in pools that the scenario does not have.
     #[error(
-        "the group still has machines from another scenario, so nothing was changed: {found}; \
-         run that scenario once with --live --force"
+        "the replica group still has machines from another scenario, so nothing was changed: \
+         {found}; run that scenario once with --live --force"
     )]
     LeftOfAnother {
         /// Description of the pools with leftover machines.
         found: String,
     },
     /// The client settings for the group are invalid.
-    #[error("cannot create a client for the group: {0}")]
+    #[error("cannot create a client for the replica group: {0}")]
     Client(#[from] ClientError),
     /// A call to the group was rejected or got no response.
     #[error("cannot {what}: {source}")]
@@ -81,7 +81,7 @@ pub enum SimError {
         waited: Duration,
     },
     /// The user interrupted the run.
-    #[error("stopped before the end of the scenario")]
+    #[error("the simulation was interrupted before the end of the scenario")]
     Stopped,
     /// A report could not be written.
     #[error("cannot write {}: {source}", path.display())]

@@ -241,6 +241,7 @@ impl Scene {
                 .is_none_or(|action| self.agents.repair(command.node_id.as_str(), action));
             let (answer, actor) = acknowledgement(command, helps);
             self.propose_as(answer, actor).await?;
+            self.agents.report_now(command.node_id.as_str(), self.start_ms + self.now_ms);
         }
         Ok(())
     }
@@ -282,8 +283,9 @@ impl Scene {
         // Simulated agents never retry a report, so the time is a unique request ID.
         let request_id = now_ms.to_string();
         let now = LogTime::from_ms(now_ms);
-        let verdict = self.judge.evaluate(&fleet, &report, now, &request_id).await?;
-        let verdict = verdict.proposal(&fleet, node, String::new());
+        let evaluated = self.judge.evaluate_with_proposal(&fleet, node, &report, now, &request_id);
+        let (_, mut verdict) = evaluated.await?;
+        verdict.request_id.clear();
         let actor = format!("agent:{}", report.node_id);
         if let Err(error) = self.propose_as(Kind::RecordVerdict(verdict), actor).await {
             tracing::debug!(node = report.node_id, %error, "a health report was rejected");

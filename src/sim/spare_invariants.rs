@@ -5,9 +5,9 @@ use navarch_proto::api::FleetEvent;
 
 use super::verdicts::Verdict;
 
-const EARLY: &str = "no spare takes jobs before it is needed";
-const ABOVE: &str = "no pool with spares grows above its maximum";
-const TWICE: &str = "no spare is activated twice";
+const EARLY: &str = "no spare node accepts jobs before its pool needs it";
+const ABOVE: &str = "no pool with spare nodes grows above its maximum";
+const TWICE: &str = "no spare node is activated twice";
 
 /// Checks the invariants for spares in every run. It derives its counts from the event log, so that
 /// it does not share a bug with the state machine.
@@ -58,7 +58,9 @@ impl SpareInvariants {
         } else if event.kind == EventKind::SpareActivated.as_str() {
             self.activated += 1;
             if !self.spares.remove(id) {
-                self.violations.entry(TWICE).or_insert_with(|| format!("{id} was activated again"));
+                self.violations
+                    .entry(TWICE)
+                    .or_insert_with(|| format!("spare node {id} was activated a second time"));
             }
             let Some(pool) =
                 fleet.node(id).and_then(|node| fleet.pool(node.pool.as_ref()?.as_str()))

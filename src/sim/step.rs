@@ -143,7 +143,7 @@ impl fmt::Display for Step {
                 write!(formatter, "load {pool} to {to} % over {}", format_millis(*over_ms))
             }
             Self::Queue(Queue { pool, depth, pending, .. }) => {
-                write!(formatter, "report of {pool}:")?;
+                write!(formatter, "report metrics of {pool}:")?;
                 let metrics = [("jobs", depth), ("waiting jobs", pending)];
                 let reported =
                     metrics.iter().filter_map(|(what, count)| count.map(|one| (what, one)));
@@ -155,13 +155,13 @@ impl fmt::Display for Step {
             Self::Revive(choice) => write!(formatter, "revive {choice}"),
             Self::CapacityOutage(outage) => write!(formatter, "capacity outage at {outage}"),
             Self::CapacityOutageEnds(outage) => {
-                write!(formatter, "capacity outage ends at {outage}")
+                write!(formatter, "the cloud's capacity outage ends at {outage}")
             }
             Self::CloudFault { provider, fault: Some(fault) } => {
-                write!(formatter, "fault of {provider}: {}", fault.name())
+                write!(formatter, "inject a fault into provider {provider}: {}", fault.name())
             }
             Self::CloudFault { provider, fault: None } => {
-                write!(formatter, "the fault of {provider} ends")
+                write!(formatter, "clear the fault of provider {provider}")
             }
             Self::Cordon(choice) => write!(formatter, "cordon {choice}"),
             Self::Drain(choice, _) => write!(formatter, "drain {choice}"),

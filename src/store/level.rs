@@ -31,11 +31,12 @@ impl NextLevel {
         let held_back = self.builds.iter().filter_map(|replica| match &replica.build {
             Ok(build) if build.highest_level >= next => None,
             Ok(build) => Some(format!(
-                "replica {} runs {build}, which supports no level above {}; upgrade it",
+                "replica {} runs {build}, which supports no feature level above {}; upgrade that \
+                 replica",
                 replica.name, build.highest_level
             )),
             Err(_) => Some(format!(
-                "replica {} does not answer; start it, or remove it from the group",
+                "replica {} does not respond; start it, or remove it from the replica group",
                 replica.name
             )),
         });
@@ -61,14 +62,14 @@ impl NextLevel {
             obstacles.join("; ")
         } else if self.hold.held {
             format!(
-                "an operator has put the level on hold ({}); run `navarch replica level \
+                "an operator has put the feature level on hold ({}); run `navarch replica level \
                  --release` to remove the hold",
                 self.hold.reason
             )
         } else {
-            "every replica supports the next level; run `navarch replica level --raise` to raise \
-             it"
-            .to_owned()
+            "every replica supports the next feature level; run `navarch replica level --raise` \
+             to raise it"
+                .to_owned()
         };
         format!(
             "this operation requires feature level {needed}, but the group is at level {}: {why}",

@@ -24,6 +24,8 @@ pub mod backup;
 mod consensus;
 mod deprecated;
 mod error;
+#[doc(hidden)]
+pub mod held_orphans;
 pub mod leader;
 mod leadership_state;
 mod level;

@@ -14,6 +14,8 @@ use navarch_proto::{
     fleet::Settings,
 };
 
+use crate::held_orphans::HeldOrphans;
+
 /// Maximum number of nodes per digest entry, which amounts to about 200 KiB.
 const DIGEST_CHUNK: usize = 20_000;
 /// Maximum number of unregistered or duplicate node IDs to track.
@@ -31,6 +33,7 @@ pub const UTILIZATION_UNKNOWN: u8 = u8::MAX;
 #[derive(Debug, Default)]
 pub struct Liveness {
     inner: Mutex<Memory>,
+    held_orphans: HeldOrphans,
 }
 
 #[derive(Debug, Default)]
@@ -97,6 +100,13 @@ impl Liveness {
             std::mem::take(&mut memory.heartbeats)
         };
         drop(old);
+        self.held_orphans.retain(|_| false);
+    }
+
+    /// Returns the orphaned machines that wait for an operator in this session.
+    #[doc(hidden)]
+    pub fn held_orphans(&self) -> &HeldOrphans {
+        &self.held_orphans
     }
 
     /// Records a heartbeat and the interval assigned to the node in the response.

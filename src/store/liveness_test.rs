@@ -23,7 +23,7 @@ fn heartbeat_timeout_scales_with_assigned_interval() {
 }
 
 #[test]
-fn each_heartbeat_appears_in_exactly_one_digest() {
+fn each_heartbeat_is_included_in_exactly_one_replicated_heartbeat_batch() {
     let liveness = Liveness::default();
     liveness.open_session(1_000);
     let metrics = NodeMetrics {
@@ -43,7 +43,7 @@ fn each_heartbeat_appears_in_exactly_one_digest() {
 }
 
 #[test]
-fn heartbeats_of_failed_digest_are_included_in_next_digest() {
+fn heartbeats_from_a_batch_that_failed_to_replicate_are_included_in_the_next_batch() {
     let liveness = Liveness::default();
     liveness.record_heartbeat(NodeNumber(1), 1_000, None, 10_000);
     liveness.record_heartbeat(NodeNumber(2), 1_000, None, 10_000);
@@ -57,7 +57,7 @@ fn heartbeats_of_failed_digest_are_included_in_next_digest() {
 }
 
 #[test]
-fn unregistered_agents_are_tracked_until_the_next_leader_session() {
+fn leader_remembers_unregistered_agents_until_a_new_leadership_period_begins() {
     let liveness = Liveness::default();
     for id in ["n-2", "n-1", "n-2"] {
         liveness.record_unregistered(id);
@@ -78,7 +78,7 @@ fn heartbeats_of_removed_nodes_are_dropped() {
 }
 
 #[test]
-fn new_leader_session_discards_in_memory_heartbeats() {
+fn in_memory_heartbeats_are_discarded_when_a_new_leadership_period_begins() {
     let liveness = Liveness::default();
     liveness.record_heartbeat(NodeNumber(1), 1_000, None, 10_000);
     liveness.open_session(5_000);

@@ -63,7 +63,7 @@ impl Fixture {
 }
 
 #[test]
-fn local_group_accepts_proposals_only_from_leader() {
+fn in_memory_raft_group_accepts_proposals_only_from_the_leader() {
     let fixture = Fixture::new();
     assert_eq!(fixture.propose(ONE, "a"), Some(Err(ProposeError::NotLeader { leader: None })));
     fixture.group.elect(Some(TWO));
@@ -125,7 +125,7 @@ fn leadership_transfer_requires_a_connected_voter() {
 }
 
 #[test]
-fn local_group_stops_after_entry_fails_to_apply() {
+fn in_memory_raft_group_stops_after_a_log_entry_fails_to_apply() {
     let fixture = Fixture::new();
     fixture.group.elect(Some(ONE));
     for text in ["bad", "good"] {

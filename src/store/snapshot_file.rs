@@ -17,7 +17,7 @@ pub enum SnapshotFileError {
     #[error(transparent)]
     State(#[from] SnapshotError),
     /// The state machine rejected the entry that starts adopt mode.
-    #[error("the state of the snapshot cannot be restored: {0}")]
+    #[error("the fleet state in the snapshot cannot be restored: {0}")]
     Refused(String),
 }
 
@@ -75,9 +75,9 @@ impl RestoredFleet {
             Outcome { result: Some(outcome::Result::Rejection(rejection)) } => {
                 Err(SnapshotFileError::Refused(rejection.message))
             }
-            Outcome { result: None } => {
-                Err(SnapshotFileError::Refused("the restore returned no result".to_owned()))
-            }
+            Outcome { result: None } => Err(SnapshotFileError::Refused(
+                "restoring the snapshot returned no result".to_owned(),
+            )),
         }
     }
 

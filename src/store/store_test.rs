@@ -11,7 +11,7 @@ fn open_session() -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn propose_errors_distinguish_rejected_unknown_and_not_proposed() {
+async fn proposal_errors_distinguish_rejected_from_unknown_outcome_from_never_submitted() {
     let fixture = TestGroup::new();
     let (store, session) = fixture.leading(1);
     let author = Author::caller("operator");
@@ -41,7 +41,7 @@ async fn committed_proposal_is_immediately_visible_to_reads() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_rejects_proposals_from_an_older_leader_session() {
+async fn new_leader_rejects_proposals_from_an_earlier_leadership_period() {
     let fixture = TestGroup::new();
     let (_, old) = fixture.leading(1);
     let (store, new) = fixture.leading(2);

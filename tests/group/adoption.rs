@@ -164,7 +164,7 @@ pools:
 }
 
 #[tokio::test]
-async fn rejected_adoption_creates_no_record_and_sets_no_tags() {
+async fn rejected_import_of_an_existing_instance_creates_no_record_and_sets_no_tags() {
     let turn = Turn::take().await;
     let rig = Rig::start(&turn).await;
     let foreign = Pairs::from([(CLUSTER.to_owned(), "other".to_owned())]);
@@ -194,12 +194,12 @@ async fn rejected_adoption_creates_no_record_and_sets_no_tags() {
 }
 
 #[tokio::test]
-async fn interrupted_adoption_leaves_no_orphan_and_completes_on_retry() {
+async fn interrupted_import_of_an_existing_instance_leaks_nothing_and_completes_on_retry() {
     let turn = Turn::take().await;
     let rig = Rig::start(&turn).await;
     let (client, request) = (rig.group.client_of(0), ["cloud", "own", "a"]);
     rig.account().denied_tag = "navarch.provider";
-    rig.adopt(request, 1, "the machine was not adopted").await;
+    rig.adopt(request, 1, "the machine was not added to the pool").await;
     assert!(running(&client, "a").await.is_empty() && rig.account().tags.is_empty());
 
     rig.account().denied_tag = CLUSTER;

@@ -59,7 +59,7 @@ async fn rolling_restart_transfers_leadership_without_failed_calls() {
 }
 
 #[tokio::test]
-async fn availability_run_measures_each_phase_of_a_failover() {
+async fn availability_benchmark_measures_each_phase_of_a_leader_failover() {
     let turn = Turn::take().await;
     let records = tempfile::tempdir().unwrap();
     let options = measured(MeasuredFault::Kill, Loads::Loaded, records.path());

@@ -23,7 +23,7 @@ use crate::group::{
 const ODD: &str = "okapi";
 
 #[tokio::test]
-async fn credentials_of_another_group_are_rejected_with_a_reason() {
+async fn credentials_from_another_cluster_are_rejected_with_a_reason() {
     let turn = Turn::take().await;
     let home = start_with_tokens(&turn).await;
     let running = agent(&home, "node-a", AGENTS);

@@ -1,4 +1,7 @@
-use navarch::client::{CallOptions, rpc::ListInstances};
+use navarch::client::{
+    CallOptions, Client,
+    rpc::{ListInstances, ReportHealth},
+};
 use navarch_chaos::{
     proc::{FleetFile, Group, GroupOptions},
     until,
@@ -7,7 +10,7 @@ use navarch_proto::api;
 
 use crate::group::{
     LIMIT, Turn, group,
-    workloads::{cli_output, navarch, report},
+    workloads::{cli_output, navarch},
 };
 
 const POOL: &str = "
@@ -28,6 +31,20 @@ async fn quarantined(addresses: &str) -> Vec<String> {
     let output = navarch(addresses, "gpu list -o name").await;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     text.lines().map(str::to_owned).collect()
+}
+
+/// Reports a fault that names no GPU. Unlike a failed check, it is not cleared by the next report
+/// of the machine's own agent.
+async fn report_fatal_xid(client: &Client, node_id: &str) {
+    let events = vec![api::HealthEvent {
+        event_type: api::HealthEventType::Xid.into(),
+        gpu_index: -1,
+        metrics: [("xid_code".to_owned(), "79".to_owned())].into(),
+        ..Default::default()
+    }];
+    let request =
+        api::ReportHealthRequest { node_id: node_id.to_owned(), events, ..Default::default() };
+    client.call::<ReportHealth>(request, &CallOptions::default()).await.unwrap();
 }
 
 #[tokio::test]
@@ -51,7 +68,7 @@ async fn gpu_release_from_quarantine_survives_leader_failover() {
     .unwrap();
     assert!(cli_output(&addresses, "gpu list").await.contains("no quarantined GPUs"));
 
-    report(&client, &bad.node_id, api::HealthStatus::Unhealthy).await;
+    report_fatal_xid(&client, &bad.node_id).await;
     until(host, "the machine's GPUs to be quarantined", LIMIT, || async {
         let gpus = quarantined(&addresses).await;
         if gpus.len() == 8 { Ok(()) } else { Err(format!("{gpus:?}")) }

@@ -110,7 +110,7 @@ async fn health_event_history_survives_leader_failover() {
 }
 
 #[tokio::test]
-async fn policy_applies_immediately_on_all_replicas_and_invalid_one_is_rejected() {
+async fn valid_health_policy_applies_immediately_on_all_replicas_and_invalid_policy_is_rejected() {
     let turn = Turn::take().await;
     let group = Group::start(&turn.host, group()).await.unwrap();
     let client = group.client().unwrap();

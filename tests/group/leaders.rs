@@ -6,7 +6,7 @@ use crate::group::{Turn, group_with_default_timings};
 
 /// `navarch-chaos leaders` is the longer version of this test.
 #[tokio::test]
-async fn leader_freezes_and_kills_never_mark_heartbeating_nodes_lost() {
+async fn freezing_or_killing_the_leader_never_marks_nodes_that_send_heartbeats_as_lost() {
     let turn = Turn::take().await;
     let options = runs::LeadersOptions {
         nodes: 100,

@@ -142,7 +142,7 @@ fn assert_launched_once(folder: &Path) -> usize {
 }
 
 #[tokio::test]
-async fn live_scenario_passes_across_leader_kill_and_cleans_up() {
+async fn real_time_simulation_passes_despite_a_leader_kill_and_cleans_up_afterward() {
     let turn = Turn::take().await;
     // The group's configuration sets only an interval, so the live scenario run treats the group as
     // unconfigured.
@@ -186,7 +186,7 @@ async fn live_scenario_passes_across_leader_kill_and_cleans_up() {
 }
 
 #[tokio::test]
-async fn live_scenario_refuses_group_with_real_machines_and_changes_nothing() {
+async fn real_time_simulation_refuses_a_cluster_with_real_machines_and_changes_nothing() {
     let turn = Turn::take().await;
     let fleet = FleetFile {
         server: ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned).into(),
@@ -213,7 +213,7 @@ async fn live_scenario_refuses_group_with_real_machines_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn live_scenario_without_server_starts_and_stops_a_temporary_group() {
+async fn real_time_simulation_starts_and_stops_temporary_replicas_if_no_server_is_given() {
     let _turn = Turn::take().await;
     let folder = tempfile::tempdir().unwrap();
     let (file, data) = (folder.path().join("tiny.yaml"), folder.path().join("data"));

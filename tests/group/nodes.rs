@@ -268,7 +268,7 @@ async fn with_another_secret(
 
 /// Secrets that were created or rotated after the backup are unknown to the restored group.
 #[tokio::test]
-async fn nodes_with_newer_secrets_rejoin_a_restored_group_automatically() {
+async fn nodes_whose_secrets_are_newer_than_the_backup_rejoin_automatically_after_a_restore() {
     let turn = Turn::take().await;
     let mut group = start_with_tokens(&turn).await;
     let operator = client(&turn, &group, OPERATORS);

@@ -75,7 +75,7 @@ async fn pool_scales_with_reported_queue_depth_across_failover() {
         host,
         &client,
         0,
-        "no recent queue depth data (pushed: no value was pushed, or the last one has expired)",
+        "no recent queue depth data (pushed: no value was pushed for this metric, or the last pushed value has expired)",
     )
     .await;
 

@@ -57,7 +57,7 @@ async fn stopped_former_leader_is_shown_as_unreachable_by_every_running_replica(
     all_views_show(host, &group, &running, &line).await;
     let address = group.address(running[0]);
     assert!(!get(address, "/ui/").await.contains("No problems"));
-    assert!(!get(address, "/ui/replicas").await.contains("The group is healthy"));
+    assert!(!get(address, "/ui/replicas").await.contains("The replica group is healthy"));
     let reported = until(host, "the JSON and the metrics", LIMIT, || async {
         let leader = group.leader(LIMIT).await.map_err(|error| error.to_string())?;
         let address = group.address(leader);
@@ -91,7 +91,7 @@ async fn stopped_former_leader_is_shown_as_unreachable_by_every_running_replica(
 }
 
 #[tokio::test]
-async fn redundancy_counts_frozen_and_stopped_voters_but_ignores_learners() {
+async fn failure_tolerance_drops_for_frozen_or_stopped_voters_but_not_for_learners() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, GroupOptions { replicas: 5, ..group() }).await.unwrap();
@@ -122,7 +122,7 @@ async fn redundancy_counts_frozen_and_stopped_voters_but_ignores_learners() {
 }
 
 #[tokio::test]
-async fn follower_without_a_leader_reports_unknown_redundancy() {
+async fn follower_without_a_leader_reports_failure_tolerance_as_unknown() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, group()).await.unwrap();

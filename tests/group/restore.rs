@@ -228,7 +228,7 @@ async fn wait_for_paused_controllers(host: &Host, client: &Client, at: prost_typ
 }
 
 #[tokio::test]
-async fn restored_fleet_adopts_machines_launched_after_the_snapshot() {
+async fn cluster_restored_from_a_snapshot_imports_machines_launched_after_the_snapshot() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let cloud = Some(vec!["--boot-delay".to_owned(), "200ms".to_owned()]);

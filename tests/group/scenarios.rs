@@ -64,7 +64,7 @@ async fn acknowledged_writes_survive_power_loss_on_all_replicas() {
 
 /// This is the negative control that shows that the power loss test can fail.
 #[tokio::test]
-async fn power_loss_run_detects_disks_that_ignore_fsync() {
+async fn power_loss_test_detects_disks_that_ignore_fsync() {
     let turn = Turn::take().await;
     let report =
         match runs::power_loss(&turn.host, group_with_default_timings(), power_loss(2, true))

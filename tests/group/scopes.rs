@@ -153,7 +153,34 @@ async fn pool_scoped_token_cannot_distinguish_other_pools_from_missing_ones() {
 }
 
 #[tokio::test]
-async fn revoking_a_token_ends_its_watch_and_metrics_can_require_a_token() {
+async fn pool_scoped_token_sees_and_changes_only_the_operations_of_its_pool() {
+    let turn = Turn::take().await;
+    let (group, folder) = fleet(&turn).await;
+    let (server, file) = (group.address(0), folder.path().join("bo"));
+    let made = format!("token create bo --role operator --pool lab --out {}", file.display());
+    assert!(cli_output(server, &made).await.starts_with("0 "));
+    for (pool, id) in [(ODD, "op-1"), ("lab", "op-2")] {
+        let repaired = cli_output(server, &format!("node repair --pool {pool} --replace")).await;
+        assert!(repaired.starts_with("0 ") && repaired.contains(id), "{repaired}");
+    }
+    let listed = cli_output_as(&file, server, "operation list --all -o name");
+    assert!(listed.contains("op-2") && !listed.contains("op-1"), "{listed}");
+    let (http, token) = (client(), secret(&file));
+    for method in ["GetOperation", "CancelOperation", "RetryOperation"] {
+        let path = format!("/navarch.OperatorService/{method}");
+        let mut responses = Vec::new();
+        for id in ["op-1", "op-99", "op-2"] {
+            let body = format!("{{\"operationId\": \"{id}\"}}");
+            let (code, response) = connect_call(&http, server, &token, &path, &body).await;
+            responses.push((code, response.replace(id, "X")));
+        }
+        assert_eq!((responses[0].0, &responses[0]), (404, &responses[1]), "{method}");
+        assert_ne!(responses[2].0, 404, "{method}: {}", responses[2].1);
+    }
+}
+
+#[tokio::test]
+async fn revoking_a_token_closes_its_event_stream_and_metrics_endpoint_can_require_a_token() {
     let turn = Turn::take().await;
     let mut options = group();
     options.fleet.server.extend(["metrics: token", "require_token: true"].map(str::to_owned));
@@ -201,7 +228,7 @@ async fn revoking_a_token_ends_its_watch_and_metrics_can_require_a_token() {
 
 /// The `Host` check protects against DNS rebinding.
 #[tokio::test]
-async fn unauthenticated_browser_call_with_unknown_host_is_forbidden() {
+async fn unauthenticated_browser_request_with_an_unknown_host_header_is_forbidden() {
     let turn = Turn::take().await;
     let group = Group::start(&turn.host, group()).await.unwrap();
     let address = group.address(0);

@@ -235,7 +235,7 @@ async fn ssh_setup_failures_are_explained_without_leaking_the_key() {
             "late",
             "set-up command 1 of 1 (echo) ran longer than 1 s (command_timeout) and was killed: begun",
         ),
-        ("refused", "no SSH session within 2 s (ssh_timeout): "),
+        ("refused", "could not connect to the machine over SSH within 2 s (ssh_timeout): "),
         ("refused", "refuses the key "),
         ("keyless", "none does not exist; every replica needs a copy of the key"),
         ("open", "open has mode 0644, and ssh refuses a key that others may read; `chmod 600 "),

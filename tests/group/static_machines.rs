@@ -96,7 +96,7 @@ async fn scale(turn: &Turn, group: &Group, count: usize) {
 }
 
 #[tokio::test]
-async fn static_hosts_are_claimed_then_wiped_and_released_across_failover() {
+async fn static_hosts_are_allocated_to_a_pool_then_wiped_and_released_despite_leader_failover() {
     if !Path::new(SSHD).exists() {
         return skip("no sshd; run tests/peers/install.sh");
     }

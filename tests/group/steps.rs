@@ -20,3 +20,13 @@ async fn leader_crash_mid_operation_neither_leaks_nor_duplicates_machines() {
     assert!(struck >= 5, "{:?}", report.points);
     assert!(report.launched > 5 && report.ended > 0, "{report:?}");
 }
+
+/// `navarch-chaos steps` runs every kind of operation.
+#[tokio::test]
+async fn gpu_reset_runs_each_step_once_when_the_leader_crashes_around_every_step() {
+    let turn = Turn::take().await;
+    let group = group_with_default_timings();
+    let report = runs::operation_steps(&turn.host, &group, &["fault-reset-gpu"]).await.unwrap();
+    assert_eq!(report.violations(), [""; 0]);
+    assert!(report.operations[0].crashes.len() >= 6, "{report:?}");
+}

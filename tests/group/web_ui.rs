@@ -74,7 +74,7 @@ async fn web_ui_form_without_an_action_changes_nothing() {
     }
     // Pressing Enter in a form activates its first button.
     let forms: Vec<_> = page.split("<form class=\"stack\"").skip(1).collect();
-    assert_eq!(forms.len(), 2, "{page}");
+    assert_eq!(forms.len(), 1, "a standalone node cannot be replaced: {page}");
     for form in forms {
         let default = form.split("<button").nth(1).unwrap().split('>').next().unwrap();
         assert!(default.contains(r#"formmethod="dialog""#), "{default}");
@@ -124,7 +124,7 @@ async fn web_ui_uncordon_of_degraded_node_requires_confirmation_and_keeps_health
 }
 
 #[tokio::test]
-async fn cli_uncordon_names_the_fault_of_a_draining_node_without_a_prompt() {
+async fn cli_uncordon_of_a_draining_node_prints_the_cleared_gpu_fault_and_does_not_prompt() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     for command in ["uncordon n", "uncordon n -o name"] {
@@ -132,7 +132,7 @@ async fn cli_uncordon_names_the_fault_of_a_draining_node_without_a_prompt() {
         assert_eq!(post(&follower, "do=drain").await.0, 200);
         report(&client, "n", api::HealthStatus::Healthy).await;
         let (code, text) = run(&follower, command);
-        assert!(code == 0 && text.contains("verdict is cleared: XID 79, rule fatal-xid"), "{text}");
+        assert!(code == 0 && text.contains("status is cleared: XID 79, rule fatal-xid"), "{text}");
         assert_eq!(status(&client).await, api::NodeStatus::Active);
     }
 }

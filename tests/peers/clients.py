@@ -88,9 +88,16 @@ class BufCurl:
         raise Refused(error["code"], error.get("message", ""))
 
     def watch(self, address):
-        """Returns the events that arrive within two seconds."""
+        """Returns the output up to the first event's index. The stream itself never ends."""
         request = self.command(address, "navarch.OperatorService/WatchEvents", {"since": "0"})
-        return run([*request, "--timeout", "2s"]).stdout
+        seen = ""
+        with subprocess.Popen([*request, "--timeout", f"{TIMEOUT_S}s"], stdout=subprocess.PIPE, text=True) as process:
+            for line in process.stdout:
+                seen += line
+                if '"index"' in line:
+                    break
+            process.kill()
+        return seen
 
 
 class Grpcio:

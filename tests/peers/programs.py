@@ -45,10 +45,14 @@ class Programs:
         return f"http://127.0.0.1:{port}"
 
     def end(self) -> None:
-        for process in self.started:
+        """Stops the newest process first: kube-apiserver, for one, does not exit once its etcd is gone."""
+        for process in reversed(self.started):
             process.terminate()
-        for process in self.started:
-            process.wait(timeout=30)
+            try:
+                process.wait(timeout=10)
+            except subprocess.TimeoutExpired:
+                process.kill()
+                process.wait()
 
 
 def is_open(port: int) -> bool:

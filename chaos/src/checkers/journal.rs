@@ -14,7 +14,7 @@ pub fn check_contiguous(journals: &BTreeMap<String, Vec<FleetEvent>>) -> Finding
         findings.checked(indices.len());
         findings.merge(check_consecutive(replica, &indices));
     }
-    findings.add_statistic(format!("event logs of {} replicas", journals.len()));
+    findings.add_statistic(format!("compared the event logs of {} replicas", journals.len()));
     findings
 }
 
@@ -30,7 +30,11 @@ pub fn check_equal(journals: &BTreeMap<String, Vec<FleetEvent>>) -> Findings {
             };
             findings.checked(1);
             findings.expect(*known == event, || {
-                format!("event {} is {known:?} on {first} and {event:?} on {replica}", event.index)
+                format!(
+                    "event {} differs between replicas: it is {known:?} on {first} and \
+                     {event:?} on {replica}",
+                    event.index
+                )
             });
         }
     }
@@ -57,7 +61,10 @@ fn check_consecutive(who: &str, indices: &[u64]) -> Findings {
     let mut findings = Findings::default();
     for pair in indices.windows(2) {
         findings.expect(pair[1] == pair[0] + 1, || {
-            format!("{who} has event {} directly after event {}", pair[1], pair[0])
+            format!(
+                "gap in the event log: {who} has event {} directly after event {}",
+                pair[1], pair[0]
+            )
         });
     }
     findings

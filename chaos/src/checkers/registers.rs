@@ -31,7 +31,8 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
             let bounds = (stretch.first(), stretch.last());
             let description = match bounds {
                 (Some(first), Some(last)) => format!(
-                    "{key}: the {} calls starting at events {} to {}",
+                    "the history of register {key} ({} calls, starting at history events {} \
+                     to {})",
                     stretch.len(),
                     first.call_time,
                     last.call_time
@@ -41,7 +42,7 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
             match check_operations_timeout(&stretch, limit) {
                 CheckResult::Ok => {}
                 CheckResult::Illegal => {
-                    findings.violated(format!("{description} are not linearizable"))
+                    findings.violated(format!("{description} is not linearizable"))
                 }
                 CheckResult::Unknown => {
                     findings
@@ -52,7 +53,7 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
     }
     let open = calls.iter().filter(|call| call.operation.key().is_some() && !call.is_ok()).count();
     findings.add_statistic(format!(
-        "{} registers in {stretches} segments, {open} calls without a response",
+        "checked {} registers in {stretches} history segments; {open} calls had no response",
         registers.len()
     ));
     findings
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn only_write_with_unknown_outcome_may_take_effect_later() {
+    fn only_a_write_with_unknown_outcome_may_take_effect_after_its_call_returns() {
         let begun = |end: fn(crate::history::OpenCall), reads: &[u64]| {
             let recorder = sequential_history(&[(write(0), None)]);
             end(recorder.invoke(1, 1, write(1)));
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn violation_is_reported_only_for_the_affected_register() {
+    fn linearizability_violation_is_reported_only_for_the_affected_register() {
         let recorder = sequential_history(&[(write(1), None), (read(), shown(1))]);
         let other = |value| Operation::Write { key: "other".to_owned(), value };
         recorder.invoke(0, 0, other(5)).ok(0, None, None);
@@ -157,7 +158,11 @@ mod tests {
         recorder.invoke(0, 0, stale).ok(0, shown(1), None);
         let findings = check(&recorder.events(), SEARCH_LIMIT);
         assert_eq!(findings.violations().len(), 1);
-        assert!(findings.violations()[0].starts_with("other: "), "{:?}", findings.violations());
+        assert!(
+            findings.violations()[0].contains("register other ("),
+            "{:?}",
+            findings.violations()
+        );
     }
 
     #[test]
@@ -177,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn long_history_is_split_without_missing_violations() {
+    fn linearizability_check_splits_a_long_history_without_missing_violations() {
         let long = |stale_at: Option<u64>| {
             let recorder = Recorder::default();
             recorder.invoke(0, 9, write(1_000_000)).info(0, "silence".to_owned());
@@ -191,7 +196,7 @@ mod tests {
         };
         let whole = long(None);
         assert_eq!(whole.verdict(), Held, "{whole:?}");
-        assert!(whole.record("r").evidence.contains("in 17 segments"), "{whole:?}");
+        assert!(whole.record("r").evidence.contains("in 17 history segments"), "{whole:?}");
         // The stale reads are placed both near a segment boundary and far from one.
         for stale_at in [1_234, 249, 250, 251] {
             assert_eq!(long(Some(stale_at)).verdict(), Violated, "{stale_at}");

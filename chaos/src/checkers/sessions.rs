@@ -20,7 +20,10 @@ pub fn check_forward(history: &[Event]) -> Findings {
         let newest = before.iter().rev().find(|(ended, _)| *ended < call.began);
         if let Some((_, newest)) = newest {
             findings.expect(index >= *newest, || {
-                format!("client {} saw index {index} after index {newest}", call.client)
+                format!(
+                    "client {} read stale state: it saw index {index} after index {newest}",
+                    call.client
+                )
             });
         }
         before.push((at, index.max(newest.map_or(0, |(_, newest)| *newest))));
@@ -58,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn response_index_that_decreases_for_one_client_is_a_violation() {
+    fn client_seeing_a_lower_log_index_than_in_its_previous_response_is_a_violation() {
         let recorder = Recorder::default();
         assert_eq!(check_forward(&recorder.events()).verdict(), Unknown);
         for (client, index) in [(1, 5), (2, 3), (1, 5), (2, 4)] {
@@ -74,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn event_page_must_start_at_requested_index() {
+    fn event_log_page_that_skips_the_first_requested_event_is_a_violation() {
         for (indices, expected) in [(vec![4, 5], Held), (vec![5, 6], Violated), (vec![], Unknown)] {
             let recorder = Recorder::default();
             let page = recorder.invoke(0, 0, Operation::ReadJournal { since: 3 });

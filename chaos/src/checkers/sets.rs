@@ -44,7 +44,7 @@ pub fn check_phantoms(history: &[Event]) -> Findings {
             let what = match added.get(&(scan.set, element)) {
                 Some(true) => continue,
                 Some(false) => "which was rejected",
-                None => "which no client sent",
+                None => "although no client ever sent that element",
             };
             let Scan { replica, set, .. } = scan;
             findings.violated(format!("phantom: {replica} has {element} of {set}, {what}"));
@@ -62,11 +62,11 @@ pub fn check_single(history: &[Event]) -> Findings {
         findings.checked(elements.len());
         for (element, times) in elements {
             findings.expect(*times == 1, || {
-                format!("applied twice: {replica} has {element} of {set} {times} times")
+                format!("applied twice: {replica} has element {element} of set {set} {times} times")
             });
         }
     }
-    findings.add_statistic("each element appears once".to_owned());
+    findings.add_statistic("each element appears once in its set".to_owned());
     findings
 }
 
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_phantom_and_duplicate_set_elements_each_fail_only_their_own_check() {
+    fn set_checker_reports_lost_never_added_and_duplicate_elements_separately() {
         type Row<'a> = (&'a [(&'a str, u64)], [Verdict; 3]);
         let table: [Row<'_>; 7] = [
             (&[("kept", 1)], [Held, Held, Held]),
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn set_check_result_is_unknown_without_a_scan_of_the_set() {
+    fn set_checker_result_is_unknown_if_the_set_was_never_read() {
         let recorder = Recorder::default();
         let add = Operation::Add { set: "s".to_owned(), element: "a".to_owned() };
         recorder.invoke(0, 0, add).ok(1, None, None);

@@ -29,7 +29,8 @@ pub fn check(states: &[AppliedState]) -> Findings {
         findings.expect(first.hash == state.hash, || {
             let AppliedState { replica, index, hash } = state;
             format!(
-                "diverged: at index {index} {replica} has {hash}, {} has {}",
+                "replica states diverged: at index {index} {replica} has state hash {hash}, \
+                 {} has {}",
                 first.replica, first.hash
             )
         });
@@ -46,7 +47,7 @@ mod tests {
     use crate::record::Verdict::{Held, Unknown, Violated};
 
     #[test]
-    fn state_hashes_are_compared_only_at_equal_indices() {
+    fn replica_state_hashes_are_compared_only_at_the_same_log_index() {
         let state = |index, hash: &str| AppliedState {
             replica: "r".to_owned(),
             index,

@@ -47,7 +47,7 @@ pub async fn equal_states(
     host: &Host,
     group: &impl Members,
 ) -> Result<Vec<AppliedState>, ChaosError> {
-    until(host, "convergence of applied indices", SETTLE_LIMIT, || async {
+    until(host, "convergence of all replicas on the same applied index", SETTLE_LIMIT, || async {
         let states = states(group).await.into_iter().collect::<Result<Vec<_>, _>>()?;
         let equal = states.windows(2).all(|pair| pair[0].index == pair[1].index);
         if equal { Ok(states) } else { Err(format!("{states:?}")) }

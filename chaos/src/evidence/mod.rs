@@ -6,11 +6,13 @@
 //! | `parts` | [`Watch`], [`Window`], [`HeartbeatWindow`], [`CutOff`], [`Receipt`]: supporting types |
 //! | [`group`] | collects evidence from replicas through the API |
 //! | [`cloud`] | collects the fake cloud's ledger, instances and agent receipts |
+//! | `operations` | reconstructs operations from the event log |
 //! | `samples` | test fixtures |
 
 pub mod cloud;
 mod facts;
 pub mod group;
+pub(crate) mod operations;
 mod parts;
 #[cfg(test)]
 pub(crate) mod samples;

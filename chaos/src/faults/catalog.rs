@@ -5,7 +5,7 @@ use std::time::Duration;
 use navarch_fake_cloud::faults::FaultKind;
 
 use super::{
-    Fault, KillTarget, PowerLoss, PowerLossTarget,
+    Fault, KillTarget, PowerLoss, PowerLossTarget, WorkInProgress,
     changed_launch_request::ChangedLaunchRequest,
     clock::ClockJump,
     cloud::CloudApiFault,
@@ -60,6 +60,7 @@ fn processes() -> Vec<Box<dyn Fault>> {
         Box::new(Upgrade::new(false)),
         Box::new(Upgrade::new(true)),
         Box::new(RaiseLevel),
+        Box::new(WorkInProgress::default()),
         Box::new(WipedReplica::default()),
         Box::new(MembershipChange::default()),
         Box::new(CrashPoint::default()),

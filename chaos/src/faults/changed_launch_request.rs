@@ -62,6 +62,9 @@ impl Fault for ChangedLaunchRequest {
     }
 
     async fn heal(&mut self, _: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        Ok(EffectCheck::when(self.refused.take().is_some(), "a rejection from the cloud"))
+        Ok(EffectCheck::when(
+            self.refused.take().is_some(),
+            "the cloud rejecting a repeated launch request with changed parameters",
+        ))
     }
 }

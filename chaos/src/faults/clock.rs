@@ -51,6 +51,6 @@ impl Fault for ClockJump {
         let read = cluster.count(victim, Counter::Shifted)? > before;
         cluster
             .set_switches(victim, &[(FaultSwitch::ClockOffsetMs, 0), (FaultSwitch::StrobeMs, 0)])?;
-        Ok(EffectCheck::when(read, "readings of the shifted clock"))
+        Ok(EffectCheck::when(read, "the replica reading its clock while the clock was shifted"))
     }
 }

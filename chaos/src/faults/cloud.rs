@@ -72,7 +72,9 @@ impl Fault for CloudApiFault {
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         self.set(cluster, Vec::new()).await?;
         let Some(since) = self.since.take() else {
-            return Ok(EffectCheck::No("an active fault plan".to_owned()));
+            return Ok(EffectCheck::No(
+                "the fake cloud being configured to inject faults".to_owned(),
+            ));
         };
         let entries = ledger(cluster).await?;
         let hit = entries

@@ -22,17 +22,18 @@ impl Fault for CrashPoint {
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let Some(folder) = &cluster.crash_points else {
             return Ok(InjectOutcome::Skipped(
-                "the replicas were started without crash points".to_owned(),
+                "the replicas were started without crash injection points".to_owned(),
             ));
         };
         if !cluster.has_cloud {
-            let why = "leaders reach no crash points without a cloud";
+            let why =
+                "this scenario has no cloud, so the leader never reaches a crash injection point";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         }
-        let seen = seen(folder).map_err(ChaosError::system("list the crash points"))?;
+        let seen = seen(folder).map_err(ChaosError::system("list the crash injection points"))?;
         for point in seen {
             fs::write(armed(folder, &point), "")
-                .map_err(ChaosError::system("arm a crash point"))?;
+                .map_err(ChaosError::system("enable a crash injection point"))?;
             self.armed.insert(point);
         }
         Ok(InjectOutcome::Injected(self.armed.iter().cloned().collect()))
@@ -47,12 +48,14 @@ impl Fault for CrashPoint {
             match fs::remove_file(armed(&folder, &point)) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::NotFound => passed += 1,
-                Err(error) => return Err(ChaosError::system("disarm a crash point")(error)),
+                Err(error) => {
+                    return Err(ChaosError::system("disable a crash injection point")(error));
+                }
             }
         }
         let all: Vec<_> = cluster.indices().collect();
         cluster.revive(&all)?;
-        Ok(EffectCheck::when(passed > 0, "a leader reaching an armed crash point"))
+        Ok(EffectCheck::when(passed > 0, "a leader reaching an enabled crash injection point"))
     }
 }
 

@@ -80,7 +80,7 @@ impl Fault for DiskFault {
 
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((victim, before)) = self.struck.take() else {
-            return Ok(EffectCheck::No("an injected disk fault".to_owned()));
+            return Ok(EffectCheck::No("a disk fault being injected into a replica".to_owned()));
         };
         cluster.group.check_exited(victim);
         let ended = cluster.group.process_id(victim).is_none();
@@ -92,6 +92,6 @@ impl Fault for DiskFault {
             cluster.violations.push(format!("{name} kept running after a log sync failed"));
         }
         cluster.revive(&[victim])?;
-        Ok(EffectCheck::when(met, "disk calls affected by the fault"))
+        Ok(EffectCheck::when(met, "any disk operation being affected by the injected fault"))
     }
 }

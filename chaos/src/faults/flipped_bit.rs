@@ -54,7 +54,7 @@ impl Fault for FlippedBit {
             cluster.group.wipe(victim)?;
             rejoin(cluster, victim).await?;
         }
-        Ok(EffectCheck::when(self.flipped, "the flipped bit on disk"))
+        Ok(EffectCheck::when(self.flipped, "a bit being flipped in a follower's log on disk"))
     }
 }
 

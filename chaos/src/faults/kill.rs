@@ -74,6 +74,6 @@ impl Fault for Kill {
 
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         cluster.revive(&self.victims)?;
-        Ok(EffectCheck::when(!self.victims.is_empty(), "a running replica to kill"))
+        Ok(EffectCheck::when(!self.victims.is_empty(), "any running replica that could be killed"))
     }
 }

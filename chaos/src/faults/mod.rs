@@ -11,6 +11,7 @@
 //! | `clock` | clock faults |
 //! | `cloud`, `changed_launch_request` | fake cloud faults |
 //! | `snapshots` | frequent snapshots |
+//! | `work_in_progress` | a repair, a cordon and a cloud notice that last through an upgrade |
 //!
 //! A fault counts as injected only after its effect was observed: for example, a process exited, a
 //! new leader was elected, traffic matched a rule, or the shim counted affected calls.
@@ -32,6 +33,7 @@ mod restart;
 mod snapshots;
 mod test_cluster;
 mod upgrade;
+mod work_in_progress;
 
 use std::time::Duration;
 
@@ -39,6 +41,7 @@ pub use fault::{EffectCheck, Fault, InjectOutcome};
 pub use kill::KillTarget;
 pub use power::{PowerLoss, PowerLossTarget};
 pub use test_cluster::TestCluster;
+pub(crate) use work_in_progress::WorkInProgress;
 
 /// Timeout for an election that should already have completed.
 const ELECTION_LIMIT: Duration = Duration::from_secs(5);

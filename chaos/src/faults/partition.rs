@@ -146,7 +146,7 @@ impl Fault for Partition {
 
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((id, hits, leader, term)) = self.begun.take() else {
-            return Ok(EffectCheck::No("an active network rule".to_owned()));
+            return Ok(EffectCheck::No("a network partition rule being installed".to_owned()));
         };
         let deposed =
             !self.scope.forces_election() || elected_since(cluster, &[leader], term).await;
@@ -154,9 +154,14 @@ impl Fault for Partition {
             links.remove(id);
         }
         if hits.count() == 0 {
-            return Ok(EffectCheck::No("traffic that matched the rule".to_owned()));
+            return Ok(EffectCheck::No(
+                "any network traffic that matched the partition rule".to_owned(),
+            ));
         }
-        Ok(EffectCheck::when(deposed, "a new leader on the majority side"))
+        Ok(EffectCheck::when(
+            deposed,
+            "a new leader being elected on the majority side of the partition",
+        ))
     }
 }
 
@@ -170,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_cuts_exactly_its_links() {
+    fn each_network_partition_fault_cuts_only_the_expected_links_between_replicas() {
         assert_eq!(
             cut(PartitionScope::LeaderInMinority, 1, &[2, 0]),
             ["r1>r2", "r2>r1", "r2>r3", "r3>r2"]

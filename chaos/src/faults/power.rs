@@ -91,6 +91,9 @@ impl Fault for PowerLoss {
         }
         cluster.revive(&self.victims)?;
         let lost = self.damage.iter().any(|damage| damage.unsynced + damage.unsynced_names > 0);
-        Ok(EffectCheck::when(lost, "unsynced data at the time of the power loss"))
+        Ok(EffectCheck::when(
+            lost,
+            "any replica having unsynced data at the time of the power loss",
+        ))
     }
 }

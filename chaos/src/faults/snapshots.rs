@@ -52,7 +52,7 @@ impl Fault for FrequentSnapshots {
         for index in struck.into_keys() {
             restart(cluster, index).await?;
         }
-        Ok(EffectCheck::when(written, "several snapshots on each replica"))
+        Ok(EffectCheck::when(written, "each replica writing several snapshots during the fault"))
     }
 }
 
@@ -64,7 +64,7 @@ async fn first_after(cluster: &TestCluster, index: usize, before: u64) -> Result
         if last > before {
             Ok(last)
         } else {
-            Err(format!("the newest snapshot ends at index {last}"))
+            Err(format!("the replica's newest snapshot ends at log index {last}"))
         }
     })
     .await

@@ -135,7 +135,10 @@ impl Fault for RaiseLevel {
             let pools = answer.map_err(|error| error.to_string())?.message.pools;
             if pools.iter().any(|pool| pool.paused) { Err(format!("{pools:?}")) } else { Ok(()) }
         });
-        Ok(EffectCheck::when(resumed.await.is_ok(), "automatic expiry of the pool pause"))
+        Ok(EffectCheck::when(
+            resumed.await.is_ok(),
+            "the pool's temporary pause expiring automatically",
+        ))
     }
 }
 

@@ -9,7 +9,7 @@ pub struct Recorder(Arc<Mutex<Vec<Event>>>);
 
 /// A call that is awaiting its response. If the value is dropped, the call's outcome stays unknown.
 #[derive(Debug)]
-#[must_use = "the call's outcome stays unknown unless it is recorded"]
+#[must_use = "the call's outcome stays unknown in the test history unless it is recorded"]
 pub struct OpenCall {
     recorder: Recorder,
     client: u32,

@@ -67,7 +67,7 @@ mod tests {
     use crate::record::Verdict::{Held, Unknown, Violated};
 
     #[test]
-    fn command_executed_never_or_twice_is_a_violation() {
+    fn successful_node_command_that_did_not_run_exactly_once_is_a_violation() {
         use CommandState::{Expired, Queued, Succeeded};
         let table = [
             (Succeeded, Some(1), Held),

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn removing_node_with_heartbeats_during_failover_is_a_violation() {
+    fn removing_a_node_that_keeps_sending_heartbeats_through_a_failover_is_a_violation() {
         let table = [
             (window(0, 50), vec![], vec![], Held),
             (window(0, 50), vec![terminated(30, 1, "i1")], vec![], Violated),

@@ -42,7 +42,8 @@ impl Invariant for IntentFirst {
             findings.checked(1);
             findings.expect(decided.contains(order), || {
                 format!(
-                    "instance {:?} of launch request {order:?} has no recorded decision",
+                    "the cloud launched instance {:?} for launch request {order:?}, but the \
+                     event log has no decision to launch it",
                     entry.instance_id
                 )
             });
@@ -61,7 +62,7 @@ mod tests {
     };
 
     #[test]
-    fn launch_without_recorded_decision_is_a_violation() {
+    fn instance_launch_without_a_recorded_decision_to_launch_is_a_violation() {
         let decision = |at| event(at, "instance/i1", "instance-requested", "too few");
         let table = [
             (vec![decision(1)], "i1", Held),

@@ -32,7 +32,7 @@ impl Invariant for LaunchedOnce {
             findings.expect(orders.insert(order), || format!("instance launched twice: {entry:?}"));
         }
         findings.add_statistic(format!(
-            "{} instances, each from a distinct launch request",
+            "{} instances were launched, each from a distinct launch request",
             orders.len()
         ));
         findings

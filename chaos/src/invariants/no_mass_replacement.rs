@@ -32,8 +32,8 @@ impl Invariant for NoMassReplacement {
             findings.checked(1);
             findings.expect(replaced <= *most_replaced as usize, || {
                 format!(
-                    "{percent} % of {pool} disconnected: {replaced} replaced, limit \
-                     {most_replaced}"
+                    "too many replacements after {percent} % of pool {pool} disconnected: \
+                     {replaced} replaced, limit {most_replaced}"
                 )
             });
             findings
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn replacement_over_limit_or_with_open_breaker_is_a_violation() {
+    fn replacing_nodes_over_the_limit_or_while_the_circuit_breaker_is_open_is_a_violation() {
         let opened = |at, subject| event(at, subject, "breaker-opened", "many are silent");
         let closed = |at, subject| event(at, subject, "breaker-closed", "calm");
         let table = [

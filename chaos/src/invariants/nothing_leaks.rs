@@ -35,10 +35,13 @@ impl Invariant for NothingLeaks {
         let records: BTreeSet<_> = running.iter().map(|one| &one.provider_ref).collect();
         let ours: BTreeSet<_> = machines.difference(&evidence.strangers).collect();
         for machine in ours.difference(&records) {
-            findings.violated(format!("cloud instance {machine} has no record"));
+            findings
+                .violated(format!("cloud instance {machine} has no record in the control plane"));
         }
         for machine in records.difference(&ours) {
-            findings.violated(format!("the record of {machine} has no cloud instance"));
+            findings.violated(format!(
+                "the control plane has a record of {machine}, but the cloud has no such instance"
+            ));
         }
         for unmanaged_id in evidence.strangers.difference(machines) {
             findings.violated(format!(
@@ -56,8 +59,8 @@ impl Invariant for NothingLeaks {
             let counts = [*size, *running, *occupancy, *healthy_nodes, records];
             findings.expect(counts.iter().all(|count| count == target), || {
                 format!(
-                    "{name} has target {target}, but size, running, occupancy, healthy, records \
-                     are {counts:?}"
+                    "pool {name} has target {target}, but its instance counts (size, running, \
+                     occupancy, healthy, records) are {counts:?}"
                 )
             });
         }
@@ -103,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn mismatch_of_instances_records_or_target_is_a_violation() {
+    fn cloud_instances_differing_from_instance_records_or_pool_target_size_is_a_violation() {
         let table: [(&[&str], &[&str], u32, Verdict); 5] = [
             (&["m1", "m2", "theirs"], &["m1", "m2"], 2, Held),
             (&["m1", "m2", "theirs"], &["m1"], 1, Violated),

@@ -38,13 +38,17 @@ impl Invariant for OneSessionActs {
             };
             findings.checked(1);
             late += usize::from(session < newest);
-            let what = format!("session {session}: {:?} for launch request {order}", entry.effect);
+            let what = format!(
+                "leader session {session} caused the cloud effect {:?} for launch request {order}",
+                entry.effect
+            );
             match since {
                 Some(since) => findings.expect(*since <= session, || {
-                    format!("{what}, which was decided in session {since}")
+                    format!("{what}, which was decided in session {since}, by a later leader")
                 }),
                 None if session < newest => findings.violated(format!(
-                    "{what} after session {newest} acted, with no recorded decision"
+                    "{what} after session {newest} acted, although the event log has no \
+                     decision to do so"
                 )),
                 None => {}
             }

@@ -38,13 +38,17 @@ impl Invariant for RequestedWithinTarget {
                 findings.checked(1);
                 findings.expect(size <= target, || {
                     format!(
-                        "{} brings the size to {size} in pool {pool}, whose target is {target}",
+                        "launching {} brings the size to {size} in pool {pool}, whose target \
+                         is {target}",
                         event.subject
                     )
                 });
             }
         }
-        findings.add_statistic(format!("launch requests in {} pools", accounts.pools.len()));
+        findings.add_statistic(format!(
+            "checked the launch requests in {} pools",
+            accounts.pools.len()
+        ));
         findings
     }
 }

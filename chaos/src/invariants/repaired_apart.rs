@@ -43,7 +43,11 @@ impl Invariant for RepairsDoNotOverlap {
             let may_follow = |before: &str| silent && !before.starts_with(RESTART);
             findings.expect(before.is_none_or(may_follow), || {
                 let before = before.unwrap_or_default();
-                format!("{} received {command} while {before} was still running", event.subject)
+                format!(
+                    "{} received {command} while {before} was still running, so two repairs \
+                     overlapped",
+                    event.subject
+                )
             });
         }
         findings.checked(repairs);
@@ -56,7 +60,10 @@ impl Invariant for RepairsDoNotOverlap {
 /// type.
 fn repair(event: &FleetEvent) -> Option<&str> {
     let (id, _) = event.reason.strip_prefix("command ")?.split_once(' ')?;
-    ["reset-gpu-", "reboot-", RESTART].iter().any(|start| id.starts_with(start)).then_some(id)
+    ["reset-gpu-", "reboot-", "repair-host-", RESTART]
+        .iter()
+        .any(|start| id.starts_with(start))
+        .then_some(id)
 }
 
 #[cfg(test)]
@@ -76,6 +83,7 @@ mod tests {
             ("reset-gpu-1-5-0", "command-finished", "reboot-1-5-1", Held),
             ("reset-gpu-1-5-0", "command-delivered", "reboot-1-5-1", Violated),
             ("reset-gpu-1-5-0", "command-delivered", "restart-1-5", Held),
+            ("reboot-1-5", "command-delivered", "repair-host-1-6", Violated),
             ("restart-1-5", "command-delivered", "restart-1-6", Violated),
             ("restart-1-5", "command-delivered", "reboot-1-5-1", Violated),
         ];

@@ -33,7 +33,7 @@ impl Invariant for TerminateReason {
             findings.expect(reasons.contains(order) || reasons.contains(machine), || {
                 format!(
                     "instance {machine} of launch request {order} was terminated without a \
-                     recorded reason"
+                     recorded reason in the event log"
                 )
             });
             findings.expect(!evidence.strangers.contains(machine), || {

@@ -30,7 +30,10 @@ impl Invariant for TimeForward {
                 });
             }
         }
-        findings.add_statistic(format!("event logs of {} replicas", evidence.journals.len()));
+        findings.add_statistic(format!(
+            "checked the timestamps in the event logs of {} replicas",
+            evidence.journals.len()
+        ));
         findings
     }
 }

@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_counted_by_request_id() {
+    fn load_checker_counts_how_many_node_commands_each_request_id_created() {
         let command = |command_id: &str, request: &str| api::CommandInfo {
             command_id: command_id.to_owned(),
             parameters: [(REQUEST_PARAMETER.to_owned(), request.to_owned())].into(),

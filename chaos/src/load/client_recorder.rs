@@ -66,7 +66,7 @@ mod tests {
     };
 
     #[tokio::test]
-    async fn only_definite_rejections_are_recorded_as_failed() {
+    async fn call_history_marks_a_call_as_failed_only_if_it_certainly_had_no_effect() {
         let refused = |code| CallError::Refused {
             code,
             message: String::new(),

@@ -21,10 +21,11 @@ pub async fn conclude(
     let journal = evidence::group::journals(group).await?;
     let ends = journal.values().filter_map(|events| Some(events.last()?.index));
     let end = ends.max().unwrap_or(0);
-    let caught_up = until(host, "delivery of the last event to the watcher", LIMIT, || {
-        let last = follower.last();
-        std::future::ready(if last >= end { Ok(()) } else { Err(format!("{last} of {end}")) })
-    });
+    let caught_up =
+        until(host, "delivery of the last event to the event log watcher", LIMIT, || {
+            let last = follower.last();
+            std::future::ready(if last >= end { Ok(()) } else { Err(format!("{last} of {end}")) })
+        });
     if let Err(late) = caught_up.await {
         history.violated(late.to_string());
     }

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn throughput_counts_as_recovered_only_after_three_consecutive_good_time_slices() {
+    async fn throughput_counts_as_recovered_only_after_three_consecutive_intervals_near_normal() {
         let start = Host::system().clock.now();
         let mut curve = Curve::new(start);
         let counts = [10, 10, 10, 10, 10, 5, 0, 0, 12, 0, 4, 9, 9, 10];

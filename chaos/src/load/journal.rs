@@ -23,7 +23,8 @@ pub async fn journal(client: &Client, since: u64) -> Result<Vec<api::FleetEvent>
         let answer = client.call::<ListEvents>(request, &CallOptions::within(LIMIT)).await;
         let page = answer.map_err(ChaosError::call("read the event log"))?.message;
         if page.first_index > since + 1 && since > 0 {
-            let problem = format!("events before {} were pruned", page.first_index);
+            let problem =
+                format!("events before {} were pruned from the event log", page.first_index);
             return Err(ChaosError::Tool { program: "the event log".to_owned(), problem });
         }
         if page.events.is_empty() {

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn reported_violation_is_cleared_when_newer_runs_pass_all_its_failed_seeds() {
+    fn report_drops_a_violation_once_newer_runs_pass_every_seed_that_triggered_it() {
         let seeds = |first, run, failed: &[u64]| {
             let failed = failed.iter().map(|&seed| FailedSeed {
                 seed,

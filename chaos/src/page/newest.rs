@@ -63,14 +63,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn uncovered_seed_ranges_exclude_every_overlap_with_covered_ranges() {
+    fn subtracting_seed_ranges_leaves_only_the_seeds_outside_those_ranges() {
         assert_eq!(uncovered(&[(3, 5), (8, 20)], (1, 10)), [(1, 3), (5, 8)]);
         assert_eq!(uncovered(&[(0, 20)], (1, 10)), []);
         assert_eq!(uncovered(&[], (1, 10)), [(1, 10)]);
     }
 
     #[test]
-    fn seed_shared_by_two_runs_counts_for_the_newer_run() {
+    fn chaos_report_counts_a_seed_used_by_two_runs_only_for_the_newer_run() {
         let run = |first, run, known: &[u64]| {
             let seeds = SeedsRecord { first, run, known: known.into(), ..SeedsRecord::default() };
             RunRecord { seeds: Some(seeds), ..RunRecord::default() }

@@ -60,7 +60,7 @@ fn report_lists_violated_invariants_first() {
 }
 
 #[test]
-fn report_lists_missing_kinds_of_results() {
+fn chaos_report_lists_the_kinds_of_test_run_that_have_no_results() {
     let records = vec![run("rest", vec![invariant("no-election", Verdict::Held)])];
     for text in both(records) {
         for missing in [
@@ -148,7 +148,7 @@ fn report_with_no_checks_or_failed_seed_is_not_a_pass() {
 }
 
 #[test]
-fn report_shows_newest_result_of_each_planted_bug() {
+fn chaos_report_shows_the_newest_result_for_each_deliberately_injected_bug() {
     let hunt = |found_by: &[&str], gap: &str| {
         let bug = BugRecord {
             bug: "drop-fence".to_owned(),
@@ -169,7 +169,7 @@ fn report_shows_newest_result_of_each_planted_bug() {
 }
 
 #[test]
-fn committed_results_file_matches_committed_records() {
+fn chaos_report_in_the_repository_matches_the_run_records_in_the_repository() {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let records = RunRecord::load_all(&here.join("records")).unwrap();
     let report = fs::read_to_string(here.join("RESULTS.md")).unwrap();

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn simulation_rate_target_is_compared_with_fastest_run() {
+    fn seeds_per_minute_target_is_checked_against_the_fastest_simulation_run() {
         let at = |pace| {
             let record = run(1, 10, &[]);
             let seeds =
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_run_determines_whether_seed_is_failed_or_fixed() {
+    fn newest_simulation_run_determines_whether_a_seed_is_reported_as_failed_or_fixed() {
         let all = Simulated::of(&[run(1, 10, &[3, 4]), run(4, 10, &[7]), run(20, 1, &[])]).unwrap();
         let seeds = |failed: &[FailedSeed]| failed.iter().map(|it| it.seed).collect::<Vec<_>>();
         assert_eq!(seeds(&all.failed), [3, 7]);

@@ -38,7 +38,7 @@ pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     let found = ports.len();
     if found < count {
         return Err(io::Error::other(format!(
-            "{found} of {count} free ports found in {TRIES} tries"
+            "only {found} of {count} free ports found in {TRIES} tries"
         )));
     }
     ports.sort_unstable();

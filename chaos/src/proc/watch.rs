@@ -96,7 +96,8 @@ impl Group {
             if self.host.clock.now() >= deadline {
                 let tail = self.members[index].process.log_tail();
                 let what = format!("readiness of {}", self.name(index));
-                let last = format!("{ready:?}; the end of its log:\n{tail}");
+                let last =
+                    format!("the readiness check returned {ready:?}; the end of its log:\n{tail}");
                 return Err(ChaosError::Late { what, limit, last });
             }
             self.host.clock.sleep(Duration::from_millis(20)).await;

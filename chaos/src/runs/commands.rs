@@ -134,15 +134,20 @@ async fn issue_all(
     for number in 0..options.commands {
         for agent in agents.all() {
             let node_id = &agent.node_id;
-            until(host, "a free slot in a node's command queue", options.limit, || async {
-                let open = list(client, node_id).await.map_err(|error| error.to_string())?;
-                let open = open.iter().filter(|command| !finished(command)).count();
-                if open < MAX_PENDING {
-                    Ok(())
-                } else {
-                    Err(format!("{open} commands are pending for {node_id}"))
-                }
-            })
+            until(
+                host,
+                "a slot becoming free in a node's command queue",
+                options.limit,
+                || async {
+                    let open = list(client, node_id).await.map_err(|error| error.to_string())?;
+                    let open = open.iter().filter(|command| !finished(command)).count();
+                    if open < MAX_PENDING {
+                        Ok(())
+                    } else {
+                        Err(format!("{open} commands are pending for {node_id}"))
+                    }
+                },
+            )
             .await?;
             let request = api::IssueCommandRequest {
                 node_id: node_id.clone(),
@@ -251,7 +256,9 @@ fn build_report(
         report.recorded += usize::from(recorded);
         if !recorded {
             let details = result.map(|it| (it.state(), &it.output, &it.error));
-            report.violations.push(format!("the result of command {id} of {node} is {details:?}"));
+            report
+                .violations
+                .push(format!("command {id} of node {node} has an unexpected result: {details:?}"));
         }
     }
     let unissued = executed.keys().filter(|id| !issued.contains_key(*id));
@@ -268,11 +275,11 @@ impl Report for CommandsReport {
             row("agents", self.agents.to_string()),
             row("commands", self.commands.to_string()),
             row("executed once", self.once.to_string()),
-            row("executed more than once", self.more.to_string()),
+            row("commands executed more than once", self.more.to_string()),
             row("never executed", self.never.to_string()),
             row("results recorded", self.recorded.to_string()),
             row(
-                "responses to agents dropped",
+                "responses to agents dropped by fault injection",
                 format!("{} of {}", self.lost, self.answers + self.lost),
             ),
             row("took", format!("{:.1} s", self.took_s)),

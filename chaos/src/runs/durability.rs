@@ -150,7 +150,10 @@ impl Report for DurabilityReport {
         let synced = format!("{} of {}", self.fewest_synced, self.replicas);
         vec![
             vec!["sequential writes".to_owned(), self.writes.to_string()],
-            vec!["minimum replicas synced per write".to_owned(), synced],
+            vec![
+                "fewest replicas that synced a write before its acknowledgment".to_owned(),
+                synced,
+            ],
             vec!["log syncs observed".to_owned(), self.syncs.to_string()],
             vec!["write latency".to_owned(), self.latency.words()],
         ]

@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn missed_etcd_ratio_targets_and_failed_writes_are_reported() {
+    fn etcd_comparison_reports_missed_performance_targets_and_failed_writes() {
         let table = [
             (64, load(1_300.0, 7.0), 0),
             (64, load(1_290.0, 7.0), 1),

@@ -223,14 +223,17 @@ impl Report for FleetReport {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         let (rate, p99, failed) =
             (self.heartbeats_per_s, self.heartbeat_p99_ms, self.heartbeats_failed);
-        let heartbeat_results =
-            format!("{rate:.0}/s, p99 {p99:.1} ms from the scheduled time, {failed} failed");
+        let heartbeat_results = format!(
+            "{rate:.0} heartbeats/s, p99 latency {p99:.1} ms from the scheduled send time, \
+             {failed} failed"
+        );
         let mut rows =
             vec![row("nodes", self.nodes.to_string()), row("heartbeats", heartbeat_results)];
         for (at, FleetReplica { name, bytes_a_node, restart_s }) in self.replicas.iter().enumerate()
         {
             let role = if at == 0 { " (leader)" } else { "" };
-            let text = format!("{bytes_a_node} bytes per node, restart in {restart_s:.1} s");
+            let text =
+                format!("{bytes_a_node} bytes of memory per node, restarted in {restart_s:.1} s");
             rows.push(row(&format!("{name}{role}"), text));
         }
         rows.push(row("writes", self.writes.words()));
@@ -253,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missed_fleet_targets_are_violations_only_with_judge_flag() {
+    fn missed_fleet_benchmark_targets_are_violations_only_if_enforcement_is_enabled() {
         let spread = |p99_ms| Spread { count: 1, p50_ms: 1.0, p99_ms, max_ms: p99_ms };
         let report = |p99_ms, bytes_a_node, restart_s, during, snapshots| FleetReport {
             nodes: 1,

@@ -150,9 +150,12 @@ async fn examine(host: &Host, group: &Group) -> Result<Vec<String>, ChaosError> 
 impl Report for FormationReport {
     fn rows(&self) -> Vec<Vec<String>> {
         vec![
-            vec!["replicas killed during formation".to_owned(), self.kills.to_string()],
+            vec!["replicas killed while the group was forming".to_owned(), self.kills.to_string()],
             vec!["groups formed".to_owned(), self.groups.to_string()],
-            vec!["last kill to all serving".to_owned(), self.recovery.words()],
+            vec![
+                "time from the last kill until all replicas serve requests".to_owned(),
+                self.recovery.words(),
+            ],
         ]
     }
 

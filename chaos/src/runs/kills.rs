@@ -224,9 +224,12 @@ impl Report for KillsReport {
         let mut rows = vec![
             vec![format!("killed ({:?})", self.victims).to_lowercase(), self.kills.to_string()],
             vec!["writes".to_owned(), format!("{writes} acknowledged, {failed_writes} failed")],
-            vec!["retries with the same request ID".to_owned(), repeats.to_string()],
+            vec!["writes retried with the same request ID".to_owned(), repeats.to_string()],
             vec!["reads".to_owned(), format!("{reads} answered, {failed_reads} failed")],
-            vec!["kill to next write".to_owned(), self.gap.words()],
+            vec![
+                "time from killing a replica to the next successful write".to_owned(),
+                self.gap.words(),
+            ],
             vec!["checked".to_owned(), format!("{nodes} nodes, {orders} commands")],
             vec!["state hash".to_owned(), format!("{state_hash} at {applied_index}")],
         ];

@@ -206,7 +206,9 @@ impl Run<'_> {
             };
             let options = CallOptions::within(LIMIT);
             let answer = self.client.call::<RegisterNode>(request, &options).await;
-            answer.map_err(ChaosError::call("register a control node"))?;
+            answer.map_err(ChaosError::call(
+                "register a node that sends no heartbeats, to verify loss detection",
+            ))?;
         }
         let end = self.host.clock.now() + LIMIT;
         loop {
@@ -241,7 +243,7 @@ impl LeadersReport {
         }
         if self.sessions < 1 + self.frozen + self.killed {
             problems.push(format!(
-                "only {} sessions were opened, so not every fault hit the leader",
+                "only {} leader sessions were opened, so not every fault hit the leader",
                 self.sessions
             ));
         }

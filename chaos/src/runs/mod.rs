@@ -77,6 +77,9 @@ pub use rest::{IdleReplica, RestOptions, RestReport, rest};
 pub use scale::{ScaleOptions, ScaleReport, scale};
 pub use silence::{SilenceOptions, SilenceReport, silence};
 pub use sim::{SimOptions, SimReport, replay, run_in_process, sim};
-pub use steps::{CrashPointResult, StepsOptions, StepsReport, steps};
+pub use steps::{
+    CrashPointResult, OperationResult, OperationsReport, StepsOptions, StepsReport, all_steps,
+    operation_names, operation_steps, steps,
+};
 pub use upgrade::{UpgradeOptions, upgrade};
 pub use watchers::{WatchersOptions, WatchersReport, Watching, watchers};

@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bug_counts_as_detected_only_by_an_expected_invariant() {
+    fn injected_bug_counts_as_detected_only_if_an_expected_invariant_is_violated() {
         let hunted = |broken: &[&str]| BugHuntResult {
             bug: "skip-sync".to_owned(),
             found_by: vec!["acknowledged-kept".to_owned()],

@@ -162,7 +162,7 @@ async fn slow_down(host: &Host, cloud: &str, latency: Duration) -> Result<(), Ch
         r#"{{"seed": 1, "faults": [{{"kind": "slow", "rate": 1.0, "delay_ms": {}}}]}}"#,
         latency.as_millis()
     );
-    until(host, "configuration of the cloud's latency", CALL_LIMIT, || async {
+    until(host, "configuration of the fake cloud's response latency", CALL_LIMIT, || async {
         let answer = http::put(host, cloud, "/v1/faults", &plan, CALL_LIMIT).await?;
         if answer.status == 200 { Ok(()) } else { Err(answer.body) }
     })
@@ -260,9 +260,11 @@ impl Calls {
             if entry.effect == Effect::Created {
                 calls.launched += 1;
                 if let Some(before) = keys.insert(entry.idempotency_key.clone(), entry.seq) {
-                    calls
-                        .launched_twice
-                        .push(format!("launched twice: ledger entries {before} and {}", entry.seq));
+                    calls.launched_twice.push(format!(
+                        "one launch request created two instances: cloud ledger entries \
+                         {before} and {}",
+                        entry.seq
+                    ));
                 }
             }
         }
@@ -276,13 +278,16 @@ impl Report for OrdersReport {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         vec![
             row("instances requested", self.machines.to_string()),
-            row("minimum time at the rate limit", format!("{:.1} s", self.rate_takes_s)),
+            row(
+                "shortest launch time that the API rate limit allows",
+                format!("{:.1} s", self.rate_takes_s),
+            ),
             row("all launched after", format!("{:.1} s", self.launched_s)),
             row(
                 "all running after",
                 format!("{:.1} s, {:+.1} %", self.running_s, self.over_percent),
             ),
-            row("calls in the busiest second", self.busiest_second.to_string()),
+            row("cloud API calls in the busiest second", self.busiest_second.to_string()),
         ]
     }
 

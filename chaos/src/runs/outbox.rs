@@ -113,10 +113,15 @@ pub async fn outbox(
     agents.start()?;
     agents.cut(false);
     let healed = host.clock.now();
-    let all = until(host, "acknowledgment of all events", HEAL_LIMIT, || {
-        let missing = seen.missing(&written).len();
-        std::future::ready(if missing == 0 { Ok(()) } else { Err(format!("{missing} missing")) })
-    });
+    let all =
+        until(host, "acknowledgment of all health events by the control plane", HEAL_LIMIT, || {
+            let missing = seen.missing(&written).len();
+            std::future::ready(if missing == 0 {
+                Ok(())
+            } else {
+                Err(format!("{missing} missing"))
+            })
+        });
     // A timeout is ignored here because missing events are reported as violations below.
     let _ = all.await;
     let delivered_after = host.clock.now().since(healed);
@@ -166,7 +171,7 @@ async fn begin(
 ) -> Result<(), ChaosError> {
     for agent in agents.all() {
         let queue = agent.directory.join("state/events.queue");
-        until(host, "the agent's opening of its kernel log", START_LIMIT, || {
+        until(host, "startup of the agent's kernel log reader", START_LIMIT, || {
             let begun = queue.metadata().is_ok_and(|queue| queue.len() > 0);
             std::future::ready(if begun { Ok(()) } else { Err("not started".to_owned()) })
         })
@@ -176,7 +181,7 @@ async fn begin(
         }
     }
     let written = &*written;
-    until(host, "delivery of the first events", START_LIMIT, || {
+    until(host, "delivery of the agents' first health events", START_LIMIT, || {
         let missing = seen.missing(written).len();
         std::future::ready(if missing == 0 { Ok(()) } else { Err(format!("{missing} missing")) })
     })
@@ -279,10 +284,13 @@ impl Report for OutboxReport {
             row("agents", self.agents.to_string()),
             row("disconnected for", format!("{:.0} s", self.cut_s)),
             row("agents killed with SIGKILL", self.kills.to_string()),
-            row("XIDs in the kernel logs", self.written.to_string()),
+            row("XID errors written to the kernel logs", self.written.to_string()),
             row("XIDs acknowledged", self.acknowledged.to_string()),
-            row("acknowledged more than once", self.repeated.to_string()),
-            row("last delivery after reconnecting", format!("{:.1} s", self.delivered_after_s)),
+            row("XIDs acknowledged more than once", self.repeated.to_string()),
+            row(
+                "time from reconnection to the last event's delivery",
+                format!("{:.1} s", self.delivered_after_s),
+            ),
         ]
     }
 
@@ -296,7 +304,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_xid_must_be_acknowledged_with_one_unique_event_id() {
+    fn each_gpu_xid_error_must_be_acknowledged_under_exactly_one_unique_event_id() {
         let key = |mark: &str| ("n".to_owned(), mark.to_owned());
         let written: BTreeSet<_> = ["pid=1", "pid=2", "pid=3", "pid=4"].map(key).into();
         let ids = |ids: &[&str]| ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();

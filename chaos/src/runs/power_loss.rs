@@ -100,7 +100,9 @@ pub async fn power_loss(
             let controls = group.controls(index);
             let result =
                 controls.map_or(Ok(()), |controls| controls.set(FaultSwitch::ForgetSyncs, 1));
-            result.map_err(ChaosError::system("make the shim ignore syncs"))?;
+            result.map_err(ChaosError::system(
+                "make the disk fault injection library ignore syncs",
+            ))?;
         }
     }
     let cluster = cluster(host, group, program, options.seed);
@@ -208,7 +210,7 @@ impl Run<'_> {
             self.report.with_unsynced += usize::from(unsynced);
             any |= unsynced;
         }
-        let why = "nothing was unsynced when the power failed";
+        let why = "no replica had unsynced data when the power failed";
         self.faults.push(FaultRecord {
             fault: cut.name(),
             targets: self.cluster.names(cut.victims()),

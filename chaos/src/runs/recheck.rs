@@ -73,7 +73,9 @@ mod tests {
             read.ok(3, Some(Value::Register(Some(seen))), Some(2));
             history::write(&file, &recorder.events()).unwrap();
             let violations = recheck(&file).unwrap().violations;
-            let stale = violations.iter().any(|one| one.starts_with("registers-linearizable: k:"));
+            let stale = violations
+                .iter()
+                .any(|one| one.starts_with("registers-linearizable: the history of register k "));
             assert_eq!(stale, expect_violation, "{violations:?}");
             // The history has no set operations, so the set invariants are reported as unknown.
             assert!(violations.contains(&"no-phantom: unknown: nothing to check".to_owned()));

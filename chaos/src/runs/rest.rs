@@ -75,7 +75,9 @@ pub async fn rest(
         let now = highest_term(&group, &mut unanswered).await;
         if now > term {
             let after = host.clock.now().since(started).as_secs_f64();
-            violations.push(format!("after {after:.0} s the term rose from {term} to {now}"));
+            violations.push(format!(
+                "unexpected election: after {after:.0} s the term rose from {term} to {now}"
+            ));
             term = now;
         }
     }
@@ -151,7 +153,7 @@ impl Report for RestReport {
             let megabytes = resident_bytes / 1_000_000;
             rows.push(vec![
                 name.clone(),
-                format!("{megabytes} MB, {percent_of_a_core:.2} % of a core"),
+                format!("{megabytes} MB of memory, {percent_of_a_core:.2} % of a CPU core"),
             ]);
         }
         rows

@@ -4,6 +4,7 @@ use clap::Args;
 
 use crate::{
     error::ChaosError,
+    faults::WorkInProgress,
     host::Host,
     proc::{GroupOptions, named_program},
     record::{Injection, LoadPoint},
@@ -63,11 +64,14 @@ pub async fn upgrade(
 
 /// Derives the upgrade scenario with client writes from the scenario with instances. The
 /// `raise-level` step is omitted, because it would resume the paused pools that serve as registers.
+/// There are no nodes to repair either.
 fn clients(machines: &Scenario) -> Scenario {
     let mut scenario = machines.clone();
     scenario.name = "upgrade-under-writes".to_owned();
     (scenario.machines, scenario.load) = (None, Some(LOAD));
-    scenario.steps.retain(|step| step.fault != "raise-level");
+    scenario
+        .steps
+        .retain(|step| !["raise-level", WorkInProgress::NAME].contains(&step.fault.as_str()));
     scenario
 }
 

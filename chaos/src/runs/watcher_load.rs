@@ -69,7 +69,7 @@ impl WatcherLoad {
             let watching = Arc::clone(&shared).watch(address, subjects);
             tasks.push(thread.spawn("watchers", watching));
         }
-        until(host, "startup of all watches", LIMIT, || async {
+        until(host, "startup of all event log watches", LIMIT, || async {
             if let Some(failure) = shared.failure() {
                 return Err(failure);
             }
@@ -151,7 +151,7 @@ impl Shared {
             self.received_bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
             events.flow_control().release_capacity(data.len()).map_err(to_message)?;
         }
-        Err("a watch ended early".to_owned())
+        Err("an event log watch ended before the run finished".to_owned())
     }
 
     fn failure(&self) -> Option<String> {

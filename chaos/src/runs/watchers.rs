@@ -178,7 +178,7 @@ async fn catch_up(
             return Ok((received, host.clock.now().since(begun)));
         }
     }
-    Err(watcher("the stream ended early"))
+    Err(watcher("the event stream ended before the run finished"))
 }
 
 fn watcher(problem: &str) -> ChaosError {
@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missed_watcher_targets_are_violations_only_with_judge_flag() {
+    fn missed_event_watch_benchmark_targets_are_violations_only_if_enforcement_is_enabled() {
         let options = |watching, judge| WatchersOptions {
             watchers: 1,
             watching,

@@ -6,7 +6,10 @@ use navarch_proto::api;
 use super::{Machines, setup::POOL};
 use crate::{
     error::ChaosError,
-    evidence::{Evidence, Window, cloud, group},
+    evidence::{
+        Evidence, Window, cloud, group,
+        operations::{STARTED, operations},
+    },
     history::Event,
     host::Host,
     invariants::{self, Invariant},
@@ -72,7 +75,7 @@ pub(super) async fn wait_for_convergence(
         // The window covers the whole run: a node that sends heartbeats may be terminated only by a
         // scale-down.
         failovers: vec![Window { from_ms: 0, until_ms: u64::MAX }],
-        terminated: journals.values().flatten().filter_map(scaled_down).collect(),
+        terminated: journals.values().flat_map(|events| scaled_down(events)).collect(),
         journals,
         states: group::sample_states(host, replicas).await,
         ledger: Some(ledger),
@@ -82,10 +85,15 @@ pub(super) async fn wait_for_convergence(
     })
 }
 
-/// Returns the instance that `event` terminates in a scale-down, if any.
-fn scaled_down(event: &api::FleetEvent) -> Option<String> {
-    let given = event.kind == "instance-terminating" && event.actor == SCALES_DOWN;
-    event.subject.strip_prefix("instance/").filter(|_| given).map(str::to_owned)
+/// Returns the instances and machines that were terminated in a scale-down. From feature level 2 on,
+/// an operation terminates a machine that has a node, and the fake cloud gives both the same ID.
+fn scaled_down(events: &[api::FleetEvent]) -> Vec<String> {
+    let direct =
+        events.iter().filter(|it| it.kind == "instance-terminating" && it.actor == SCALES_DOWN);
+    let instances = direct.filter_map(|event| event.subject.strip_prefix("instance/"));
+    let logs = operations(events).into_iter().filter(|log| log.cause == "scale-down");
+    let logs = logs.filter(|log| log.steps.contains(&("terminate", STARTED)));
+    instances.chain(logs.map(|log| log.node_id)).map(str::to_owned).collect()
 }
 
 /// Waits for the issued commands to finish or expire and returns them, skipping nodes that no

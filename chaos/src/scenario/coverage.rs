@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn coverage_check_fails_unless_the_leader_was_partitioned_into_a_minority() {
+    fn fault_coverage_check_fails_if_no_run_partitioned_the_leader_into_a_minority() {
         let main = catalog::LEADER_IN_MINORITY;
         let tried = Coverage::of(&[run(main, Injection::Indeterminate, Verdict::Held)]);
         assert_eq!(tried.violations.len(), 1, "{:?}", tried.violations);

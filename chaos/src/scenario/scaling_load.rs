@@ -75,7 +75,8 @@ impl ScalingLoad {
     /// instance may have just been terminated.
     async fn issue_diagnostic(&self) {
         let state = api::InstanceState::Running.into();
-        let request = api::ListInstancesRequest { state, ..Default::default() };
+        let request =
+            api::ListInstancesRequest { state, pool_name: POOL.to_owned(), ..Default::default() };
         let options = CallOptions::within(LIMIT);
         let Ok(answer) = self.client.call::<ListInstances>(request, &options).await else { return };
         let running = answer.message.instances;

@@ -217,7 +217,7 @@ impl ScenarioRun {
         self.violations.extend(invariants::unmet(&invariants));
         for wanted in &scenario.invariants {
             if !invariants.iter().any(|record| record.invariant == *wanted) {
-                let what = "this workload produces no evidence for it; remove it from `invariants`";
+                let what = "this workload cannot check this invariant; remove it from `invariants`";
                 self.violations.push(format!("{wanted}: unknown: {what}"));
             }
         }

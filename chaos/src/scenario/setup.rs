@@ -5,7 +5,7 @@ use navarch_host::SharedRng;
 use super::{Machines, Scenario};
 use crate::{
     error::ChaosError,
-    faults::TestCluster,
+    faults::{TestCluster, WorkInProgress},
     host::Host,
     load::registers::RegisterFleet,
     proc::{FleetFile, Group, GroupOptions},
@@ -36,16 +36,19 @@ pub(super) async fn set(
     let folder = tempfile::tempdir().map_err(ChaosError::system("create a temporary directory"))?;
     let crash_points = folder.path().join("crash-points");
     let made = std::fs::create_dir_all(&crash_points);
-    made.map_err(ChaosError::system("create the crash point directory"))?;
+    made.map_err(ChaosError::system("create the directory for crash injection points"))?;
     let crash_variable = ("NAVARCH_CRASH_POINTS".to_owned(), crash_points.display().to_string());
     let registers = scenario.load.as_ref().map_or(0, |load| load.registers);
     let quiet = RegisterFleet::new(FleetFile::quiet(), registers);
-    let fleet = match &scenario.machines {
+    let mut fleet = match &scenario.machines {
         Some(machines) => fleet_file(machines, means.other_program.is_none()),
         None => quiet.file(),
     };
     let cloud = ["--boot-delay", "200ms", "--shutdown-delay", "200ms"].map(str::to_owned);
     let has_cloud = scenario.machines.is_some();
+    if has_cloud && scenario.steps.iter().any(|step| step.fault == WorkInProgress::NAME) {
+        fleet.sections.push_str(WorkInProgress::POOLS);
+    }
     let options = GroupOptions {
         replicas: scenario.replicas,
         fleet,

@@ -77,7 +77,7 @@ pub async fn suite(
         let end = host.clock.now().since(start) + scenario.length + OVERHEAD;
         if let Some(limit) = options.all_within.filter(|limit| end > *limit) {
             let name = &scenario.name;
-            report.left_out.push(format!("{name}: would not finish within {limit:?}"));
+            report.left_out.push(format!("{name}: the scenario would not finish within {limit:?}"));
             continue;
         }
         let seed = options.seed.unwrap_or(scenario.seed);

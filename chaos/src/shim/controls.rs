@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fault_switch_offsets_match_the_c_library() {
+    fn fault_injection_flag_offsets_match_between_rust_and_the_c_shim_library() {
         let directory = tempfile::tempdir().unwrap();
         let (folder, data) = (directory.path().join("r1.shim"), directory.path().join("r1"));
         let controls = FaultControls::prepare(&folder, &data, Path::new("/none.so")).unwrap();

@@ -56,7 +56,10 @@ impl<'a> PowerCut<'a> {
     ) -> io::Result<Damage> {
         let unrecorded = controls.count(Counter::Unrecorded)?;
         if unrecorded > 0 || controls.count(Counter::Attached)? == 0 {
-            let problem = format!("the shim was not loaded, or missed {unrecorded} operations");
+            let problem = format!(
+                "the disk fault injection library was not loaded, or missed {unrecorded} \
+                 operations"
+            );
             return Err(io::Error::other(problem));
         }
         let journal = Journal::read(controls)?;

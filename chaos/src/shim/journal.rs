@@ -30,7 +30,9 @@ impl Journal {
         let whole_elsewhere = (1..rest.len()).any(|at| JournalEntry::take(&rest[at..]).is_some());
         if whole_elsewhere {
             let at = bytes.len() - rest.len();
-            return Err(io::Error::other(format!("the shim's journal is damaged at byte {at}")));
+            return Err(io::Error::other(format!(
+                "the disk fault injection library's journal is damaged at byte {at}"
+            )));
         }
         Ok(Self { entries })
     }

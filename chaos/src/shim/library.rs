@@ -33,6 +33,9 @@ impl Shim {
     ) -> Result<FaultControls, ChaosError> {
         let folder = directory.join(format!("{}.shim", paths.name));
         let made = FaultControls::prepare(&folder, &paths.data_dir, self.0.library());
-        made.map_err(ChaosError::system(format!("create the shim files for {}", paths.name)))
+        made.map_err(ChaosError::system(format!(
+            "create the disk fault injection files for {}",
+            paths.name
+        )))
     }
 }

@@ -92,7 +92,7 @@ async fn power_loss_can_keep_all_unsynced_data() {
 }
 
 #[tokio::test]
-async fn power_loss_drops_a_synced_write_when_the_shim_ignores_fsync() {
+async fn simulated_power_loss_drops_a_synced_write_if_the_disk_ignores_fsync() {
     let Some((_directory, _shim, controls)) = controls().await else { return };
     succeeds(&controls, SYNCED).await;
     controls.set(FaultSwitch::ForgetSyncs, 1).unwrap();
@@ -102,7 +102,7 @@ async fn power_loss_drops_a_synced_write_when_the_shim_ignores_fsync() {
 }
 
 #[tokio::test]
-async fn shim_injects_disk_errors_and_clock_offset_while_enabled() {
+async fn fault_injection_library_causes_disk_errors_and_clock_skew_while_enabled() {
     let Some((directory, _shim, controls)) = controls().await else { return };
     succeeds(&controls, SYNCED).await;
     let syncs = controls.count(Counter::Syncs).unwrap();

@@ -92,12 +92,12 @@ impl Judge {
     /// Runs the workload until all faults are healed, then checks the invariants.
     pub(super) async fn run(self) -> Result<CheckResults, ChaosError> {
         let client = self.client()?;
-        until(&self.host, "the group's first response", FORM_LIMIT, || async {
+        until(&self.host, "the first API response from the replica group", FORM_LIMIT, || async {
             let response = client.call::<ListPools>(api::ListPoolsRequest {}, &options()).await;
             response.map(drop).map_err(|error| error.to_string())
         })
         .await?;
-        self.trace.log(format_args!("the group is serving"));
+        self.trace.log(format_args!("the replica group is serving requests"));
         let watcher = EventWatcher::start(&self.host, client.clone(), 0);
         let workload = Workload::start(&self.host, &self, WORKLOAD)?;
         let churn = Churn {
@@ -167,7 +167,7 @@ impl Judge {
         let answer = client.call::<ChangeLevel>(request, &options()).await;
         match answer.map_err(|error| error.to_string())?.message.level {
             HIGHEST_LEVEL => Ok(()),
-            level => Err(format!("the group is at level {level}")),
+            level => Err(format!("the group is still at feature level {level}")),
         }
     }
 

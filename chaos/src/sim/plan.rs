@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plans_are_deterministic_and_together_cover_every_fault_kind() {
+    fn fault_schedules_are_deterministic_per_seed_and_together_cover_every_fault_kind() {
         let length = Duration::from_secs(60);
         assert_eq!(Plan::draw(7, length), Plan::draw(7, length));
         let mut kinds = BTreeSet::new();
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn filtered_plan_keeps_only_selected_faults() {
+    fn filtered_fault_schedule_keeps_only_the_selected_faults() {
         let plan = Plan::draw(3, Duration::from_secs(60));
         let two = plan.only(&FaultFilter::first(3).without(1));
         assert_eq!(two.faults, [plan.faults[0], plan.faults[2]]);

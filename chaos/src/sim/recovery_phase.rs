@@ -80,8 +80,9 @@ fn unsettled(pool: &PoolInfo, in_cloud: u32) -> Option<String> {
     let sizes = [*size, *running, *occupancy, *healthy_nodes, in_cloud];
     sizes.iter().any(|size| size != target).then(|| {
         format!(
-            "{name}: target {target}, size {size}, running {running}, occupancy {occupancy}, \
-             healthy {healthy_nodes}, in the cloud {in_cloud}"
+            "pool {name} has not converged: target {target}, size {size}, running {running}, \
+             occupancy {occupancy}, healthy {healthy_nodes}, instances in the cloud \
+             {in_cloud}"
         )
     })
 }

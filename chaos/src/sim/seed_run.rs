@@ -108,7 +108,8 @@ pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
     let mut cluster = SimCluster::new(sim, replicas, cloud_model, trace.clone());
     let simulated = run_to_completion(&mut cluster, &plan, &healed, &verdict)?;
     let results = verdict.lock().unwrap_or_else(PoisonError::into_inner).take();
-    let results = results.ok_or_else(|| tool("the final check did not finish"))??;
+    let results = results
+        .ok_or_else(|| tool("the invariant check at the end of the simulation did not finish"))??;
     Ok(outcome(options.seed, &trace, simulated, results, cluster))
 }
 

@@ -35,7 +35,8 @@ pub(crate) fn replace_file(path: &Path, contents: &[u8]) -> Result<(), StoreErro
     file.write_all(contents)
         .and_then(|()| file.sync_all())
         .map_err(StoreError::io("write", &temporary))?;
-    fs::rename(&temporary, path).map_err(StoreError::io("rename a new file to", path))?;
+    fs::rename(&temporary, path)
+        .map_err(StoreError::io("rename a temporary file to its final path", path))?;
     match path.parent() {
         Some(parent) => sync_directory(parent),
         None => Ok(()),

@@ -26,7 +26,7 @@ pub(super) fn create_directories(path: &Path) -> io::Result<()> {
 /// Recursively restricts the files in `directory` to their owner. An earlier release or sled may
 /// have created them with wider permissions.
 pub(crate) fn keep_private(directory: &Path) -> Result<(), StoreError> {
-    let failed = || StoreError::io("set the permissions of", directory);
+    let failed = || StoreError::io("restrict the file permissions of", directory);
     for entry in fs::read_dir(directory).map_err(failed())? {
         let entry = entry.map_err(failed())?;
         let metadata = entry.metadata().map_err(failed())?;

@@ -107,8 +107,9 @@ fn formed_without_us(
         )),
         0 => Decision::Wait(format!("{belongs}; {}", waiting(own))),
         id => Decision::Refuse(format!(
-            "{belongs}, where the name {:?} belongs to replica {id} with a different store; if \
-             its data is lost: navarch replica remove {id}, then navarch replica add {} {}",
+            "{belongs}, where the name {:?} belongs to replica {id} with a different store (data \
+             directory); if that replica's data is lost, run: navarch replica remove {id}, then \
+             navarch replica add {} {}",
             own.name, own.name, own.address
         )),
     }

@@ -65,7 +65,7 @@ fn kind(decision: &Decision) -> &'static str {
 }
 
 #[test]
-fn first_replica_by_name_forms_the_group_only_after_all_replicas_respond() {
+fn first_replica_by_name_forms_the_raft_group_only_after_all_replicas_respond() {
     let abc = list(&["a", "b", "c"]);
     let (a, b, c) = (|| Some(hello("a")), || Some(hello("b")), || Some(hello("c")));
     let bootstrap = || changed("b", |hello| hello.bootstrap = true);
@@ -89,7 +89,7 @@ fn first_replica_by_name_forms_the_group_only_after_all_replicas_respond() {
 }
 
 #[test]
-fn replicas_with_conflicting_configuration_do_not_form_a_group() {
+fn replicas_with_conflicting_configuration_do_not_form_a_raft_group() {
     let abc = list(&["a", "b", "c"]);
     let c = || Some(hello("c"));
     let other_list = || changed("b", |hello| hello.initial_replicas = vec!["b".to_owned()]);
@@ -106,7 +106,7 @@ fn replicas_with_conflicting_configuration_do_not_form_a_group() {
 }
 
 #[test]
-fn replica_joins_only_a_group_that_lists_its_store_id() {
+fn replica_joins_only_a_raft_group_that_lists_the_id_of_its_data_directory() {
     let abc = list(&["a", "b", "c"]);
     let mut naming = formed("c");
     naming.asker_replica_id = 2;
@@ -125,7 +125,7 @@ fn replica_joins_only_a_group_that_lists_its_store_id() {
 
 /// Setting `bootstrap` by mistake on a replica of a running group must not split the group.
 #[test]
-fn bootstrap_is_rejected_if_a_group_or_another_bootstrapper_exists() {
+fn bootstrap_is_rejected_if_a_raft_group_exists_or_another_replica_is_bootstrapping() {
     let abc = list(&["a", "b", "c"]);
     let bootstrap = LocalReplica { bootstrap: true, ..own("c", &abc) };
     let free = answers(&[("a", Some(hello("a"))), ("b", Some(hello("b")))]);
@@ -141,7 +141,7 @@ fn bootstrap_is_rejected_if_a_group_or_another_bootstrapper_exists() {
 }
 
 #[test]
-fn replica_without_initial_replicas_reports_how_to_add_it() {
+fn replica_with_no_initial_peers_configured_explains_how_to_join_a_raft_group() {
     let decision = decide(&own("d", &[]), &[]);
     let Decision::Wait(message) = decision else { panic!("{decision:?}") };
     assert!(

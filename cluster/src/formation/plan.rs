@@ -96,7 +96,7 @@ impl PlanFile {
             && error.kind() != io::ErrorKind::NotFound
         {
             // A leftover plan is harmless, because it is not used once the log has a membership.
-            tracing::warn!(path = %self.path.display(), %error, "could not remove the formation plan");
+            tracing::warn!(path = %self.path.display(), %error, "could not remove the file with the plan for forming the Raft group");
         }
     }
 
@@ -109,12 +109,15 @@ impl PlanFile {
         };
         let (content, crc) = bytes
             .split_last_chunk::<4>()
-            .ok_or_else(|| damaged("the formation plan is truncated"))?;
+            .ok_or_else(|| damaged("the group formation plan file is truncated"))?;
         if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
-            return Err(damaged("the formation plan's checksum does not match"));
+            return Err(damaged(
+                "the checksum of the group formation plan file does not match its contents",
+            ));
         }
-        let message = peer::FormationPlan::decode(content)
-            .map_err(|error| damaged(&format!("the formation plan cannot be decoded: {error}")))?;
+        let message = peer::FormationPlan::decode(content).map_err(|error| {
+            damaged(&format!("the group formation plan file cannot be decoded: {error}"))
+        })?;
         if message.format_version > FORMAT_VERSION {
             return Err(StartError::WrongData {
                 path: path.to_owned(),
@@ -151,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn formation_plan_round_trips_through_its_file() {
+    fn raft_bootstrap_plan_round_trips_through_its_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = PlanFile::new(dir.path());
         assert_eq!(file.read().unwrap(), None);
@@ -180,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_formation_plan_is_rejected() {
+    fn damaged_raft_bootstrap_plan_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let file = PlanFile::new(dir.path());
         file.write(&plan()).unwrap();

@@ -26,7 +26,7 @@ impl HoldFile {
             Err(error) => Err(error.to_string()),
         };
         let hold = hold.unwrap_or_else(|error| {
-            tracing::error!(path = %path.display(), error, "cannot read the feature level hold");
+            tracing::error!(path = %path.display(), error, "cannot read the feature level hold file");
             let reason = format!("{} cannot be read: {error}", path.display());
             LevelHold { held: true, reason, ..LevelHold::default() }
         });
@@ -57,7 +57,8 @@ fn encode(hold: &LevelHold) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Result<LevelHold, String> {
-    let (content, crc) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
+    let (content, crc) =
+        bytes.split_last_chunk::<4>().ok_or("the feature level hold file is truncated")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
         return Err("the file's checksum does not match its contents".to_owned());
     }
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_level_hold_is_persisted() {
+    fn newest_setting_that_blocks_or_allows_feature_level_upgrades_is_persisted() {
         let directory = tempfile::tempdir().unwrap();
         let file = HoldFile::open(directory.path());
         assert_eq!(file.get(), hold(0, false));
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_feature_level_hold_file_counts_as_an_active_hold() {
+    fn feature_level_upgrades_are_blocked_if_the_file_with_that_setting_is_damaged() {
         let directory = tempfile::tempdir().unwrap();
         HoldFile::open(directory.path()).learn(&hold(1, false)).unwrap();
         let path = directory.path().join("level-hold");

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn build_below_group_feature_level_is_rejected() {
+    fn binary_that_does_not_support_the_feature_level_of_the_raft_group_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let levels = Levels::open(directory.path(), Build::default());
         let silent = decode_build(None);

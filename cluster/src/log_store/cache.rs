@@ -44,7 +44,11 @@ impl EntryCache {
         if self.entries.is_empty() {
             self.first = entry.log_id.index;
         }
-        debug_assert_eq!(entry.log_id.index, self.end(), "cached entries must be contiguous");
+        debug_assert_eq!(
+            entry.log_id.index,
+            self.end(),
+            "the entry added to the log cache does not follow the last cached entry"
+        );
         self.bytes += entry_cost(&entry);
         self.entries.push_back(entry);
     }

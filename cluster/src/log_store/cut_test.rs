@@ -306,7 +306,7 @@ proptest! {
 
 /// This guards the property tests against exercising only one kind of record.
 #[test]
-fn random_operations_produce_compressed_plain_and_multipart_records() {
+fn random_log_operations_produce_compressed_uncompressed_and_multipart_records() {
     let mut runner = TestRunner::deterministic();
     let mut seen = [[0; 2]; 2];
     for _ in 0..24 {

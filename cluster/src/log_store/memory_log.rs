@@ -134,7 +134,7 @@ impl LogStorage for MemoryLog {
 
     fn sync(&mut self) -> Result<(), StoreError> {
         if let Some(kind) = self.disk.behavior().refuses {
-            return Err(StoreError::io("sync", "the log in memory")(kind.into()));
+            return Err(StoreError::io("sync", "the in-memory Raft log")(kind.into()));
         }
         let mut contents = self.disk.lock();
         for change in self.unsynced.drain(..) {

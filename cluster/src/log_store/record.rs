@@ -145,28 +145,32 @@ pub(super) fn open<'a>(
     value: &'a [u8],
     decompressor: &mut RecordDecompressor,
 ) -> Result<Part<'a>, String> {
-    let (crc, rest) = value.split_first_chunk::<CRC_BYTES>().ok_or("a record is truncated")?;
+    let (crc, rest) = value.split_first_chunk::<CRC_BYTES>().ok_or("a log record is truncated")?;
     if crc32fast::hash(rest) != u32::from_le_bytes(*crc) {
-        return Err("a record's checksum does not match".to_owned());
+        return Err("a log record's checksum does not match".to_owned());
     }
-    let header =
-        rest.split_first_chunk::<{ HEADER_BYTES - CRC_BYTES }>().ok_or("a record is truncated")?;
+    let header = rest
+        .split_first_chunk::<{ HEADER_BYTES - CRC_BYTES }>()
+        .ok_or("a log record is truncated")?;
     let (&[part_0, part_1, parts_0, parts_1, length @ ..], stored) = header;
     let part = u16::from_le_bytes([part_0, part_1]);
     let parts = u16::from_le_bytes([parts_0, parts_1]);
     if part != number || part >= parts {
-        return Err(format!("part {number} of a record is labeled as part {part} of {parts}"));
+        return Err(format!("part {number} of a log record is labeled as part {part} of {parts}"));
     }
     let length = u32::from_le_bytes(length);
     if usize::try_from(length & !COMPRESSED) != Ok(stored.len()) {
-        return Err("a record's length does not match".to_owned());
+        return Err("a log record's length does not match its header".to_owned());
     }
     let body = if length & COMPRESSED == 0 {
         Cow::Borrowed(stored)
     } else {
         let decompressed = decompressor.decompress(stored);
         Cow::Owned(decompressed.map_err(|error| {
-            format!("part {number} of a record does not decompress to at most {BODY_BYTES_MAX} bytes: {error}")
+            format!(
+                "part {number} of a log record does not decompress to at most \
+                 {BODY_BYTES_MAX} bytes: {error}"
+            )
         })?)
     };
     Ok(Part { parts, body })
@@ -184,13 +188,14 @@ pub(super) struct Group {
 pub(super) fn decode_group(first_index: u64, encoded: Bytes) -> Result<Group, String> {
     let message = peer::EntryGroup::decode(encoded).map_err(|error| error.to_string())?;
     if message.entries.is_empty() {
-        return Err("a record contains no entries".to_owned());
+        return Err("a log record contains no entries".to_owned());
     }
     let mut entries: Vec<Entry> = Vec::with_capacity(message.entries.len());
     for (offset, entry) in (0..).zip(message.entries) {
         if first_index.checked_add(offset) != Some(entry.index) {
             return Err(format!(
-                "entry {} is at position {offset} of a record that begins with {first_index}",
+                "entry {} is at position {offset} of a log record that begins with entry \
+                 {first_index}",
                 entry.index
             ));
         }

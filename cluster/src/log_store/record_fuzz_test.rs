@@ -48,7 +48,7 @@ fn fuzz_log_record_decoding_never_panics() {
 }
 
 #[test]
-fn fuzz_decoded_entry_groups_have_consecutive_indexes() {
+fn fuzz_decoded_log_entry_batches_have_consecutive_indexes() {
     // The highest possible index exercises overflow handling.
     let last = Entry { log_id: log_id(3, u64::MAX), ..entry(3, 5, 30) };
     let target = Target::message("log-group").seed(group(&entries(3, 5..8, 30)));

@@ -33,7 +33,7 @@ fn open_one(value: &[u8]) -> Result<Part<'_>, String> {
 }
 
 #[test]
-fn entry_groups_round_trip_in_any_number_of_parts() {
+fn log_entry_batch_round_trips_when_split_into_any_number_of_records() {
     let cases = [
         (1, 0, 100),
         (7, 30, 10_000),
@@ -149,7 +149,7 @@ fn zstd_frame_with_wrong_or_excessive_size_is_rejected() {
         ("not a zstd frame", compressed_value(b"no frame")),
     ] {
         let error = open_one(&value).unwrap_err();
-        assert!(error.contains("part 0 of a record does not decompress"), "{what}: {error}");
+        assert!(error.contains("part 0 of a log record does not decompress"), "{what}: {error}");
     }
     // An excessive declared size is rejected before any buffer is allocated.
     let error = open_one(&compressed_value(&frame(&sized(1 << 30), &[LAST]))).unwrap_err();
@@ -157,7 +157,7 @@ fn zstd_frame_with_wrong_or_excessive_size_is_rejected() {
 }
 
 #[test]
-fn body_size_limit_covers_the_largest_sled_segment() {
+fn log_record_size_limit_is_at_least_the_largest_sled_database_segment() {
     let largest = SledOptions { segment_bytes: 16 * 1024 * 1024, ..SledOptions::default() };
     assert!(largest.record_bytes_max() <= BODY_BYTES_MAX);
     // A body above the limit is stored uncompressed.

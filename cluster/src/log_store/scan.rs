@@ -76,7 +76,7 @@ fn join(values: &[(u16, IVec)], decompressor: &mut RecordDecompressor) -> Result
     let mut encoded = Vec::with_capacity(values.iter().map(|(_, value)| value.len()).sum());
     for (expected, (number, value)) in (0u16..).zip(values) {
         if *number != expected {
-            return Err(format!("part {expected} of a record is missing"));
+            return Err(format!("part {expected} of a log record is missing"));
         }
         let part = record::open(*number, value, decompressor)?;
         parts = Some(part.parts);
@@ -88,8 +88,8 @@ fn join(values: &[(u16, IVec)], decompressor: &mut RecordDecompressor) -> Result
     match parts {
         Some(parts) if usize::from(parts) == values.len() => Ok(Bytes::from(encoded)),
         Some(parts) => {
-            Err(format!("only {} of {parts} parts of a record are present", values.len()))
+            Err(format!("only {} of {parts} parts of a log record are present", values.len()))
         }
-        None => Err("a record is empty".to_owned()),
+        None => Err("a log record is empty".to_owned()),
     }
 }

@@ -75,7 +75,7 @@ impl Shared {
         };
         let reading = spawner
             .on_thread("log-read", move || disk.read(from, to, bytes_max))
-            .map_err(StoreError::io("start a thread to read", "the log"))?;
+            .map_err(StoreError::io("start a thread to read entries from", "the log"))?;
         reading.await.unwrap_or(Err(StoreError::Closed))
     }
 }

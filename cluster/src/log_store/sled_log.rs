@@ -132,7 +132,8 @@ impl SledLog {
         let damaged = |what: String| {
             StoreError::damaged(self.directory(), format!("at entry {}: {what}", span.first))
         };
-        let value = value.ok_or_else(|| damaged("the entry's record is missing".to_owned()))?;
+        let value = value
+            .ok_or_else(|| damaged("the log record that holds the entry is missing".to_owned()))?;
         let part = record::open(0, &value, &mut RecordDecompressor::default()).map_err(damaged)?;
         let encoded = part.body.into_owned().into();
         let group = record::decode_group(span.first, encoded).map_err(damaged)?;

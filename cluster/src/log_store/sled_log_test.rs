@@ -101,7 +101,7 @@ fn log_can_be_truncated_around_a_large_membership_entry() {
 }
 
 #[test]
-fn entry_group_can_be_truncated_anywhere_and_appended_to() {
+fn log_can_be_truncated_anywhere_in_an_entry_batch_and_then_appended_to() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(1, 0..20, 10)).unwrap();
@@ -179,9 +179,9 @@ fn damaged_record_error_includes_its_log_index() {
     *value.last_mut().unwrap() ^= 1;
     log.records.insert(key, value).unwrap();
     let error = log.reader().read(0, 9, usize::MAX).unwrap_err().to_string();
-    assert!(error.contains("at entry 3: a record's checksum does not match"), "{error}");
+    assert!(error.contains("at entry 3: a log record's checksum does not match"), "{error}");
     let error = log.truncate_after(Some(log_id(1, 4))).unwrap_err().to_string();
-    assert!(error.contains("at entry 3: a record's checksum does not match"), "{error}");
+    assert!(error.contains("at entry 3: a log record's checksum does not match"), "{error}");
     drop(log);
     let error = SledLog::open(directory.path(), "store", small_sled(), None).err().unwrap();
     assert!(matches!(error, StoreError::Damaged { .. }), "{error}");
@@ -261,7 +261,7 @@ fn purge_deletes_a_bounded_number_of_keys_per_step() {
 /// A purge past the end of the log happens when a replica installs a snapshot that is ahead of its
 /// log.
 #[test]
-fn purge_past_end_empties_log_and_appends_resume_there() {
+fn purge_beyond_last_entry_empties_the_log_and_appends_resume_after_the_purged_index() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(1, 0..5, 10)).unwrap();

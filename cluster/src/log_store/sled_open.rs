@@ -114,7 +114,7 @@ impl UnverifiedLog {
             found.take(group, next)?;
         }
         if found.last < found.unverified.checkpoint.durable {
-            return Err(found.damaged("the log ends early"));
+            return Err(found.damaged("the log ends before the last synced entry"));
         }
         Ok(found)
     }
@@ -250,18 +250,21 @@ impl RecoveryScan {
             let entry_at = |id: &LogId| group.entries.iter().find(|e| e.log_id.index == id.index);
             let known = purged.as_ref().and_then(entry_at).map(|e| e.log_id);
             if known != purged {
-                return Err("the last purged entry has a different leader".to_owned());
+                return Err("the last purged entry's leader differs from the checkpoint".to_owned());
             }
         } else if first != expected && self.last.is_some() {
-            return Err(format!("entry {expected} is missing before {first}"));
+            return Err(format!("log entry {expected} is missing before entry {first}"));
         } else if group.origin.previous != self.last.map(|last| last.leader_id) {
-            return Err(format!("entry {first} was written after a different entry"));
+            return Err(format!(
+                "log entry {first} was written after a different entry than the one that now \
+                 precedes it"
+            ));
         }
         let durable = self.unverified.checkpoint.durable;
         let covers = |id: &LogId| group.entries.iter().find(|e| e.log_id.index == id.index);
         match durable.as_ref().and_then(covers) {
             Some(entry) if Some(entry.log_id) != durable => {
-                Err("the last synced entry has a different leader".to_owned())
+                Err("the last synced entry's leader differs from the checkpoint".to_owned())
             }
             _ => Ok(()),
         }
@@ -287,7 +290,10 @@ impl RecoveryScan {
         let durable = next_index(self.unverified.checkpoint.durable).saturating_sub(1);
         StoreError::damaged(
             &self.unverified.directory,
-            format!("at entry {index}, though entries up to {durable} were synced: {what}"),
+            format!(
+                "the log is unreadable at entry {index}, though entries up to {durable} were \
+                 synced: {what}"
+            ),
         )
     }
 
@@ -315,8 +321,9 @@ impl RecoveryScan {
         checkpoint.durable = checkpoint.durable.min(self.last);
         checkpoint.state.committed = checkpoint.state.committed.min(self.last);
         let file = engine.file;
-        let compressor = RecordCompressor::new(options.compress_from_bytes)
-            .map_err(StoreError::io("set up compression for", &self.unverified.directory))?;
+        let compressor = RecordCompressor::new(options.compress_from_bytes).map_err(
+            StoreError::io("set up record compression for the log in", &self.unverified.directory),
+        )?;
         let default_sync: SyncCall = Box::new(move || file.sync_data());
         let mut log = SledLog {
             directory: self.unverified.directory,

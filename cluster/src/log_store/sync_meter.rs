@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sync_meter_reports_count_total_and_longest() {
+    fn fsync_metrics_report_the_count_total_duration_and_longest_duration() {
         let meter = SyncMeter::default();
         for took_ms in [2, 5, 3] {
             meter.record(Duration::from_millis(took_ms));

@@ -62,7 +62,7 @@ pub(crate) async fn start_writer(
     };
     spawner
         .thread("log", Box::new(body))
-        .map_err(StoreError::io("start a thread for", "the log"))?;
+        .map_err(StoreError::io("start the writer thread for", "the log"))?;
     let shared = opened.await.unwrap_or(Err(StoreError::Closed))?;
     Ok(LogStore::new(shared, submission))
 }

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn relay_batch_is_limited_in_calls_and_bytes() {
+    fn batch_of_calls_forwarded_to_the_leader_is_limited_in_count_and_bytes() {
         assert_eq!(fit([].into_iter()), 0);
         assert_eq!(fit([BODY_BYTES_MAX, 1].into_iter()), 1);
         assert_eq!(fit([1 << 20; 100].into_iter()), 4);

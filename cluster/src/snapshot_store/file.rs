@@ -131,7 +131,8 @@ impl SnapshotFile {
     /// Renames the file to its final name and syncs the directory.
     pub(super) fn rename(&self, path: &Path) -> Result<(), StoreError> {
         let mut name = self.name();
-        fs::rename(&name.path, path).map_err(StoreError::io("rename a snapshot to", path))?;
+        fs::rename(&name.path, path)
+            .map_err(StoreError::io("rename a temporary snapshot file to", path))?;
         name.path = path.to_owned();
         name.temporary = false;
         match path.parent() {
@@ -209,7 +210,7 @@ pub(crate) fn begins_as_snapshot(bytes: &[u8]) -> bool {
 
 fn read_header(path: &Path, file: &File) -> Result<Header, StoreError> {
     let cut = |error: io::Error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => StoreError::damaged(path, "the file is truncated"),
+        io::ErrorKind::UnexpectedEof => StoreError::damaged(path, "the snapshot file is truncated"),
         _ => StoreError::io("read", path)(error),
     };
     let mut prefix = [0; PREFIX_BYTES];

@@ -52,7 +52,7 @@ impl SnapshotReceiver {
         };
         spawner
             .thread_of("snapshot-recv", Box::pin(receiving))
-            .map_err(StoreError::io("start a thread to receive", "a snapshot"))?;
+            .map_err(StoreError::io("start a background thread to receive", "a snapshot"))?;
         Ok(Self { chunks, outcome })
     }
 

@@ -154,7 +154,7 @@ impl Applier {
         let installed = self
             .spawner
             .on_thread("install", body)
-            .map_err(StoreError::io("start a thread to install", "a snapshot"))?;
+            .map_err(StoreError::io("start a background thread to install", "a snapshot"))?;
         let (machine, outcome) = installed.await.map_err(|_| StoreError::Closed)?;
         *self.machine.get() = Some(machine);
         outcome?;

@@ -47,7 +47,7 @@ impl SnapshotJob {
         let built = self
             .spawner
             .on_thread("snapshot", body)
-            .map_err(StoreError::io("start a thread to build", "a snapshot"))?;
+            .map_err(StoreError::io("start a background thread to build", "a snapshot"))?;
         built.await.unwrap_or(Err(StoreError::Closed))
     }
 }

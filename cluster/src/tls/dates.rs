@@ -30,8 +30,8 @@ fn at_any_date<T>(
     };
     let verified = verify(valid_at)?;
     tracing::warn!(
-        "the certificate of another replica {what}; accepting it anyway; renew it, or correct \
-         this machine's clock"
+        "the certificate of another replica {what}, but is accepted anyway; renew the \
+         certificate, or correct this machine's clock"
     );
     Ok(verified)
 }

@@ -81,7 +81,8 @@ impl Stream for Results {
             }
             self.failed = true;
             let silent = Status::unavailable(format!(
-                "the peer acknowledged no append within {STALL_CHECK_INTERVAL:?}"
+                "the peer replica acknowledged no AppendEntries request within \
+                 {STALL_CHECK_INTERVAL:?}"
             ));
             return Poll::Ready(Some(Err(rpc_error(&self.peer, &silent))));
         };

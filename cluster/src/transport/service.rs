@@ -94,7 +94,8 @@ impl PeerService for PeerPortService {
         let request = request.into_inner();
         if request.store_id != self.context.store_id {
             return Err(Status::failed_precondition(format!(
-                "this replica has store {}, but the invitation is for store {}",
+                "this replica has store id {}, but the invitation to join the group is for store \
+                 id {}",
                 self.context.store_id, request.store_id
             )));
         }
@@ -150,7 +151,10 @@ impl PeerService for PeerPortService {
         let result = match response {
             // An append without a previous log ID has no entry to conflict with.
             openraft::raft::AppendEntriesResponse::Conflict if previous.is_none() => {
-                return Err(Status::internal("an append at the start of the log cannot conflict"));
+                return Err(Status::internal(
+                    "Raft reported a conflict for an append at the start of the log, which \
+                     should be impossible",
+                ));
             }
             response => response.into_stream_result(previous, last),
         };

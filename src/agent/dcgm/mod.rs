@@ -60,6 +60,8 @@ pub(super) async fn run(shared: &Shared) {
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
     let mut monitor = Monitor::resume(shared.outbox.dcgm_state(), boot);
     let (mut failures, mut is_watching) = (0, false);
+    // The number of the repair whose check results wait for the next poll.
+    let mut repair = None;
     loop {
         // DCGM is stopped while GPUs are reset.
         if !shared.is_resetting_gpus() {
@@ -79,6 +81,9 @@ pub(super) async fn run(shared: &Shared) {
                 }
             }
         }
+        if let Some(repair) = repair.take() {
+            shared.check_requests.polled_after(repair);
+        }
         // A repair restarts the polling interval, so that the next poll sees fresh samples and
         // NVLinks that have finished initializing.
         loop {
@@ -87,7 +92,7 @@ pub(super) async fn run(shared: &Shared) {
                 () = shared.stop.cancelled() => return,
                 () = shared.repaired.notified() => {
                     monitor.repaired();
-                    is_watching = false;
+                    (is_watching, repair) = (false, Some(shared.check_requests.repair()));
                 }
                 () = shared.clock.sleep(POLL_INTERVAL) => break,
             }
@@ -179,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn health_report_yields_the_incidents_of_gpus() {
+    fn gpu_incidents_are_extracted_from_dcgm_health_report() {
         let text = r#"{
             "body": {
                 "GPU": {"children": {"3": {"value": "Failure", "children": {"Errors": {"children": {
@@ -205,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn link_status_yields_the_gpu_links_that_are_up() {
+    fn active_nvlinks_are_extracted_from_dcgm_link_status() {
         let text = "GPUs:\n    gpuId 0:\n        D U X _\n    gpuId 1:\n        U D _ _\n\
                     NvSwitches:\n    physicalId 8:\n        U U U U\n";
         let expected = [(0, 1), (1, 0)].map(|(gpu, number)| GpuItem { gpu, number });

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn nvlink_down_is_a_failure_only_if_it_was_up_in_this_boot() {
+    fn down_nvlink_is_a_failure_only_if_the_link_was_up_since_the_last_boot() {
         let mut monitor = monitor();
         assert_eq!(monitor.poll(up(&[2, 3]), down([0, 1])), []);
         let lost = restart(&monitor, "boot-1").poll(up(&[2]), down([0, 1, 3]));
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn dcgm_monitor_reports_persisting_failure_again_after_repair_but_not_old_xid() {
+    fn after_node_repair_dcgm_monitor_reports_ongoing_failures_again_but_not_old_xids() {
         let text =
             "Detected 1 volatile double-bit ECC error(s) in GPU 0., Detected XID 95 for GPU 0";
         let both = || Incident::parse(0, "Memory system", "failure", text);

@@ -98,7 +98,8 @@ impl Counters {
             let hotter = known.reported.is_none_or(|reported| now >= reported + HOTTER_BY);
             if now >= limit && hotter {
                 known.reported = Some(now);
-                let text = format!("{now} degrees; the hardware slows down at {limit}");
+                let text =
+                    format!("GPU temperature is {now} degrees; the hardware slows down at {limit}");
                 let metrics = one("temperature", now.into());
                 push(HealthEventType::Thermal, HealthWatchSystem::Thermal, text, metrics);
             }

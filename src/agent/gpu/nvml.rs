@@ -71,7 +71,7 @@ impl NvmlGpus {
             clock,
             buffer: Mutex::new(GpuEvents::default()),
             watching: AtomicBool::new(false),
-            unwatched_reason: Mutex::new("the watcher has not started yet".to_owned()),
+            unwatched_reason: Mutex::new("the XID event watcher has not started yet".to_owned()),
         });
         let shared = Arc::downgrade(&watch);
         let body = move || watch_library(&shared);

@@ -1,6 +1,10 @@
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
-use navarch_host::{Clock, Spawner};
+use navarch_host::{Clock, Instant, Spawner};
 use navarch_proto::api::{GpuInfo, GpuMetrics};
 use tokio::sync::{mpsc, oneshot};
 
@@ -18,6 +22,8 @@ pub(crate) struct GpuProbe {
     /// Sends queries, one at a time, to the thread that calls a blocking source. `None` if the
     /// source never blocks.
     thread: Option<mpsc::Sender<GpuQuery>>,
+    /// When samples began to time out. `None` if the last one did not.
+    hung_since: Mutex<Option<Instant>>,
 }
 
 impl GpuProbe {
@@ -38,7 +44,7 @@ impl GpuProbe {
             spawner.thread("gpu probe", Box::new(body))?;
             thread = Some(sender);
         }
-        Ok(Self { source, clock, thread })
+        Ok(Self { source, clock, thread, hung_since: Mutex::new(None) })
     }
 
     pub(crate) fn source(&self) -> &dyn GpuSource {
@@ -52,7 +58,16 @@ impl GpuProbe {
 
     /// Returns the current metrics of all GPUs.
     pub(crate) async fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
-        self.run_query(|source| source.sample()).await
+        let answer = self.try_query(|source| source.sample()).await;
+        let mut hung_since = self.hung_since.lock().unwrap_or_else(PoisonError::into_inner);
+        *hung_since = answer.is_none().then(|| hung_since.unwrap_or(self.clock.now()));
+        answer.unwrap_or_else(timed_out)
+    }
+
+    /// Returns for how long every sample has timed out, or `None` if the last one did not.
+    pub(crate) fn hung_for(&self) -> Option<Duration> {
+        let hung_since = *self.hung_since.lock().unwrap_or_else(PoisonError::into_inner);
+        hung_since.map(|since| self.clock.now().since(since))
     }
 
     /// Returns the number of processes that use the GPUs.
@@ -73,8 +88,16 @@ impl GpuProbe {
         &self,
         query: impl FnOnce(&dyn GpuSource) -> Result<T, GpuError> + Send + 'static,
     ) -> Result<T, GpuError> {
+        self.try_query(query).await.unwrap_or_else(timed_out)
+    }
+
+    /// Runs a query, and returns `None` if it times out.
+    async fn try_query<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&dyn GpuSource) -> Result<T, GpuError> + Send + 'static,
+    ) -> Option<Result<T, GpuError>> {
         let Some(thread) = &self.thread else {
-            return query(&*self.source);
+            return Some(query(&*self.source));
         };
         let (sender, answer) = oneshot::channel();
         let boxed_query: GpuQuery = Box::new(move |source| {
@@ -85,17 +108,18 @@ impl GpuProbe {
             thread.send(boxed_query).await.ok()?;
             answer.await.ok()
         };
-        match self.clock.timeout(LIMIT, exchange).await {
-            Ok(Some(answer)) => answer,
-            Ok(None) => Err(GpuError("the GPU probe thread has exited".to_owned())),
-            Err(_) => Err(GpuError(format!("the GPU driver did not respond within {LIMIT:?}"))),
-        }
+        let answer = self.clock.timeout(LIMIT, exchange).await.ok()?;
+        Some(answer.unwrap_or_else(|| Err(GpuError("the GPU probe thread has exited".to_owned()))))
     }
+}
+
+fn timed_out<T>() -> Result<T, GpuError> {
+    Err(GpuError(format!("the GPU driver did not respond within {LIMIT:?}")))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Mutex, mpsc as std_mpsc};
+    use std::sync::mpsc as std_mpsc;
 
     use navarch_host::{FakeClock, SystemSpawner};
 
@@ -133,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn probe_times_out_on_hung_driver_and_recovers_later() {
+    async fn gpu_probe_times_out_while_the_driver_hangs_and_succeeds_after_the_driver_recovers() {
         let (held, released) = std_mpsc::channel();
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
@@ -144,7 +168,10 @@ mod tests {
         assert!(first.unwrap_err().0.contains("did not respond"));
         let (second, ()) = tokio::join!(probe.sample(), fake.advance(LIMIT));
         assert!(second.is_err());
+        let _ = tokio::join!(probe.sample(), fake.advance(LIMIT));
+        assert_eq!(probe.hung_for(), Some(LIMIT));
         drop(held);
         assert_eq!(probe.describe().await.unwrap().len(), 1);
+        assert_eq!((probe.sample().await, probe.hung_for()), (Ok(Vec::new()), None));
     }
 }

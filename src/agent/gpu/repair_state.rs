@@ -28,19 +28,19 @@ const FIELDS: [(u32, HealthEventType, &str, &str); 4] = [
         NVML_FI_DEV_REMAPPED_FAILURE,
         HealthEventType::Memory,
         "row_remap_failed",
-        "a memory row could not be replaced",
+        "a faulty GPU memory row could not be replaced",
     ),
     (
         NVML_FI_DEV_REMAPPED_PENDING,
         HealthEventType::Memory,
         "row_remap_pending",
-        "a memory row is replaced at the next reset",
+        "a faulty GPU memory row is replaced at the next reset",
     ),
     (
         NVML_FI_DEV_RETIRED_PENDING,
         HealthEventType::Memory,
         "page_retirement_pending",
-        "a memory page is retired at the next reset",
+        "a faulty GPU memory page is retired at the next reset",
     ),
 ];
 

@@ -113,7 +113,7 @@ fn later_kernel_log_line_with_different_severity_updates_the_fault() {
 }
 
 #[test]
-fn fell_off_bus_message_and_xid_79_are_one_fault_in_either_order() {
+fn gpu_fell_off_the_bus_message_and_xid_79_count_as_one_fault_in_either_order() {
     let lost = format!("{}NVRM: GPU 0000:03:00.0: GPU has fallen off the bus.", at(1));
     let numbered = xid(&at(2), 3, 79, "pid=7, GPU has fallen off the bus.");
     assert_eq!(read_together([lost.clone(), numbered.clone()]), "N-");

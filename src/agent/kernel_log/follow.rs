@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn missing_kernel_log_is_reported_as_unwatched() {
+    async fn agent_reports_that_it_cannot_watch_a_missing_kernel_log() {
         let node = Node { directory: tempfile::tempdir().unwrap() };
         let (_outbox, log) = node.start("state").await;
         until("the failure", || match log.watch() {

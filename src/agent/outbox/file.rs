@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn torn_last_record_is_truncated_on_open() {
+    fn partially_written_last_record_is_removed_when_the_event_queue_file_is_opened() {
         let directory = tempfile::tempdir().unwrap();
         let path = file(&directory);
         let (mut queue, found) = QueueFile::open(&path, 1).unwrap();

@@ -24,6 +24,7 @@ mod writer;
 use std::{
     sync::{
         Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
         mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel},
     },
     time::Duration,
@@ -61,6 +62,8 @@ impl Drop for ExitGuard {
 pub(super) struct Outbox {
     waiting: Arc<Waiting>,
     backend: OutboxBackend,
+    /// The number of batches that were sent to the writer thread.
+    sent: AtomicU64,
 }
 
 enum OutboxBackend {
@@ -87,7 +90,8 @@ impl Outbox {
                 "health events are queued in memory only; set --state-dir to keep them across \
                  restarts"
             );
-            return Ok(Self { waiting, backend: OutboxBackend::Memory(Mutex::new(writer)) });
+            let backend = OutboxBackend::Memory(Mutex::new(writer));
+            return Ok(Self { waiting, backend, sent: AtomicU64::new(0) });
         }
         let (sender, batches) = sync_channel(MAX_PENDING_BATCHES);
         let ending = ExitGuard(Arc::clone(&waiting));
@@ -96,7 +100,7 @@ impl Outbox {
             drop(ending);
         };
         spawner.thread("health events", Box::new(body)).map_err(AgentError::Thread)?;
-        Ok(Self { waiting, backend: OutboxBackend::Disk(sender) })
+        Ok(Self { waiting, backend: OutboxBackend::Disk(sender), sent: AtomicU64::new(0) })
     }
 
     /// Adds a batch of events without blocking.
@@ -110,7 +114,8 @@ impl Outbox {
                 sender.try_send(collected).map_err(|error| match error {
                     TrySendError::Full(collected) => NotAdded::Full(Box::new(collected)),
                     TrySendError::Disconnected(_) => NotAdded::Ended,
-                })?
+                })?;
+                self.sent.fetch_add(1, Ordering::AcqRel);
             }
         }
         Ok(())
@@ -127,7 +132,11 @@ impl Outbox {
         let collected = EventBatch { events, position, ..EventBatch::by(EventSource::KernelLog) };
         match &self.backend {
             OutboxBackend::Memory(writer) => ingest(writer, collected),
-            OutboxBackend::Disk(sender) => sender.send(collected).map_err(|_| NotAdded::Ended)?,
+            OutboxBackend::Disk(sender) => {
+                // This runs on another thread than `written`, so the batch is counted first.
+                self.sent.fetch_add(1, Ordering::AcqRel);
+                sender.send(collected).map_err(|_| NotAdded::Ended)?;
+            }
         }
         Ok(())
     }
@@ -135,6 +144,12 @@ impl Outbox {
     /// Returns whether the writer thread has exited, in which case no more events can be added.
     pub(super) fn has_ended(&self) -> bool {
         self.waiting.has_ended()
+    }
+
+    /// Waits until all batches that were added before this call are in the queue.
+    pub(super) async fn written(&self) {
+        let sent = self.sent.load(Ordering::Acquire);
+        let _ = self.waiting.written.subscribe().wait_for(|written| *written >= sent).await;
     }
 
     /// Waits until events are added.
@@ -188,7 +203,10 @@ fn write(writer: &mut OutboxWriter, batches: &Receiver<EventBatch>) {
             // Write all pending batches with a single fsync.
             Ok(first) => {
                 let rest = batches.try_iter().take(MAX_PENDING_BATCHES);
-                writer.ingest(std::iter::once(first).chain(rest).collect());
+                let collected: Vec<_> = std::iter::once(first).chain(rest).collect();
+                let count = collected.len() as u64;
+                writer.ingest(collected);
+                writer.waiting().written.send_modify(|written| *written += count);
             }
             Err(RecvTimeoutError::Timeout) => writer.save(),
             Err(RecvTimeoutError::Disconnected) => return writer.save(),

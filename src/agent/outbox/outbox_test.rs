@@ -138,7 +138,7 @@ fn queue_file_is_compacted_after_events_are_acknowledged() {
 }
 
 #[tokio::test]
-async fn added_events_reach_the_queue_with_disk_and_memory_backends() {
+async fn agent_events_are_queued_with_both_disk_and_memory_storage() {
     let directory = tempfile::tempdir().unwrap();
     let (clock, spawner) = (Clock::system(), SystemSpawner::current());
     let open = |claim| Outbox::open(claim, OutboxBounds::default(), &clock, &*spawner).unwrap();
@@ -200,7 +200,7 @@ fn count_of_events_dropped_by_gpu_source_survives_restart() {
 }
 
 #[test]
-fn panic_during_ingest_drops_only_the_failing_batch() {
+fn panic_while_queuing_agent_events_drops_only_the_batch_that_caused_the_panic() {
     let directory = tempfile::tempdir().unwrap();
     let mut writer = writer(directory.path());
     let mut passing = true;

@@ -276,7 +276,7 @@ mod tests {
 
     /// The group deduplicates by request ID, so events added to a retried batch would be lost.
     #[test]
-    fn batch_in_flight_is_unchanged_until_acknowledged() {
+    fn event_batch_being_sent_does_not_change_until_the_server_acknowledges_it() {
         let mut queue = bounded(3, 1 << 20);
         assert_eq!(queue.batch(2), None);
         queue.add(xids(&["a", "b", "c"]));

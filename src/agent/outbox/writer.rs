@@ -10,7 +10,7 @@ use std::{
 
 use navarch_host::{Clock, panic_message};
 use navarch_proto::api::HealthEvent;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use uuid::Builder;
 
 use super::{
@@ -35,6 +35,8 @@ const MAX_MESSAGE: usize = 4 << 10;
 pub(super) struct Waiting {
     queue: Mutex<Queue>,
     pub(super) added: Notify,
+    /// The number of batches that the writer thread has processed.
+    pub(super) written: watch::Sender<u64>,
     /// Set when the writer thread has exited.
     ended: AtomicBool,
 }

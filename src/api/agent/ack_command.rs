@@ -3,6 +3,7 @@ use navarch_proto::{
     api::{AckCommandRequest, AckCommandResponse, CommandResult},
     fleet::{AcknowledgeCommand, proposal::Kind},
 };
+use navarch_reports::command_failure;
 use tonic::Status;
 
 use crate::{
@@ -23,7 +24,9 @@ pub(crate) async fn ack_command(
         )));
     }
     let author = agent_author(&request.node_id);
+    let level = call.api.store.view().fleet.level();
     let acknowledge = AcknowledgeCommand {
+        could_not_run: could_not_run(level, &request),
         node_id: request.node_id,
         command_id: request.command_id,
         result: request.result,
@@ -34,8 +37,42 @@ pub(crate) async fn ack_command(
     Ok(Answer { message: AckCommandResponse { acknowledged: true }, index: committed.index })
 }
 
+/// Returns whether a command failed because it could not run. Agents of earlier releases do not set
+/// the flag, so their texts decide.
+fn could_not_run(level: u32, request: &AckCommandRequest) -> bool {
+    level >= 2
+        && request.result() == CommandResult::Failed
+        && (request.could_not_run
+            || command_failure::could_not_run(&request.error, &request.output))
+}
+
 /// Truncates command output to the maximum size that the log stores.
 fn truncate_output(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(MAX_OUTPUT_BYTES));
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_command_is_classified_as_unable_to_run_only_from_feature_level_2() {
+        use CommandResult::{Failed, Succeeded};
+        for (level, result, flag, error, expected) in [
+            (2, Failed, true, "", true),
+            (2, Failed, false, "exit status: 75", true),
+            (2, Failed, false, "exit status: 1", false),
+            (2, Succeeded, true, "exit status: 75", false),
+            (1, Failed, true, "exit status: 75", false),
+        ] {
+            let request = AckCommandRequest {
+                result: result.into(),
+                could_not_run: flag,
+                error: error.to_owned(),
+                ..AckCommandRequest::default()
+            };
+            assert_eq!(could_not_run(level, &request), expected, "level {level}: {request:?}");
+        }
+    }
 }

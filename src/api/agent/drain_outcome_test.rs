@@ -84,7 +84,7 @@ fn uncordon() -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_outcome_follows_the_workload_system_response() {
+async fn drain_is_accepted_or_refused_according_to_the_workload_scheduler_response() {
     let table: [(&[Kind], &str); 7] = [
         (&[], "pending"),
         (&[accept()], "accepted"),
@@ -107,7 +107,7 @@ async fn drain_outcome_follows_the_workload_system_response() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_returns_immediately_if_no_notification_is_needed() {
+async fn drain_call_returns_immediately_if_the_workload_scheduler_need_not_be_notified() {
     let fleet_under_test = TestFleet::new("noop");
     let since = fleet_under_test.newest();
     fleet_under_test.accept(drain());
@@ -122,7 +122,7 @@ async fn drain_returns_immediately_if_no_notification_is_needed() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn retry_of_a_refused_drain_returns_the_refusal() {
+async fn retrying_a_drain_that_the_workload_scheduler_refused_returns_the_refusal_reason() {
     let fleet_under_test = TestFleet::new("webhook");
     fleet_under_test.accept(drain());
     fleet_under_test.accept(refuse("job 7"));

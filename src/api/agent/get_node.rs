@@ -13,6 +13,6 @@ pub(crate) async fn get_node(
     let Some(node) = view.fleet.node(&request.node_id) else {
         return Err(unknown_node(&request.node_id));
     };
-    let node = call.api.node_info(&view, node);
+    let node = call.api.node_info(&view, node, &mut call.api.gate(&view));
     Ok(Answer { message: GetNodeResponse { node: Some(node) }, index: view.index })
 }

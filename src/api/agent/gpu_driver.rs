@@ -43,7 +43,7 @@ pub(super) fn evaluate(
         return;
     }
     results.retain(|result| DriverReport::of(result).is_none());
-    if grace_ends(node).is_some_and(|end| now < end) {
+    if fleet.level() < 2 && grace_ends(node).is_some_and(|end| now < end) {
         // During the grace period, only failed checks are kept. An empty report neither triggers a
         // repair nor resets the count of consecutive failures.
         results.retain(|result| result.status() == HealthStatus::Unhealthy);
@@ -66,13 +66,15 @@ pub(crate) fn grace_ends(node: &Node) -> Option<LogTime> {
     Some(since.plus_ms(DRIVER_GRACE.as_secs() * 1_000))
 }
 
-/// Returns a proposal that clears a node's unhealthy status if its GPU driver has recovered.
+/// Returns a proposal that clears a node's unhealthy status if its GPU driver has recovered. From
+/// feature level 2, the state machine does that, and also applies the grace period.
 pub(super) fn recovery(
     fleet: &FleetState,
     node_id: &str,
     results: &[HealthCheckResult],
 ) -> Option<UncordonNode> {
-    let node = fleet.node(node_id).filter(|node| node.health.is_only_gpu_driver())?;
+    let node =
+        fleet.node(node_id).filter(|node| fleet.level() < 2 && node.health.is_only_gpu_driver())?;
     let runs = results.iter().find_map(DriverReport::of) == Some(DriverReport::Running);
     // Uncordoning would also cancel a pending preflight check or an unrelated drain, so those
     // states are excluded.

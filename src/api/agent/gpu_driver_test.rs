@@ -1,6 +1,6 @@
 use navarch_proto::{
     api::{GpuInfo, NodeMetadata},
-    fleet::{DrainNode, RecordVerdict, RegisterNode, proposal::Kind},
+    fleet::{DrainNode, RecordVerdict, RegisterNode, SetLevel, proposal::Kind},
 };
 use navarch_reports::driver_report::DriverDown;
 use navarch_store::{
@@ -57,7 +57,7 @@ fn evaluated(store: &FleetStore, is_booting: bool, later_ms: u64) -> Vec<(Health
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_driver_is_unhealthy_only_on_a_node_that_had_gpus() {
+async fn gpu_driver_failure_marks_a_node_unhealthy_only_if_the_node_had_gpus() {
     let group = TestGroup::new();
     let (store, _) = group.leading(1);
     register(&store, 0);
@@ -71,7 +71,7 @@ async fn failed_driver_is_unhealthy_only_on_a_node_that_had_gpus() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_driver_reports_count_only_after_the_grace_period() {
+async fn gpu_driver_failure_marks_a_node_unhealthy_only_after_the_grace_period() {
     let group = TestGroup::new();
     let (store, _) = group.leading(1);
     register(&store, 8);
@@ -81,7 +81,7 @@ async fn failed_driver_reports_count_only_after_the_grace_period() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn gpu_driver_recovery_does_not_clear_other_verdicts_or_an_operator_drain() {
+async fn gpu_driver_recovery_does_not_clear_other_health_failures_or_an_operator_drain() {
     let drain = |store: &FleetStore| {
         accept(store, Kind::DrainNode(DrainNode { node_id: "n".to_owned(), ..Default::default() }));
     };
@@ -98,4 +98,17 @@ async fn gpu_driver_recovery_does_not_clear_other_verdicts_or_an_operator_drain(
         other(&store);
         assert!(!recovers());
     }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn at_feature_level_2_grace_period_and_recovery_are_left_to_the_state_machine() {
+    let group = TestGroup::new();
+    let (store, _) = group.leading(1);
+    register(&store, 8);
+    latch(&store, GPU_DRIVER_CHECK);
+    for level in store.view().fleet.level() + 1..=2 {
+        accept(&store, Kind::SetLevel(SetLevel { level }));
+    }
+    assert_eq!(evaluated(&store, false, 0)[0].0, HealthStatus::Unhealthy);
+    assert_eq!(recovery(&store.view().fleet, "n", &results(&DriverReport::Running)), None);
 }

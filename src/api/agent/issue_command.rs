@@ -1,9 +1,11 @@
 use std::collections::BTreeMap;
 
-use navarch_fleet::LogTime;
+use bytes::Bytes;
+use navarch_fleet::{LIFECYCLE_LEVEL, LogTime};
 use navarch_proto::{
     api::{IssueCommandRequest, IssueCommandResponse, NodeCommandType},
     fleet::{CordonNode, DrainNode, QueueCommand, UncordonNode, proposal::Kind},
+    frame,
 };
 use tonic::{Code, Status};
 
@@ -41,6 +43,14 @@ pub(crate) async fn issue_command(
     Ok(Answer { message, index: committed.index })
 }
 
+/// Returns the feature level that a command needs. An earlier leader would ignore a cordon's expiry.
+pub(crate) fn level_of_command(frame: &Bytes) -> u32 {
+    let expires = frame::decode::<IssueCommandRequest>(frame.clone()).is_ok_and(|request| {
+        request.command_type() == NodeCommandType::Cordon && request.parameters.contains_key("for")
+    });
+    if expires { LIFECYCLE_LEVEL } else { 0 }
+}
+
 fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Result<Kind, Status> {
     let command_type = request.command_type;
     let known = NodeCommandType::try_from(command_type).unwrap_or_default();
@@ -54,7 +64,8 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
             )));
         }
         NodeCommandType::Cordon => {
-            Kind::CordonNode(CordonNode { node_id, reason, command_id, parameters })
+            let until_ms = time_ms(&parameters, "for", now_ms)?.unwrap_or(0);
+            Kind::CordonNode(CordonNode { node_id, reason, command_id, parameters, until_ms })
         }
         NodeCommandType::Uncordon => Kind::UncordonNode(UncordonNode {
             node_id,
@@ -65,7 +76,7 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
             keep_cordon: false,
         }),
         NodeCommandType::Drain => {
-            let deadline_ms = deadline_ms(&parameters, now_ms)?
+            let deadline_ms = time_ms(&parameters, "deadline", now_ms)?
                 .unwrap_or_else(|| now_ms.saturating_add(DRAIN_DEADLINE_MS));
             Kind::DrainNode(DrainNode {
                 node_id,
@@ -77,7 +88,7 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
             })
         }
         NodeCommandType::RunDiagnostic | NodeCommandType::Terminate => {
-            let deadline_ms = deadline_ms(&parameters, now_ms)?.unwrap_or(0);
+            let deadline_ms = time_ms(&parameters, "deadline", now_ms)?.unwrap_or(0);
             let r#type = known.into();
             Kind::QueueCommand(QueueCommand {
                 command_id,
@@ -90,12 +101,16 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
     })
 }
 
-/// Converts the `deadline` parameter, a duration such as `1h`, to a time on the replicated clock.
-/// `0` means no deadline.
-fn deadline_ms(parameters: &BTreeMap<String, String>, now_ms: u64) -> Result<Option<u64>, Status> {
-    let Some(text) = parameters.get("deadline") else { return Ok(None) };
+/// Converts the parameter `name`, a duration such as `1h`, to a time on the replicated clock.
+/// `0` means never.
+fn time_ms(
+    parameters: &BTreeMap<String, String>,
+    name: &str,
+    now_ms: u64,
+) -> Result<Option<u64>, Status> {
+    let Some(text) = parameters.get(name) else { return Ok(None) };
     let limit = navarch_config::parse_duration(text)
-        .map_err(|error| Status::invalid_argument(format!("parameter `deadline`: {error}")))?;
+        .map_err(|error| Status::invalid_argument(format!("parameter `{name}`: {error}")))?;
     let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
     Ok(Some(if limit_ms == 0 { 0 } else { now_ms.saturating_add(limit_ms) }))
 }
@@ -124,7 +139,20 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_clears_the_verdict_unless_keep_verdict_is_set() {
+    fn cordon_with_a_duration_expires_and_requires_feature_level_2() {
+        let level =
+            |request: &IssueCommandRequest| level_of_command(&frame::encode(request).unwrap());
+        let mut cordon = request(NodeCommandType::Cordon.into(), None);
+        assert_eq!(level(&cordon), 0);
+        cordon.parameters.insert("for".to_owned(), "4h".to_owned());
+        assert_eq!(level(&cordon), 2);
+        let kind = proposal(cordon, String::new(), 1_000).unwrap();
+        let Kind::CordonNode(cordon) = kind else { panic!("{kind:?}") };
+        assert_eq!(cordon.until_ms, 1_000 + 4 * 3_600_000);
+    }
+
+    #[test]
+    fn uncordon_clears_the_unhealthy_status_unless_the_caller_chooses_to_keep_it() {
         let keeps = |request| match proposal(request, String::new(), 0).unwrap() {
             Kind::UncordonNode(uncordon) => uncordon.keep_verdict,
             kind => panic!("{kind:?}"),

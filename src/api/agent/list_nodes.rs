@@ -16,11 +16,12 @@ pub(crate) async fn list_nodes(
     let view = call.view().await?;
     let matching =
         view.fleet.nodes_after(&request.page_token).filter(|node| matches(node, &request, status));
+    let mut gate = call.api.gate(&view);
     let (nodes, next_page_token) = page(
         matching,
         request.page_size,
         |node| node.id.as_str().to_owned(),
-        |node| call.api.node_info(&view, node),
+        |node| call.api.node_info(&view, node, &mut gate),
     )?;
     Ok(Answer { message: ListNodesResponse { nodes, next_page_token }, index: view.index })
 }

@@ -22,7 +22,7 @@ pub(super) use self::{
     get_node::get_node,
     get_node_commands::get_node_commands,
     heartbeat::heartbeat,
-    issue_command::issue_command,
+    issue_command::{issue_command, level_of_command},
     list_instances::list_instances,
     list_nodes::list_nodes,
     poll_commands::poll_commands,

@@ -1,10 +1,13 @@
+use std::time::Duration;
+
 use navarch_fleet::{FleetState, POOL_LABEL};
 use navarch_proto::{
     api::{NodeConfig, RegisterNodeRequest, RegisterNodeResponse},
     fleet::{RegisterNode, Settings, proposal::Kind},
 };
-use navarch_store::liveness::interval_hint_ms;
-use tonic::Status;
+use navarch_store::liveness::{LastHeartbeat, interval_hint_ms, timeout_ms};
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 use super::{duplicate_node, gpu_driver};
 use crate::{
@@ -112,17 +115,31 @@ fn accepts_secret(
         node.secret.is_some()
             && !node.secrets().any(|hash| hash.as_slice() == &*request.secret_hash)
     });
+    let (liveness, now_ms) = (&call.api.liveness, call.api.store.log_time_ms());
     if let (Principal::Agent | Principal::Machine(_), Some(node)) = (principal, other)
-        && call.api.liveness.is_live(fleet.settings(), node.number, call.api.store.log_time_ms())
+        && liveness.is_live(fleet.settings(), node.number, now_ms)
     {
-        return Err(Status::already_exists(format!(
-            "node {0} is still sending heartbeats and has a secret that this agent does not \
-             know; if its disk was replaced, run `navarch node reset {0}`",
-            node.id
-        )));
+        let last = liveness.of(node.number);
+        return Err(lacks_secret(node.id.as_str(), fleet.settings(), last, now_ms));
     }
     let is_agent = principal.role().is_none();
     Ok(is_agent && fleet.level() > 0 && !request.secret_hash.is_empty())
+}
+
+/// Returns the error for an agent that lacks the secret of a live node. It names the time until the
+/// node's heartbeats time out, so that the node's own agent returns as soon as it is admitted.
+fn lacks_secret(node_id: &str, settings: &Settings, last: LastHeartbeat, now_ms: u64) -> Status {
+    let message = format!(
+        "node {node_id} is still sending heartbeats and has a secret that this agent does not \
+         know; if its disk was replaced, run `navarch node reset {node_id}`"
+    );
+    let silent_ms = last.seen_ms.saturating_add(timeout_ms(settings, last.told_interval_ms));
+    let wait = Duration::from_millis(silent_ms.saturating_sub(now_ms));
+    Status::with_error_details(
+        Code::AlreadyExists,
+        message,
+        ErrorDetails::with_retry_info(Some(wait)),
+    )
 }
 
 /// Builds the agent's configuration. Intervals round up to at least 1 second, because the Go agent
@@ -142,7 +159,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agent_intervals_round_up_to_at_least_one_second() {
+    fn agent_without_the_node_secret_is_asked_to_retry_when_the_heartbeats_time_out() {
+        let settings = Settings { heartbeat_timeout_ms: 90_000, ..Settings::default() };
+        let mut last = LastHeartbeat::default();
+        (last.seen_ms, last.told_interval_ms) = (1_000, 40_000);
+        let status = lacks_secret("n", &settings, last, 21_000);
+        let wait = status.get_details_retry_info().and_then(|info| info.retry_delay);
+        assert_eq!((status.code(), wait), (Code::AlreadyExists, Some(Duration::from_secs(100))));
+    }
+
+    #[test]
+    fn heartbeat_and_health_check_intervals_round_up_to_whole_seconds() {
         for (ms, seconds) in [(0, 1), (1, 1), (1_000, 1), (1_001, 2), (60_000, 60)] {
             let settings = Settings {
                 health_check_interval_ms: ms,

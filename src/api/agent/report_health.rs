@@ -44,7 +44,7 @@ pub(crate) async fn report_health(
         }
     }
     Err(last.map_or_else(
-        || Status::internal("the health report was not evaluated"),
+        || Status::internal("internal error: the node's health report was not evaluated"),
         |error| errors::from_propose(&error),
     ))
 }
@@ -80,8 +80,13 @@ async fn evaluate(
         return Err(unknown_node(&request.node_id));
     };
     let (now, request_id) = (LogTime::from_ms(store.log_time_ms()), &call.context.request_id);
-    let evaluated = call.api.health_evaluator.evaluate(&fleet, request, now, request_id).await;
-    let verdict = evaluated.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let evaluated = call
+        .api
+        .health_evaluator
+        .evaluate_with_proposal(&fleet, node, request, now, request_id)
+        .await;
+    let (verdict, proposal) =
+        evaluated.map_err(|error| Status::invalid_argument(error.to_string()))?;
     for failure in &verdict.failures {
         tracing::warn!(
             node = request.node_id,
@@ -90,6 +95,5 @@ async fn evaluate(
             "a health rule could not be evaluated"
         );
     }
-    let proposal = verdict.clone().proposal(&fleet, node, call.context.request_id.to_string());
     Ok((verdict, proposal))
 }

@@ -258,7 +258,7 @@ impl TokenAuthorizer {
             }
             Status::unavailable(format!(
                 "this replica may lack its group's latest state, so it cannot check the token; \
-                 call another replica (local result: {})",
+                 call another replica (result of the local token check: {})",
                 refusal.message()
             ))
         })
@@ -277,8 +277,8 @@ impl TokenAuthorizer {
             return Ok(());
         }
         Err(Status::permission_denied(format!(
-            "a browser used the unknown host name {host:?} and no token is set; use the \
-             replica's IP address, set server.external_address, or set a token"
+            "request refused: a browser used the unknown host name {host:?} and no token is set; \
+             use the replica's IP address, set server.external_address, or set a token"
         )))
     }
 
@@ -308,7 +308,7 @@ impl TokenAuthorizer {
         match principal.role() {
             Some(_) if principal.scope().is_all() => Ok(()),
             _ => Err(Status::permission_denied(format!(
-                "{} may not read the whole fleet",
+                "{} is not authorized to read data of the whole fleet",
                 principal.name()
             ))),
         }

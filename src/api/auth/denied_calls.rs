@@ -60,7 +60,7 @@ impl AuthFailures {
                 continue;
             }
             let reason = counts.summary();
-            tracing::warn!(reason, "calls failed authentication");
+            tracing::warn!(reason, "API calls failed authentication");
             if let Err(error) = report(store, replica, reason).await {
                 tracing::warn!(error, "failed to record authentication failures in the event log");
             }
@@ -75,7 +75,11 @@ impl Counts {
         let named = named.iter().take(MAX_NAMED);
         let named: Vec<_> = named.map(|(address, count)| format!("{address} ({count})")).collect();
         let of = if named.is_empty() { "" } else { ", most from " };
-        format!("{} calls in the last hour had no valid token{of}{}", self.total, named.join(", "))
+        format!(
+            "{} API calls in the last hour had no valid token{of}{}",
+            self.total,
+            named.join(", ")
+        )
     }
 }
 
@@ -117,7 +121,7 @@ mod tests {
         assert_eq!(counts.by_address.len(), MAX_ADDRESSES);
         let summary = counts.summary();
         assert!(
-            summary.starts_with("10001 calls") && summary.contains("from 0.0.0.7 (5001), "),
+            summary.starts_with("10001 API calls") && summary.contains("from 0.0.0.7 (5001), "),
             "{summary}"
         );
     }

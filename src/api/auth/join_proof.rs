@@ -40,8 +40,8 @@ pub(crate) fn check(
             let known = known.as_ref().map_or("none", |known| known.as_str());
             Err(Status::permission_denied(format!(
                 "instance {instance_id} has machine id {known}, but its agent registers as \
-                 {node_id}; start the agent with --node-id auto, or have the adapter return the \
-                 name of each launch request as the machine id"
+                 {node_id}; start the agent with --node-id auto, or have the provider adapter \
+                 return the name of each launch request as the machine id"
             )))
         }
     }

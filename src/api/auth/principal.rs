@@ -219,8 +219,8 @@ impl Principal {
         });
         node.ok_or_else(|| {
             Status::unauthenticated(
-                "the group does not know this node secret; the agent will register again with \
-                 the token it was started with",
+                "the replica group does not know this node secret; the agent will register again \
+                 with the token it was started with",
             )
         })
     }
@@ -235,8 +235,8 @@ impl Principal {
         match key.instance_of_credential(proof) {
             Some(instance_id) => Ok(Self::Machine(format!("{MACHINE}{instance_id}").into())),
             None => Err(Status::unauthenticated(
-                "the launch credential is not from this group, or the replicas have different \
-                 cluster.join_key files",
+                "the launch credential is not from this replica group, or the replicas have \
+                 different cluster.join_key files",
             )),
         }
     }

@@ -1,12 +1,13 @@
 //! Determines the subject of a call, in order to authorize tokens that are scoped to some pools.
 
 use bytes::Bytes;
-use navarch_fleet::FleetState;
+use navarch_fleet::{FleetState, PoolName};
 use navarch_proto::{
     api::{
-        ForgetNodeRequest, ForgiveGpuRequest, IssueCommandRequest, OverrideBreakerRequest,
-        PausePoolRequest, RepairNodeRequest, ReportPoolMetricsRequest, ResetBreakerRequest,
-        ResetNodeSecretRequest, RetryPoolRequest, ScalePoolRequest, TerminateInstanceRequest,
+        CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest, IssueCommandRequest,
+        OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest, ReportPoolMetricsRequest,
+        ResetBreakerRequest, ResetNodeSecretRequest, RetryOperationRequest, RetryPoolRequest,
+        ScalePoolRequest, TerminateInstanceRequest,
     },
     frame,
 };
@@ -59,11 +60,11 @@ pub(crate) fn check_node(
     }
     let refused = match principal {
         Principal::Joiner(_) if !registers => {
-            format!("{} can only register new nodes", principal.name())
+            format!("{} is only authorized to register new nodes", principal.name())
         }
         Principal::Agent if fleet.settings().shared_agent_token_refused => {
-            "this group no longer accepts the shared agent token: create a join token for new \
-             nodes with `navarch token create NAME --role join`"
+            "this replica group no longer accepts the shared agent token: create a join token for \
+             new nodes with `navarch token create NAME --role join`"
                 .to_owned()
         }
         Principal::Agent if !registers && has_secret(fleet, &node_id) => {
@@ -100,6 +101,17 @@ pub(crate) fn subject<Q: HasSubject>(frame: &Bytes) -> Result<String, Status> {
     Ok(request.subject())
 }
 
+/// Returns the pool of a request's subject. A finished operation whose node has since moved belongs
+/// to no pool, because retrying it would change the other pool.
+pub(crate) fn pool_of<'a>(fleet: &'a FleetState, subject: &'a str) -> Option<&'a str> {
+    let Some(id) = subject.strip_prefix("operation/") else { return fleet.pool_of(subject) };
+    let operation = fleet.operation(id.parse().ok()?)?;
+    let node = fleet.node(operation.node_id.as_str());
+    let pool = node.map_or(&operation.pool, |node| &node.pool);
+    let is_own = operation.finished_at.is_none() || *pool == operation.pool;
+    pool.as_ref().filter(|_| is_own).map(PoolName::as_str)
+}
+
 macro_rules! concerns {
     ($($request:ident: $kind:literal $field:ident;)+) => {
         $(impl HasSubject for $request {
@@ -111,6 +123,8 @@ macro_rules! concerns {
 }
 
 concerns! {
+    CancelOperationRequest: "operation" operation_id;
+    RetryOperationRequest: "operation" operation_id;
     ForgetNodeRequest: "node" node_id;
     ForgiveGpuRequest: "gpu" uuid;
     ResetNodeSecretRequest: "node" node_id;

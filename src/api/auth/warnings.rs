@@ -96,7 +96,7 @@ pub(crate) fn warnings(
     if security.metrics_open && fleet.tokens().any(|token| !token.scope.is_all()) {
         warnings.push(
             "/metrics exposes all pools without a token, but some tokens are limited to specific \
-             pools: set server.metrics to token"
+             pools: set server.metrics to `token`"
                 .to_owned(),
         );
     }

@@ -42,14 +42,14 @@ async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> 
     let mut obstacles = next.obstacles();
     if next.hold.held {
         obstacles.push(format!(
-            "an operator has put the level on hold ({}); release it with `navarch replica level \
-             --release`",
+            "an operator has put feature level upgrades on hold ({}); allow upgrades again with \
+             `navarch replica level --release`",
             next.hold.reason
         ));
     }
     if !obstacles.is_empty() {
         return Err(Status::failed_precondition(format!(
-            "the group stays at level {}: {}",
+            "the replica group stays at feature level {}: {}",
             next.level,
             obstacles.join("; ")
         )));
@@ -63,8 +63,9 @@ async fn hold(call: &Call, held: bool, reason: String) -> Result<Vec<String>, St
     let changed_ms = call.api.clock().wall_ms();
     let hold = LevelHold { held, reason, changed_ms };
     let unreached = call.api.replica().hold_level(hold).await;
-    let unreached = unreached
-        .map_err(|error| Status::internal(format!("cannot save the hold to disk: {error}")))?;
+    let unreached = unreached.map_err(|error| {
+        Status::internal(format!("cannot save the feature level hold to disk: {error}"))
+    })?;
     let action = match held {
         true => AdministrativeAction::LevelHeld,
         false => AdministrativeAction::LevelReleased,

@@ -110,7 +110,11 @@ async fn record(store: &FleetStore, replica: &Replica, mark: &MarkDelivered) -> 
         send_to_leader(replica, call, mark, deadline).await
     };
     if let Err(problem) = &result {
-        tracing::debug!(node = mark.node_id, problem, "failed to record a command delivery");
+        tracing::debug!(
+            node = mark.node_id,
+            problem,
+            "failed to record that a command was delivered to a node"
+        );
     }
     result.is_ok()
 }

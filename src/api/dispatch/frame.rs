@@ -23,7 +23,7 @@ pub(crate) async fn read_request(body: Body) -> Result<Bytes, Status> {
     let frame = collected.map(http_body_util::Collected::to_bytes).map_err(|error| {
         if error.downcast_ref::<http_body_util::LengthLimitError>().is_some() {
             Status::resource_exhausted(format!(
-                "the message is over the limit of {MAX_REQUEST} bytes"
+                "the request message is over the limit of {MAX_REQUEST} bytes"
             ))
         } else {
             Status::cancelled(format!("the request was interrupted: {error}"))

@@ -24,7 +24,8 @@ pub(crate) fn parse_timeout(value: &HeaderValue) -> Result<Duration, Status> {
     });
     parsed.ok_or_else(|| {
         Status::invalid_argument(format!(
-            "grpc-timeout {value:?} is not one to eight digits and a unit of H M S m u n"
+            "grpc-timeout {value:?} is invalid; use one to eight digits followed by a unit (H, \
+             M, S, m, u or n)"
         ))
     })
 }

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn registration_slots_follow_the_rate_and_are_stable_per_node() {
+    fn registration_rate_limiter_spaces_out_nodes_and_keeps_their_queue_position_on_retry() {
         let now = Clock::fake(FakeClock::new(0)).now();
         let limiter = RegistrationLimiter::default();
         let wait = |node: usize, after_ms: u64| {

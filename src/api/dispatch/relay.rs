@@ -70,7 +70,7 @@ impl RelayedCalls {
         let checked = principal(api, &call).and_then(|principal| {
             if !route.admits(&principal) {
                 return Err(Status::permission_denied(format!(
-                    "{} may not call {} any more",
+                    "{} is no longer authorized to call {}",
                     principal.name(),
                     call.path
                 )));
@@ -109,7 +109,9 @@ async fn mark_delivered(api: &Api, frame: Bytes, timeout: Duration) -> RelayedAn
     let mark = match frame::decode(frame) {
         Ok(mark) => mark,
         Err(problem) => {
-            return failed(Status::internal(format!("cannot decode a delivery record: {problem}")));
+            return failed(Status::internal(format!(
+                "cannot decode a forwarded command delivery record: {problem}"
+            )));
         }
     };
     match deliveries::propose(&api.store, mark, timeout).await {
@@ -144,7 +146,7 @@ async fn record_administration(
         Ok(record) => record,
         Err(problem) => {
             return failed(Status::internal(format!(
-                "cannot decode an administration record: {problem}"
+                "cannot decode a forwarded record of an administrative action: {problem}"
             )));
         }
     };
@@ -198,7 +200,7 @@ async fn leads(api: &Api, timeout: Duration) -> bool {
 }
 
 fn not_relayed(call: &RelayedCall) -> RelayedAnswer {
-    failed(Status::internal(format!("{} cannot be forwarded", call.path)))
+    failed(Status::internal(format!("{} cannot be forwarded to the leader", call.path)))
 }
 
 fn no_effect(reason: &str) -> RelayedAnswer {

@@ -1,11 +1,12 @@
 //! The method table, which defines how each RPC is authorized and where it runs.
 
 use bytes::Bytes;
+use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api::{
-    ForgetNodeRequest, ForgiveGpuRequest, IssueCommandRequest, OverrideBreakerRequest,
-    PausePoolRequest, RepairNodeRequest, ReportPoolMetricsRequest, ResetBreakerRequest,
-    ResetNodeSecretRequest, RetryPoolRequest, ScalePoolRequest, TerminateInstanceRequest,
-    TokenRole,
+    CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest, IssueCommandRequest,
+    OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest, ReportPoolMetricsRequest,
+    ResetBreakerRequest, ResetNodeSecretRequest, RetryOperationRequest, RetryPoolRequest,
+    ScalePoolRequest, TerminateInstanceRequest, TokenRole,
 };
 
 use navarch_store::FleetStore;
@@ -16,7 +17,7 @@ use crate::{
     agent,
     auth::{
         principal::Principal,
-        scope::{HasSubject, ScopeRule, check_node, subject},
+        scope::{HasSubject, ScopeRule, check_node, pool_of, subject},
     },
     cluster, operator,
 };
@@ -134,7 +135,7 @@ impl Route {
                 pools()
             ))),
             ScopeRule::Subject(subject) => match subject(frame)? {
-                subject if fleet.pool_of(&subject).is_some_and(|pool| scope.has(pool)) => Ok(()),
+                subject if pool_of(fleet, &subject).is_some_and(|pool| scope.has(pool)) => Ok(()),
                 subject => Err(Status::not_found(format!(
                     "there is no {subject} in pool {}, to which {} is limited",
                     pools(),
@@ -195,9 +196,9 @@ fn control_plane_route(method: &str) -> Option<Route> {
         "RenewNode" => at(Leader, unary!(agent::renew_node)).for_agents().above_level(|_| 1),
         "AckCommand" => at(Leader, unary!(agent::ack_command)).for_agents(),
         "PollCommands" => at(Here, unary!(agent::poll_commands)).for_agents(),
-        "IssueCommand" => {
-            at(Leader, unary!(agent::issue_command)).for_pools::<IssueCommandRequest>()
-        }
+        "IssueCommand" => at(Leader, unary!(agent::issue_command))
+            .for_pools::<IssueCommandRequest>()
+            .above_level(agent::level_of_command),
         "ListNodes" => at(Here, unary!(agent::list_nodes)).scanning().for_viewers(),
         "GetNode" => at(Here, unary!(agent::get_node)).for_viewers(),
         "ListInstances" => at(Here, unary!(agent::list_instances)).scanning().for_viewers(),
@@ -227,6 +228,7 @@ fn operator_route(method: &str) -> Option<Route> {
         "TerminateInstance" => at(Leader, unary!(operator::terminate_instance))
             .for_pools::<TerminateInstanceRequest>()
             .above_level(operator::level_of_termination),
+        "TerminateOrphans" => at(Leader, unary!(operator::terminate_orphans)),
         "AdoptInstance" => at(Leader, unary!(operator::adopt_instance)).above_level(|_| 1),
         "ListInstanceTypes" => at(LeaderIfAny, unary!(operator::list_instance_types)),
         "CheckProvider" => at(LeaderIfAny, unary!(operator::check_provider)),
@@ -264,8 +266,23 @@ fn operator_route(method: &str) -> Option<Route> {
         "ListCommands" => at(Here, unary!(operator::list_commands)).for_viewers(),
         "ListEvents" => at(Here, unary!(operator::list_events)).scanning().for_viewers(),
         "WatchEvents" => at(Here, frames!(operator::watch_event_frames)).for_viewers(),
-        _ => return None,
+        _ => return operation_route(method),
     })
+}
+
+fn operation_route(method: &str) -> Option<Route> {
+    let route = match method {
+        "ListOperations" => at(Here, unary!(operator::list_operations)).scanning().for_viewers(),
+        "GetOperation" => at(Here, unary!(operator::get_operation)).for_viewers(),
+        "CancelOperation" => {
+            at(Leader, unary!(operator::cancel_operation)).for_pools::<CancelOperationRequest>()
+        }
+        "RetryOperation" => {
+            at(Leader, unary!(operator::retry_operation)).for_pools::<RetryOperationRequest>()
+        }
+        _ => return None,
+    };
+    Some(route.above_level(|_| LIFECYCLE_LEVEL))
 }
 
 fn replica_route(method: &str) -> Option<Route> {

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn watchers_at_the_same_index_share_one_encoded_chunk() {
+    fn event_watchers_at_the_same_log_position_share_one_encoded_batch_of_events() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let watchers = Watchers::default();

@@ -10,7 +10,8 @@ pub(crate) fn register(registry: &mut Registry, outcomes: &Outcomes, view: &View
     if let Some(last) = outcomes.newest(&view.fleet) {
         let time = Gauge::<i64>::default();
         time.set(i64::try_from(last.taken_ms / 1_000).unwrap_or(i64::MAX));
-        let help = "Time of the group's last successful backup, in seconds since the Unix epoch";
+        let help =
+            "Time of the replica group's last successful backup, in seconds since the Unix epoch";
         registry.register("last_backup_timestamp_seconds", help, time);
     }
     let (successes, failures) = outcomes.counts();

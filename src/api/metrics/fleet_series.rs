@@ -12,7 +12,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::disk;
+use super::{disk, lifecycle_series};
 use crate::{auth::warnings::SecuritySettings, call::Api};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -84,6 +84,7 @@ pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
 /// Registers the fleet-wide metrics, which only the leader exports.
 pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: LogTime) {
     register_costs(registry, view, now);
+    lifecycle_series::register(registry, &view.fleet, now);
     let utilization = Real::<Pool>::default();
     let held = Family::<Held, Gauge>::default();
     for pool in view.fleet.pools() {
@@ -102,7 +103,7 @@ pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: Log
     );
     registry.register(
         "pool_purchases_held",
-        "1 while launches are paused for a pool, labeled with the kind of reason",
+        "1 while instance launches are paused for a pool, labeled with the category of the cause",
         held,
     );
     let overridden = Family::<Breaker, Gauge>::default();
@@ -110,7 +111,7 @@ pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: Log
         let labels = Breaker { scope: key.scope.as_str().to_owned(), name: key.name.to_string() };
         overridden.get_or_create(&labels).set(1);
     }
-    let help = "1 while an operator override is active on a breaker";
+    let help = "1 while an operator has forced a circuit breaker open or closed";
     registry.register("breaker_overridden", help, overridden);
 }
 

@@ -62,7 +62,8 @@ impl HealthSeries {
     pub(crate) fn register(&self, registry: &mut Registry) {
         let help = "Events for which a health rule could not be evaluated";
         registry.register("health_rule_failures", help, self.failures.clone());
-        let help = "Events that a health rule in shadow mode would have decided, by result";
+        let help = "Health events matched by a rule in shadow (dry-run) mode, by the status that the \
+             rule would have set";
         registry.register("health_rule_shadowed", help, self.shadowed.clone());
     }
 }
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn rule_counters_have_bounded_label_cardinality() {
+    fn health_rule_counters_have_bounded_label_cardinality() {
         let series = HealthSeries::default();
         for number in 0..=MAX_RULES {
             series.record(&verdict(&format!("rule-{number}")));

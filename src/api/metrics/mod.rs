@@ -7,6 +7,7 @@ pub(crate) mod exposition;
 pub(crate) mod fleet_series;
 pub(crate) mod gpu_metrics;
 pub(crate) mod health_series;
+pub(crate) mod lifecycle_series;
 pub(crate) mod pool_history;
 pub(crate) mod registry;
 pub(crate) mod state;

@@ -118,7 +118,8 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     gauge(
         registry,
         "leader",
-        "1 if this replica is the leader and has started its leader session, otherwise 0",
+        "1 if this replica is the Raft leader and has committed the entry that starts its \
+         leadership, otherwise 0",
         leads,
     );
     gauge(registry, "raft_term", "Current Raft term of this replica", status.term);
@@ -143,7 +144,7 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     );
     let help = "Longest time spent writing and syncing one log batch, in seconds";
     real(registry, "log_longest_sync_seconds", help, syncs.longest.as_secs_f64());
-    let help = "Log index of the entry that opened the latest leader session";
+    let help = "Log index of the entry with which the latest leader started its leadership";
     gauge(registry, "session", help, view.fleet.session().id.0);
     let help = "Feature level of the group, which determines the features that are enabled";
     gauge(registry, "level", help, u64::from(view.fleet.level()));
@@ -235,8 +236,14 @@ fn pool_series(registry: &mut Registry, view: &View) {
     let failed = "Consecutive instances launched for a pool that never became ready";
     let families: [PoolSeries; 6] = [
         ("pool_target", "Desired number of instances in a pool", |pool| pool.target),
-        ("pool_size", "Running, pending and provisioning instances", |pool| pool.size),
-        ("pool_occupancy", "Instances that are not confirmed terminated", |pool| pool.occupancy),
+        ("pool_size", "Number of running, pending and provisioning instances in a pool", |pool| {
+            pool.size
+        }),
+        (
+            "pool_occupancy",
+            "Number of instances in a pool that are not confirmed terminated",
+            |pool| pool.occupancy,
+        ),
         ("pool_min_nodes", "Minimum number of instances in a pool", |pool| pool.min_nodes),
         ("pool_max_nodes", "Maximum number of instances in a pool", |pool| pool.max_nodes),
         ("pool_failed_launches", failed, |pool| pool.failed_launches),
@@ -260,8 +267,8 @@ fn breaker_series(registry: &mut Registry, view: &View, now: LogTime) {
             BreakerLabels { scope: key.scope.as_str().to_owned(), name: key.name.to_string() };
         family.get_or_create(&labels).set(i64::from(open));
     }
-    let help = "1 while a pool, zone or fleet breaker is open, which stops replacements and marking \
-         nodes as lost";
+    let help = "1 while a pool, zone or fleet circuit breaker is open, which stops nodes from being \
+         replaced or marked as lost";
     registry.register("breaker_open", help, family);
 }
 

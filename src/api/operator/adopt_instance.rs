@@ -89,7 +89,7 @@ async fn record(
     check_fit(fleet, request, &machine).map_err(Status::failed_precondition)?;
     let probe = BTreeMap::from([(labels::PROVIDER.to_owned(), name.clone())]);
     let tagged = within(call, provider.set_labels(id, &probe)).await;
-    tagged.map_err(|error| not_tagged(request, &error, "the machine was not adopted"))?;
+    tagged.map_err(|error| not_tagged(request, &error, "the machine was not added to the pool"))?;
     let Machine { region, zone, instance_type, price_per_hour, .. } = machine;
     let adopt = AdoptMachine { region, zone, instance_type, price_per_hour, ..adopt };
     let author = call.operator_once("AdoptInstance", request);
@@ -125,7 +125,9 @@ async fn read_machine(
 fn check_machine(fleet: &FleetState, cluster_id: &str, machine: &Machine) -> Result<(), String> {
     let Machine { id, state, labels: tags, .. } = machine;
     if *state != MachineState::Running {
-        return Err(format!("machine {id} is {state}; only a running machine can be adopted"));
+        return Err(format!(
+            "machine {id} is {state}; only a running machine can be adopted into a pool"
+        ));
     }
     let owner = tags.get(labels::CLUSTER).filter(|owner| !owner.is_empty());
     if let Some(owner) = owner.filter(|owner| *owner != cluster_id) {
@@ -139,7 +141,8 @@ fn check_machine(fleet: &FleetState, cluster_id: &str, machine: &Machine) -> Res
     match launch.filter(|launch| launch.state == InstanceState::Provisioning) {
         None => Ok(()),
         Some(launch) => Err(format!(
-            "machine {id} was launched as instance {} of pool {}, and needs no adoption",
+            "machine {id} is already managed: it was launched as instance {} of pool {}, and \
+             needs no adoption",
             launch.id, launch.pool
         )),
     }

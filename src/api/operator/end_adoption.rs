@@ -24,14 +24,18 @@ pub(crate) async fn end_adoption(
     if request.dry_run {
         return match view.fleet.adoption() {
             Some(_) => Ok(Answer { message, index: view.index }),
-            None => Err(Status::failed_precondition("the fleet is not in adopt mode")),
+            None => Err(Status::failed_precondition(
+                "the fleet is not in adopt mode (the mode that follows a snapshot restore), so \
+                 there is nothing to end",
+            )),
         };
     }
     // The safety checks apply only while adopt mode is active. A retried request must still be
     // proposed, because the first attempt may have ended adopt mode.
     if view.fleet.adoption().is_some() && !message.objections.is_empty() && !request.force {
         return Err(Status::failed_precondition(format!(
-            "adopt mode should not end yet: {}; resolve this, or end it anyway with --force",
+            "the fleet is paused after a snapshot restore, and this adopt mode should not end \
+             yet: {}; resolve this, or end it anyway with --force",
             message.objections.join("; ")
         )));
     }

@@ -27,7 +27,9 @@ pub(crate) async fn get_costs(
         day(request.to.as_ref()).unwrap_or_else(|| now.day()).min(now.day()),
     );
     if days.0 > days.1 {
-        return Err(Status::invalid_argument("from: must not be after the last day of the range"));
+        return Err(Status::invalid_argument(
+            "`from` must not be after the last day of the date range",
+        ));
     }
     Ok(Answer { message: costs(&view.fleet, by, days, now), index: view.index })
 }

@@ -1,6 +1,6 @@
 use std::collections::HashMap;
 
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{FleetState, LogTime, OperationState};
 use navarch_proto::{
     api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
     fleet::RuleRemarkKind,
@@ -12,6 +12,7 @@ use super::{
     adopt_mode::{adopt_mode, cluster_id},
     backup_status::backup_status,
     list_breakers::line,
+    long_maintenance::long_maintenance,
 };
 use crate::call::{Answer, Api, Call};
 
@@ -34,12 +35,6 @@ pub(crate) async fn get_fleet_status(
         _ => String::new(),
     };
     let fleet = &view.fleet;
-    let unhealthy_nodes = fleet
-        .inactive_nodes()
-        .filter(|node| !node.is_gone())
-        .take(MAX_UNHEALTHY)
-        .map(|node| call.api.node_info(&view, node))
-        .collect();
     let now = LogTime::from_ms(call.api.store.log_time_ms());
     let open_breakers: Vec<_> = fleet.breakers_to_show(now).collect();
     let single = call.api.liveness.single_replica_nodes(fleet);
@@ -54,7 +49,6 @@ pub(crate) async fn get_fleet_status(
         pools: fleet.pools().map(|pool| fleet.pool_info(pool)).collect(),
         // Controller reports can mention any pool, so scoped tokens do not get them.
         controllers: if sees_all { (call.api.reports)() } else { Vec::new() },
-        unhealthy_nodes,
         breakers: open_breakers.iter().map(line).collect(),
         adopt_mode: adopt_mode(&call.api, fleet),
         failing_rules: failing_rules(&call.api, fleet),
@@ -77,8 +71,27 @@ pub(crate) async fn get_fleet_status(
             .take(MAX_NAMED)
             .map(|one| one.id.to_string())
             .collect(),
+        ..needing_attention(&call.api, &view, now)
     };
     Ok(Answer { message, index: view.index })
+}
+
+/// Returns the part of the status that lists the nodes and operations that need attention.
+fn needing_attention(api: &Api, view: &View, now: LogTime) -> GetFleetStatusResponse {
+    let (fleet, mut gate) = (&view.fleet, api.gate(view));
+    let inactive = fleet.inactive_nodes().filter(|node| !node.is_gone()).take(MAX_UNHEALTHY);
+    let operations = fleet.operations().map(|(_, one)| one);
+    let blocked: Vec<_> = operations.filter(|one| one.state == OperationState::Blocked).collect();
+    let named = blocked.iter().take(MAX_NAMED);
+    let held = long_maintenance(fleet, now);
+    GetFleetStatusResponse {
+        unhealthy_nodes: inactive.map(|node| api.node_info(view, node, &mut gate)).collect(),
+        blocked_operations: named.map(|one| fleet.operation_info(one, &mut gate)).collect(),
+        blocked_operation_count: u32::try_from(blocked.len()).unwrap_or(u32::MAX),
+        long_maintenance_count: u32::try_from(held.len()).unwrap_or(u32::MAX),
+        long_maintenance: held.into_iter().take(MAX_NAMED).collect(),
+        ..GetFleetStatusResponse::default()
+    }
 }
 
 /// Describes the rules that recently failed to evaluate, each with its error and node. If the whole
@@ -87,8 +100,8 @@ fn failing_rules(api: &Api, fleet: &FleetState) -> Vec<String> {
     let unusable = api.health_evaluator.problem(fleet).map(|problem| {
         let revision = fleet.policy_revision();
         format!(
-            "every rule fails, because policy revision {revision} does not compile on this \
-             replica (events are treated as degraded): {problem}"
+            "every health rule fails, because policy revision {revision} does not compile on \
+             this replica (events are treated as degraded): {problem}"
         )
     });
     let failed = fleet.rule_remarks().filter(|(key, _)| {

@@ -21,7 +21,7 @@ pub(super) fn pool_info(fleet: &FleetState, name: &str) -> Result<PoolInfo, Stat
     match fleet.pool(name) {
         Some(pool) => Ok(detailed_info(fleet, pool)),
         None => Err(Status::not_found(format!(
-            "there is no pool {name:?}; `navarch pool list` shows them"
+            "there is no pool {name:?}; `navarch pool list` shows all pools"
         ))),
     }
 }

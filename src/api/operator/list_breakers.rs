@@ -31,7 +31,7 @@ pub(super) fn named(fleet: &FleetState, scope: &str, name: &str) -> Result<Break
     let scope =
         BreakerScope::ALL.into_iter().find(|one| one.as_str() == scope).ok_or_else(|| {
             Status::invalid_argument(format!(
-                "{scope:?} is not a breaker scope; use fleet, pool or zone"
+                "{scope:?} is not a circuit breaker scope; use fleet, pool or zone"
             ))
         })?;
     let key = BreakerKey { scope, name: Arc::from(name) };
@@ -74,7 +74,7 @@ pub(super) fn line(info: &BreakerInfo) -> String {
         return format!("{name} is {state}: {}", info.reason);
     }
     let (by, reason) = (&info.override_by, &info.override_reason);
-    format!("the breaker of {name} was forced {state} by {by}: {reason}")
+    format!("the circuit breaker of {name} was forced {state} by {by}: {reason}")
 }
 
 #[cfg(test)]
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn breaker_key_is_built_from_scope_and_name_and_unknown_scope_is_rejected() {
+    fn circuit_breaker_key_is_built_from_scope_and_name_and_unknown_scope_is_rejected() {
         let fleet = FleetState::default();
         assert_eq!(named(&fleet, "pool", "a").unwrap(), BreakerKey::pool("a"));
         assert_eq!(&*named(&fleet, "zone", "a/b/c").unwrap().name, "a/b/c");

@@ -100,8 +100,8 @@ pub(super) fn check_kept(fleet: &FleetState, since: u64) -> Result<(), Status> {
     let first = fleet.first_event_index();
     if since.saturating_add(1) < first {
         return Err(Status::out_of_range(format!(
-            "events after {since} are no longer kept; the oldest is {first}: resume from there, \
-             accepting that some events are missed"
+            "events after {since} are no longer kept; the oldest is {first}: resume from that \
+             event, and the events in between will be missed"
         )));
     }
     Ok(())
@@ -113,8 +113,9 @@ pub(super) fn check_happened(fleet: &FleetState, since: u64) -> Result<(), Statu
     let last = fleet.last_event_index();
     if since > last {
         return Err(Status::out_of_range(format!(
-            "there is no event {since} yet, the newest is {last}: the group has been restored \
-             from a snapshot; start again without `since`, or from the snapshot's last event"
+            "there is no event {since} yet, the newest is {last}: the replica group has been \
+             restored from a snapshot; start again without `since`, or from the snapshot's last \
+             event"
         )));
     }
     Ok(())

@@ -21,6 +21,8 @@ mod list_commands;
 mod list_events;
 mod list_given_up_gpus;
 mod list_pools;
+mod long_maintenance;
+mod operations;
 mod override_breaker;
 mod pause_pool;
 mod providers;
@@ -37,7 +39,7 @@ pub(super) use self::{
     apply_fleet::apply_fleet,
     clear_rule_verdicts::clear_rule_verdicts,
     end_adoption::end_adoption,
-    explain::explain,
+    explain::{condition_findings, explain, operation_findings},
     forget_node::{forget_node, reset_node_secret},
     forgive_gpu::forgive_gpu,
     get_command::get_command,
@@ -51,6 +53,7 @@ pub(super) use self::{
     list_events::list_events,
     list_given_up_gpus::list_given_up_gpus,
     list_pools::list_pools,
+    operations::{cancel_operation, get_operation, list_operations, retry_operation},
     override_breaker::{override_breaker, reset_breaker},
     pause_pool::{level_of_pause, pause_pool},
     providers::{check_provider, list_instance_types},
@@ -58,7 +61,7 @@ pub(super) use self::{
     report_pool_metrics::report_pool_metrics,
     retry_pool::retry_pool,
     scale_pool::{level_of_scale, scale_pool},
-    terminate_instance::{level_of_termination, terminate_instance},
+    terminate_instance::{level_of_termination, terminate_instance, terminate_orphans},
     tokens::{create_token, list_tokens, revoke_token, rotate_token, who_am_i},
     watch_events::{watch_event_frames, watch_events},
 };

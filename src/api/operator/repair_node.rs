@@ -1,15 +1,19 @@
-use navarch_fleet::{FleetState, LogTime, Node, RepairAction};
+use navarch_fleet::{Cause, FleetState, LogTime, Node, OperationId, RepairAction};
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus, RepairNodeRequest, RepairNodeResponse},
-    fleet::{RecordVerdict, proposal::Kind},
+    fleet::{CreateOperation, RecordVerdict, proposal::Kind},
 };
+use navarch_store::Author;
 use tonic::Status;
 
-use super::explain::next_repair;
+use super::{
+    explain::{next_repair, outlook},
+    operations,
+};
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
-/// Starts a repair by recording an unhealthy verdict on the operator's behalf. The normal repair
-/// flow then applies.
+/// Starts a repair. Below feature level 2 there are no operations, so this records an unhealthy
+/// verdict on the operator's behalf.
 pub(crate) async fn repair_node(
     call: Call,
     request: RepairNodeRequest,
@@ -30,6 +34,15 @@ pub(crate) async fn repair_node(
         "" => format!("{} requested {}", author.actor, action.name()),
         reason => reason.to_owned(),
     };
+    if fleet.has_operations() {
+        let create = CreateOperation {
+            node_id: request.node_id,
+            cause: Cause::Operator.to_string(),
+            action: request.action,
+            reason,
+        };
+        return create_operation(&call, create, &author).await;
+    }
     let event = DecidingEvent {
         gpu_index: -1,
         message: reason.clone(),
@@ -50,7 +63,21 @@ pub(crate) async fn repair_node(
     let committed = call.propose(Kind::RecordVerdict(verdict), &author).await?;
     let fleet = call.api.store.view().fleet;
     let next = fleet.node(&request.node_id).and_then(|node| next_repair(&fleet, node));
-    let message = RepairNodeResponse { next: next.unwrap_or_default() };
+    let message =
+        RepairNodeResponse { next: next.unwrap_or_default(), operation_id: String::new() };
+    Ok(Answer { message, index: committed.index })
+}
+
+async fn create_operation(
+    call: &Call,
+    create: CreateOperation,
+    author: &Author,
+) -> Result<Answer<RepairNodeResponse>, Status> {
+    let committed = call.propose(Kind::CreateOperation(create), author).await?;
+    let id = OperationId(committed.accepted.operation_id);
+    let next = operations::info(call, &call.local_view(), id).as_ref().map(outlook);
+    let message =
+        RepairNodeResponse { next: next.unwrap_or_default(), operation_id: id.to_string() };
     Ok(Answer { message, index: committed.index })
 }
 

@@ -1,7 +1,10 @@
 use bytes::Bytes;
 use navarch_fleet::{Drain, FleetState, Instance, SchedulingState};
 use navarch_proto::{
-    api::{TerminateInstanceRequest, TerminateInstanceResponse},
+    api::{
+        TerminateInstanceRequest, TerminateInstanceResponse, TerminateOrphansRequest,
+        TerminateOrphansResponse,
+    },
     fleet::{TerminateInstance, proposal::Kind},
 };
 use tonic::Status;
@@ -36,6 +39,23 @@ pub(crate) async fn terminate_instance(
     let fleet = call.api.store.view().fleet;
     let instance = fleet.instance(&instance_id).map(|instance| fleet.instance_info(instance));
     Ok(Answer { message: TerminateInstanceResponse { instance }, index: committed.index })
+}
+
+/// Releases the orphans that the leader holds because they are too many. The orphans controller
+/// drains and terminates them, and names the caller in the events.
+pub(crate) async fn terminate_orphans(
+    call: Call,
+    request: TerminateOrphansRequest,
+) -> Result<Answer<TerminateOrphansResponse>, Status> {
+    let index = call.view().await?.index;
+    let actor = call.operator_once("TerminateOrphans", &request).actor;
+    let held = call.api.liveness.held_orphans();
+    let orphans = match (request.dry_run, request.reason.as_str()) {
+        (true, _) => held.all(),
+        (false, "") => held.release(&format!("released by {actor}")),
+        (false, reason) => held.release(&format!("released by {actor}: {reason}")),
+    };
+    Ok(Answer { message: TerminateOrphansResponse { orphans }, index })
 }
 
 /// Checks that the instance has no node, or that its node is drained or terminated.

@@ -13,8 +13,9 @@ use axum::{
 use maud::Markup;
 use navarch_proto::{
     api::{
-        IssueCommandRequest, IssueCommandResponse, NodeCommandType, PausePoolRequest,
-        PausePoolResponse, RepairNodeRequest, RepairNodeResponse, ScalePoolRequest,
+        CancelOperationRequest, CancelOperationResponse, IssueCommandRequest, IssueCommandResponse,
+        NodeCommandType, PausePoolRequest, PausePoolResponse, RepairNodeRequest,
+        RepairNodeResponse, RetryOperationRequest, RetryOperationResponse, ScalePoolRequest,
         ScalePoolResponse,
     },
     frame,
@@ -52,6 +53,8 @@ pub(super) struct ActionForm {
     /// The ids of the faults that the operator has confirmed.
     confirmed: String,
     nodes: Option<u32>,
+    /// The id of the operation to cancel or retry.
+    operation: String,
 }
 
 pub(super) async fn of_node(
@@ -78,6 +81,7 @@ pub(super) async fn of_node(
                 NodeCommandType::Uncordon
             }
             "drain" => NodeCommandType::Drain,
+            "cancel" | "retry" => return of_operation(&ui, &principal, &form).await.map(|()| None),
             "replace" if form.sure == "yes" => {
                 let request = RepairNodeRequest {
                     node_id: named.id.clone(),
@@ -104,6 +108,23 @@ pub(super) async fn of_node(
         Ok(Some(confirmation)) => (StatusCode::CONFLICT, confirmation).into_response(),
         done => answer(&ui, done.map(drop), &format::node_url(&named.id)).await,
     }
+}
+
+/// Cancels or retries the operation that the page showed.
+async fn of_operation(ui: &Ui, principal: &Principal, form: &ActionForm) -> Result<(), Status> {
+    let operation_id = form.operation.clone();
+    if form.what == "retry" {
+        let request = RetryOperationRequest { operation_id };
+        let path = format!("{OPERATOR}/RetryOperation");
+        let done: Result<RetryOperationResponse, _> =
+            call(ui, principal, &path, &form.request, &request).await;
+        return done.map(drop);
+    }
+    let request = CancelOperationRequest { operation_id, reason: form.reason.clone() };
+    let path = format!("{OPERATOR}/CancelOperation");
+    let done: Result<CancelOperationResponse, _> =
+        call(ui, principal, &path, &form.request, &request).await;
+    done.map(drop)
 }
 
 /// Returns the confirmation page if the node has a fault that the form does not confirm. The read
@@ -180,7 +201,8 @@ async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Response {
 
 fn admit(ui: &Ui, headers: &HeaderMap, uri: &Uri, form: &ActionForm) -> Result<Principal, Status> {
     check_origin(headers, uri)?;
-    if form.reason.trim().is_empty() {
+    // A retry has no reason to record.
+    if form.reason.trim().is_empty() && form.what != "retry" {
         return Err(Status::invalid_argument("enter a reason; it is recorded in the event log"));
     }
     super::session::admit(&ui.gate, headers)

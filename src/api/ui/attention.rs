@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use navarch_fleet::{Liveness, LogTime, Node, SchedulingState};
+use navarch_fleet::{Liveness, LogTime, Node, OperationState, SchedulingState};
 use navarch_proto::api::ListReplicasResponse;
 
 use super::{
@@ -103,6 +103,10 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
         (untrusted(reason.trim_end_matches('.'))) "."
         @if let SchedulingState::Draining(drain) = node.administrative {
             @if drain.drained { " The node is drained." } @else { " The node is draining." }
+        }
+        @if node.maintenance_since().is_some() { " The node is in maintenance." }
+        @if let Some(operation) = node.operation().filter(|one| one.state == OperationState::Blocked) {
+            " Operation " (operation.id) " is blocked: " (untrusted(operation.message.trim_end_matches('.'))) "."
         }
         @if successor.is_some() { " A replacement has been requested." }
     }

@@ -194,7 +194,25 @@ pub(super) fn about(subject: &str) -> Markup {
 /// Formats an event kind for display after its subject, such as `node-health-changed` as
 /// `health changed`.
 pub(super) fn what(event: &FleetEvent) -> String {
+    if let Some(text) = of_operation(event) {
+        return text;
+    }
     let subject = event.subject.split_once('/').map_or("fleet", |(kind, _)| kind);
     let kind = event.kind.strip_prefix(subject).unwrap_or(&event.kind);
     kind.trim_start_matches('-').replace('-', " ")
+}
+
+/// Describes an operation's event, such as `op-3: reboot failed`. Returns `None` for other events.
+fn of_operation(event: &FleetEvent) -> Option<String> {
+    let kind = event.kind.strip_prefix("operation-")?;
+    let value = |field: &str| {
+        event.changes.iter().find(|one| one.field == field).map_or("", |one| one.after.as_str())
+    };
+    let text = match kind {
+        "step-started" => format!("{} started", value("step")),
+        "step-finished" => format!("{} {}", value("step"), value("result").replace('-', " ")),
+        "finished" => value("state").to_owned(),
+        other => other.to_owned(),
+    };
+    Some(format!("operation {}: {text}", value("operation")))
 }

@@ -75,10 +75,14 @@ pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Mark
         }
         p {
             "Nothing has been changed yet. Uncordoning repairs nothing, and lets jobs be scheduled on this node."
-            @if node.health.latched { " It also clears the unhealthy verdict, which returns only if the fault is reported again." }
+            @if ctx.fleet.has_operations() {
+                @if node.health.latched { " A fault that is still reported is ignored, and counts again only if it clears and then recurs." }
+                @if let Some(operation) = node.operation() { " Operation " (operation.id) " is canceled." }
+            } @else if node.health.latched { " Uncordoning also clears the unhealthy status, which returns only if the fault \
+                 is reported again." }
         }
         label { "Reason" input name="reason" required maxlength="500" autocomplete="off" value=(reason); }
-        label class="check" { input type="checkbox" name="confirmed" value=(faults.ids()) required; " Return it to service despite this" }
+        label class="check" { input type="checkbox" name="confirmed" value=(faults.ids()) required; " Return the node to service despite the fault" }
         div class="choice" {
             button name="do" value="uncordon" { "Uncordon anyway" }
             a href=(node_url(id)) { "Cancel" }

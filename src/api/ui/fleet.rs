@@ -294,7 +294,7 @@ fn empty(ctx: &PageContext, group: &ListReplicasResponse) -> Markup {
         section class="card" {
             header { h2 { "Create your first pool" } }
             ol class="steps" {
-                li { "Describe the pool in " code { "fleet.yaml" } ":" pre { (file) } }
+                li { "Define your first node pool in the configuration file " code { "fleet.yaml" } ":" pre { (file) } }
                 li { "Preview the changes, then apply them:" pre { "navarch apply -f fleet.yaml --dry-run\nnavarch apply -f fleet.yaml" } }
             }
         }

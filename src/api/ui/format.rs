@@ -6,6 +6,8 @@ use maud::{Markup, html};
 use navarch_fleet::LogTime;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+pub(super) use crate::durations::span;
+
 /// The characters to percent-encode: all except the unreserved characters of RFC 3986.
 const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -57,17 +59,6 @@ pub(super) fn money(dollars: f64) -> String {
     format!("${}", number(dollars.max(0.0).round() as u64))
 }
 
-/// Formats a rounded duration, such as `41 s`, `5 min`, `3 h` or `6 days`.
-pub(super) fn span(span: Duration) -> String {
-    let seconds = span.as_secs();
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
-    }
-}
-
 /// Formats the time elapsed from `then` to `now`.
 pub(super) fn since(then: LogTime, now: LogTime) -> String {
     span(Duration::from_millis(now.as_ms().saturating_sub(then.as_ms())))
@@ -103,7 +94,7 @@ mod tests {
         );
         assert_eq!(
             [41, 300, 10_000, 600_000].map(|s| span(Duration::from_secs(s))),
-            ["41 s", "5 min", "2 h", "6 days"]
+            ["41 s", "5 min", "2 h", "7 days"]
         );
         assert_eq!(counted(1, "thing", "things"), "One thing");
     }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `fleet`, `pool`, `node`, `events`, `replicas`, `sign_in` | one page each |
 //! | `attention` | the list of problems that need attention |
+//! | `lifecycle` | a node's conditions, holds and operation |
 //! | `square`, `chart` | the node status square and the 24-hour pool chart |
 //! | `page` | the common page layout and the caller's view of the fleet |
 //! | `shared` | a cache of the fleet page, shared between viewers |
@@ -22,6 +23,7 @@ mod faults;
 mod fleet;
 mod form;
 mod format;
+mod lifecycle;
 mod node;
 mod page;
 mod pool;

@@ -11,6 +11,7 @@ use super::{
     chart::bar,
     form::{action_form, fieldset},
     format::{clean, in_query, money, node_url, pool_url, since, untrusted},
+    lifecycle,
     page::{PageContext, lasting, page, recent_events},
     square::Square,
 };
@@ -52,6 +53,7 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
         (gpus(ctx, node, metrics))
         div class="columns" {
             div {
+                (lifecycle::cards(ctx, node))
                 section class="card" id="news" data-live {
                     header { h2 { "Recent events" } span { "for this node" } }
                     (recent_events(ctx, &format!("node/{id}"), 12))
@@ -72,7 +74,7 @@ fn condition(ctx: &PageContext, node: &Node, square: Square) -> Markup {
     html! {
         @if node.is_gone() { "The node accepts no work." }
         @else if square.is_trouble() { (why(node, ctx)) }
-        @else if square == Square::Spare { "The node is a spare, and accepts work when its pool is short of a node." }
+        @else if square == Square::Spare { "The node is a standby spare, and accepts work only when its pool needs another node." }
         @else {
             @if held.is_empty() { "The node accepts work." }
             @else { "The node accepts no new work, because it is cordoned in the scheduler: " (untrusted(held)) "." }
@@ -96,7 +98,7 @@ fn cleared_verdict(ctx: &PageContext, node: &Node) -> Markup {
     html! {
         @if let Some(rule) = event.changes.iter().find(|change| change.field == "rule") {
             " " span class="warn" {
-                "Its unhealthy verdict (" (untrusted(&rule.before)) ") was cleared by " (untrusted(&event.actor)) " " (since(at, ctx.now)) " ago."
+                "The node's unhealthy status (" (untrusted(&rule.before)) ") was cleared by " (untrusted(&event.actor)) " " (since(at, ctx.now)) " ago."
             }
         }
     }
@@ -105,23 +107,26 @@ fn cleared_verdict(ctx: &PageContext, node: &Node) -> Markup {
 fn actions(ctx: &PageContext, node: &Node) -> Markup {
     let id = node.id.as_str();
     let is_active = matches!(node.administrative, SchedulingState::Active) && !node.health.latched;
+    // A fault or an operation also cordons a node, and a cordon then puts it into maintenance.
+    let can_hold =
+        ctx.fleet.has_operations() && node.operator_hold().is_none() && node.spare_since.is_none();
     let reason = html! { input name="reason" required maxlength="500" autocomplete="off" placeholder="Reason, recorded in the event log"; };
     html! {
         section class="card acts" id="acts" {
             (action_form(ctx, "act", &node_url(id), &html! { label { "Actions" (reason) } }))
             (fieldset(ctx, &html! {
                 div class="buttons" {
-                    @if is_active { button form="act" name="do" value="cordon" { "Cordon" } }
-                    @else { button form="act" name="do" value="uncordon" { "Uncordon" } }
+                    @if is_active || can_hold { button form="act" name="do" value="cordon" { "Cordon" } }
+                    @if !is_active { button form="act" name="do" value="uncordon" { "Uncordon" } }
                     button form="act" name="do" value="drain" { "Drain" }
-                    details {
+                    @if node.instance_id.is_some() { details {
                         summary class="main" { "Replace now" }
                         (action_form(ctx, "replace", &node_url(id), &html! {
                             label { "Reason for replacing" (reason) }
                             label class="check" { input type="checkbox" name="sure" value="yes" required; " Yes, terminate any job running on this node" }
                             button class="main" name="do" value="replace" { "Replace " (untrusted(id)) }
                         }))
-                    }
+                    } }
                 }
             }))
         }

@@ -107,7 +107,7 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
                     @let percent = percent_of(spent, budget.dollars_a_month);
                     dt { "Cost budget" }
                     dd { (money(budget.dollars_a_month)) " per month, " (percent) " % spent" (bar(percent))
-                        @if budget.hold { "Once it is exceeded, only lost instances are replaced." } }
+                        @if budget.hold { "Once the cost budget is exceeded, only lost instances are replaced." } }
                 }
             }
         }

@@ -38,12 +38,12 @@ pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
 
 fn title(redundancy: Redundancy<'_>) -> &'static str {
     match redundancy.outlook() {
-        _ if redundancy.is_complete() => "The group is healthy",
-        Outlook::Tolerates(0) => "The group has no redundancy left",
-        Outlook::Tolerates(_) => "The group has reduced redundancy",
+        _ if redundancy.is_complete() => "The replica group is healthy",
+        Outlook::Tolerates(0) => "The replica group has no redundancy left",
+        Outlook::Tolerates(_) => "The replica group has reduced redundancy",
         Outlook::NoMajority => "A majority of the voters is unreachable",
         Outlook::NoLeader => "No leader is known",
-        Outlook::Unknown => "The state of the group is unknown",
+        Outlook::Unknown => "The state of the replica group is unknown",
     }
 }
 

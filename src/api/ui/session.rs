@@ -50,12 +50,12 @@ pub(super) fn open(
     let bearer = HeaderValue::from_str(&format!("Bearer {}", token.trim()));
     headers.insert(
         header::AUTHORIZATION,
-        bearer.map_err(|_| Status::unauthenticated("that is not a valid token"))?,
+        bearer.map_err(|_| Status::unauthenticated("the entered token is not valid"))?,
     );
     let principal = gate.principal(&headers)?;
     if principal.role().is_none() {
         return Err(Status::permission_denied(
-            "that token is for agents; sign in with a viewer, operator or admin token",
+            "the entered token is for agents; sign in with a viewer, operator or admin token",
         ));
     }
     let who = match &principal {

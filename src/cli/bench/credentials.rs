@@ -25,7 +25,7 @@ pub(crate) struct CredentialsArguments {
 }
 
 impl CredentialsArguments {
-    /// Runs the benchmark on an in-process fleet, without a group.
+    /// Runs the benchmark on an in-process fleet, without a control plane.
     pub(crate) fn run(&self, invocation: &mut Invocation) -> Result<(), Failure> {
         let refused = |why: String| Failure::refused(format!("cannot build the fleet: {why}"));
         let fleet_clock = Clock::fake(FakeClock::settling(1_750_000_000_000, 1));

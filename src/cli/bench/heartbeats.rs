@@ -155,7 +155,7 @@ async fn register_with(load: &Load, nodes: u64, clients: &NodeClients) -> Result
         Some(example) => {
             let (_, failed) = setup.measure().call_counts();
             let message = format!("{failed} of {nodes} nodes could not be registered: {example}");
-            Err(Failure::refused(message).help("run `navarch status` to check the group"))
+            Err(Failure::refused(message).help("run `navarch status` to check the replica group"))
         }
     }
 }
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn registration_and_heartbeat_describe_eight_gpus() {
+    fn benchmark_registration_and_heartbeat_requests_describe_eight_gpus() {
         assert_eq!(registration(3).gpus.len(), 8);
         assert_eq!(registration(3).node_id, heartbeat(3, 1_000_003, 0).node_id);
         let metrics = heartbeat(3, 5, 1_234).metrics.unwrap();

@@ -19,7 +19,10 @@ impl Histogram {
     #[allow(clippy::expect_used, reason = "the bounds are valid constants")]
     pub(super) fn new() -> Self {
         let buckets = hdrhistogram::Histogram::new_with_max(LARGEST_US, SIGNIFICANT_DIGITS);
-        Self { buckets: buckets.expect("the bounds are valid"), max_us: 0 }
+        Self {
+            buckets: buckets.expect("the histogram's constant bounds should be valid"),
+            max_us: 0,
+        }
     }
 
     /// Records one latency sample.

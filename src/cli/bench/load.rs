@@ -199,7 +199,8 @@ impl Load {
             let p99 = self.measure.p99_ms();
             let rate = ok - before;
             progress.update(&format!(
-                "{seconds:.0} s: {ok} ok, {failed} failed, {rate}/s, p99 {p99:.2} ms"
+                "after {seconds:.0} s: {ok} ok, {failed} failed, {rate} calls/s, p99 latency \
+                 {p99:.2} ms"
             ));
             before = ok;
         }
@@ -228,7 +229,7 @@ impl Load {
             _ => FailureKind::Refused,
         };
         let message = format!("all {} calls failed", report.failed);
-        Err(Failure::new(kind, message).help("run `navarch status` to check the group"))
+        Err(Failure::new(kind, message).help("run `navarch status` to check the replica group"))
     }
 }
 
@@ -273,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_are_spread_evenly_over_the_interval() {
+    fn benchmark_requests_are_spread_evenly_over_the_interval() {
         let spacing = Spacing { interval: Duration::from_secs(10), parts: 130_000 };
         assert_eq!(spacing.within(Duration::from_secs(60)), 780_000);
         assert_eq!(spacing.of(0), Duration::ZERO);

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bench_report_json_matches_cli_contract() {
+    fn benchmark_report_json_has_the_documented_format() {
         let measure = Measure::new();
         measure.succeeded(Duration::from_millis(2));
         measure.succeeded(Duration::from_millis(4));

@@ -60,8 +60,9 @@ impl ReadsArguments {
 /// Returns the IDs of the nodes to read. Registers a node if the fleet has none.
 async fn nodes(load: &Load, invocation: &Invocation) -> Result<Vec<String>, Failure> {
     let request = api::ListNodesRequest { page_size: NODES, ..Default::default() };
-    let answer =
-        invocation.call_on::<ListNodes>(load.client(), "list the nodes to read", request).await?;
+    let answer = invocation
+        .call_on::<ListNodes>(load.client(), "list the nodes for the read benchmark", request)
+        .await?;
     if !answer.nodes.is_empty() {
         return Ok(answer.nodes.into_iter().map(|node| node.node_id).collect());
     }
@@ -70,6 +71,8 @@ async fn nodes(load: &Load, invocation: &Invocation) -> Result<Vec<String>, Fail
         provider: "bench".to_owned(),
         ..Default::default()
     };
-    invocation.call_on::<RegisterNode>(load.client(), "register a node to read", request).await?;
+    invocation
+        .call_on::<RegisterNode>(load.client(), "register a node for the read benchmark", request)
+        .await?;
     Ok(vec![FALLBACK_NODE.to_owned()])
 }

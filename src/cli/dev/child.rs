@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn stop_closes_stdin_and_waits_for_process_exit() {
+    async fn stopping_a_child_process_closes_its_stdin_and_waits_for_it_to_exit() {
         let directory = tempfile::tempdir().unwrap();
         let supervisor = supervisor(directory.path(), "cat; echo stopped", Duration::ZERO);
         let (stop, (sender, mut events)) = (CancellationToken::new(), mpsc::channel(8));

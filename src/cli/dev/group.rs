@@ -171,7 +171,8 @@ impl Group {
             return Ok(());
         }
         let log = self.plan.log(name);
-        let message = format!("{name} {why} before the group became ready\n{}", log_tail(&log));
+        let message =
+            format!("{name} {why} before the replica group became ready\n{}", log_tail(&log));
         Err(Failure::refused(message).help(format!("see {} for the full log", log.display())))
     }
 

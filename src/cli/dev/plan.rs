@@ -276,7 +276,7 @@ impl Plan {
         let directory = self.directory.display();
         if (Layout { peer_port: wanted.peer_port, ..found }) == wanted {
             let message = format!(
-                "{directory} contains a group from an earlier version that uses different \
+                "{directory} contains a replica group from an earlier version that uses different \
                      peer ports"
             );
             return Failure::usage(message)
@@ -287,8 +287,8 @@ impl Plan {
              changed"
         ))
         .help(format!(
-            "start it with --replicas {replicas} --port {port}, choose another --data-dir, \
-                 or remove {directory} to start over"
+            "start the group with --replicas {replicas} --port {port}, choose another \
+             --data-dir, or remove {directory} to start over"
         ))
     }
 }

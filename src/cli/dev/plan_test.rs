@@ -33,7 +33,7 @@ fn plan() -> Plan {
 }
 
 #[test]
-fn planned_ports_match_cli_contract_and_are_unique() {
+fn dev_cluster_ports_are_unique_and_match_the_documented_values() {
     let plan = plan();
     assert_eq!(plan.servers(), "127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053");
     assert_eq!(plan.cloud_address(), "127.0.0.1:50101");
@@ -67,7 +67,7 @@ fn out_of_range_replica_count_or_port_error_names_the_flag() {
 }
 
 #[test]
-fn go_style_config_loads_with_dev_addresses_and_fake_cloud() {
+fn dev_cluster_loads_go_implementation_config_with_local_addresses_and_fake_cloud() {
     let plan = plan();
     let base = Yaml::read(ORIGINAL, "navarch.yaml").unwrap();
     let yaml = plan.configuration(&plan.replicas[1], &base, Path::new("/etc/navarch"));
@@ -99,7 +99,7 @@ fn go_style_config_loads_with_dev_addresses_and_fake_cloud() {
 }
 
 #[test]
-fn default_config_gives_every_replica_the_same_fleet_spec() {
+fn default_dev_config_gives_all_replicas_identical_fleet_specs() {
     let plan = plan();
     let base = Yaml::read(&navarch_config::dev_file(16), "dev").unwrap();
     let fleets: Vec<_> = plan
@@ -115,7 +115,7 @@ fn default_config_gives_every_replica_the_same_fleet_spec() {
 }
 
 #[test]
-fn data_directory_rejects_different_replica_count_or_port() {
+fn dev_cluster_refuses_to_reuse_data_directory_with_different_replica_count_or_port() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("new");
     let plan = |count, port| Plan::new(&path, count, port).unwrap();

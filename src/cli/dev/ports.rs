@@ -10,8 +10,8 @@ pub(super) fn check_free(ports: &[(u16, String)]) -> Result<(), Failure> {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 let message = format!("port {port}, which {purpose} needs, is in use");
                 return Err(Failure::refused(message).help(format!(
-                    "stop the process that uses it (find it with `ss -ltnp 'sport = :{port}'`), \
-                     or choose other ports with --port"
+                    "stop the process that listens on the port (see `ss -ltnp 'sport = \
+                     :{port}'`), or choose other ports with --port"
                 )));
             }
             Err(error) => {

@@ -43,7 +43,7 @@ impl TemporaryGroup {
         };
         let serving = tokio::select! {
             serving = group.until_serving(&invocation.clock, &mut quiet) => serving,
-            () = stop.cancelled() => Err(Failure::refused("interrupted before the group became ready")),
+            () = stop.cancelled() => Err(Failure::refused("interrupted before the replica group became ready")),
         };
         if let Err(failure) = serving {
             group.stop_all(invocation).await;
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn temporary_group_uses_free_ports_below_ephemeral_range() {
+    fn temporary_raft_group_uses_free_ports_below_the_ephemeral_port_range() {
         let plan = free_plan(Path::new("/tmp/group")).unwrap();
         let ports: Vec<_> = plan.ports().into_iter().map(|(port, _)| port).collect();
         assert_eq!(ports.len(), 2 * usize::from(REPLICAS));

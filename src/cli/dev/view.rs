@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn dev_view_prints_only_changes_when_output_is_not_a_terminal() {
+    fn dev_cluster_display_prints_only_changes_when_output_is_not_a_terminal() {
         let mut view = View::new(String::new(), Screen::default());
         assert_eq!(
             view.update(&overview(1, 0), 0),
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn live_screen_shows_bounded_list_of_recent_messages() {
+    fn dev_cluster_display_shows_a_limited_number_of_recent_messages() {
         let screen = Screen { width: Some(100), color: false };
         let mut view = View::new("header".to_owned(), screen);
         let event = ProcessEvent::Exited {

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_fields_enums_numbers_and_times_match_cli_contract() {
+    fn json_output_uses_the_documented_format_for_fields_enums_numbers_and_times() {
         let replica =
             api::ReplicaInfo { id: 1 << 40, role: "leader".to_owned(), ..Default::default() };
         let value = message_value("navarch.ReplicaInfo", &replica).unwrap();

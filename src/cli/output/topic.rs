@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn topic_is_displayed_by_its_label_or_unchanged_if_it_has_none() {
+    fn event_topic_is_shown_by_its_display_name_if_it_has_one_and_unchanged_otherwise() {
         assert_eq!(topic_label("purchases"), "launches");
         assert_eq!(topic_label("breaker"), "breaker");
     }

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn consecutive_events_form_history_for_window_rules() {
+    fn policy_test_command_counts_earlier_input_events_for_time_window_health_rules() {
         let policy = "version: v1\nrules:\n  - {name: third, condition: 'history.count(\"xid:63\", \"10m\") > 2', result: unhealthy}\n";
         let plain = format!("{XID}}}");
         assert_eq!(

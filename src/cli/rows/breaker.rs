@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn breaker_row_shows_override_with_remaining_time_and_reason() {
+    fn circuit_breaker_table_row_shows_operator_override_with_remaining_time_and_reason() {
         let breaker = BreakerInfo {
             scope: "pool".to_owned(),
             name: "a".to_owned(),

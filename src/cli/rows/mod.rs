@@ -8,6 +8,7 @@ mod gpu_incident;
 mod instance;
 mod node;
 mod node_command;
+mod operation;
 mod pool;
 mod provider;
 mod replica;

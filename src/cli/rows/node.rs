@@ -1,6 +1,8 @@
-use navarch_proto::api::{DecidingEvent, GpuInfo, HealthStatus, NodeInfo, NodeStatus};
+use navarch_proto::api::{
+    DecidingEvent, GpuInfo, HealthStatus, NodeCondition, NodeHold, NodeInfo, NodeStatus,
+};
 
-use super::labels;
+use super::{labels, operation};
 use crate::{
     choices::short,
     output::{Cell, CellStyle, Column, Record, age},
@@ -80,6 +82,9 @@ impl Record for NodeInfo {
             pairs.push(("Also found by", self.health_also_found_by.join(", ").into()));
         }
         pairs.extend(self.health_event.as_ref().map(|event| ("Event", event_line(event).into())));
+        pairs.extend(self.conditions.iter().map(|one| ("Condition", condition_line(one, now_ms))));
+        pairs.extend(self.holds.iter().map(|one| ("Hold", hold_line(one, now_ms))));
+        pairs.extend(self.operation.as_ref().map(|one| ("Operation", operation::line(one))));
         pairs.extend(self.gpus.iter().map(|gpu| ("GPU", gpu_line(gpu).into())));
         pairs
     }
@@ -131,6 +136,26 @@ fn event_line(event: &DecidingEvent) -> String {
         message => format!(": {message}"),
     };
     format!("{kind}{code} on GPU {}{uuid}{at}{message}", event.gpu_index)
+}
+
+/// Formats a condition, such as `fault (check nvml, for 5m, overridden): GPU 3 is missing`.
+fn condition_line(condition: &NodeCondition, now_ms: u64) -> Cell {
+    let NodeCondition { class, source, rule, message, .. } = condition;
+    let mut facts = vec![format!("{source} {rule}").trim_end().to_owned()];
+    facts.extend(condition.first_seen.map(|at| format!("for {}", age::age(Some(&at), now_ms))));
+    facts.extend(condition.interrupts_at.map(|at| format!("due {at}")));
+    facts.extend(condition.unknown.then(|| "unknown".to_owned()));
+    facts.extend(condition.overridden.then(|| "overridden".to_owned()));
+    format!("{class} ({}): {message}", facts.join(", ")).into()
+}
+
+/// Formats a hold, such as `operator ada, for 5m, expires in 3h: new cables`.
+fn hold_line(hold: &NodeHold, now_ms: u64) -> Cell {
+    let mut facts = vec![format!("{} {}", hold.owner, hold.name).trim_end().to_owned()];
+    facts.extend(hold.since.map(|at| format!("for {}", age::age(Some(&at), now_ms))));
+    facts.extend(hold.until.map(|at| format!("expires in {}", age::ahead(Some(&at), now_ms))));
+    let separator = if hold.reason.is_empty() { "" } else { ": " };
+    format!("{}{separator}{}", facts.join(", "), hold.reason).into()
 }
 
 fn gpu_line(gpu: &GpuInfo) -> String {

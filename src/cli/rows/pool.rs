@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_note_shows_removal_before_other_states() {
+    fn pool_table_shows_that_a_pool_is_being_removed_before_any_other_pool_state() {
         let pool = PoolInfo {
             retiring: true,
             paused: true,

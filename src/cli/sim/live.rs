@@ -64,8 +64,9 @@ impl LiveArguments {
             "scenario {name} takes {duration} in live mode, which exceeds the --longest limit of \
              {longest}"
         );
-        Err(Failure::usage(message)
-            .help(format!("omit --live to run it in simulated time, or pass --longest {duration}")))
+        Err(Failure::usage(message).help(format!(
+            "omit --live to run the scenario in simulated time, or pass --longest {duration}"
+        )))
     }
 
     /// Runs a scenario live, keeping its files in `folder` or in a temporary directory.
@@ -125,7 +126,7 @@ fn failure(name: &str, error: &SimError) -> Failure {
     let failure = Failure::refused(format!("{name}: {error}"));
     match error {
         SimError::HasFleet { .. } => failure.help(
-            "use a group without a fleet, or omit --server and NAVARCH_SERVER to start a \
+            "use a replica group without a fleet, or omit --server and NAVARCH_SERVER to start a \
              temporary group",
         ),
         SimError::HasConfiguration { .. } => failure.help(

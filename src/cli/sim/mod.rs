@@ -1,5 +1,6 @@
 mod compare;
 mod live;
+mod swarm;
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,7 @@ use navarch_sim::{FullRun, Scenario, shipped};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use self::live::LiveArguments;
+use self::{live::LiveArguments, swarm::SwarmArguments};
 use crate::{
     failure::Failure,
     invocation::Invocation,
@@ -31,6 +32,8 @@ pub(crate) enum SimCommand {
     },
     /// Validate scenario files
     Validate(ValidateArguments),
+    /// Test the control loops with random configurations, faults and operator commands
+    Swarm(SwarmArguments),
 }
 
 /// `navarch sim run`
@@ -66,7 +69,7 @@ impl SimCommand {
     pub(crate) fn offline(&self) -> bool {
         match self {
             Self::Run(arguments) => !arguments.live.live,
-            Self::List | Self::Show { .. } | Self::Validate(_) => true,
+            Self::List | Self::Show { .. } | Self::Validate(_) | Self::Swarm(_) => true,
         }
     }
 
@@ -80,6 +83,7 @@ impl SimCommand {
                 invocation.printer.line(one.text.trim_end())
             }
             Self::Validate(arguments) => arguments.run(invocation),
+            Self::Swarm(arguments) => arguments.run(invocation).await,
         }
     }
 }

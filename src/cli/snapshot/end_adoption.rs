@@ -44,12 +44,21 @@ impl EndAdoptionArguments {
         }
         message(&render_forecast(&forecast, Screen::default()));
         if !self.yes {
-            confirm("ending adopt mode will cause the changes above", "end", "--yes").await?;
+            confirm(
+                "ending the post-restore pause (adopt mode) causes the changes above",
+                "end",
+                "--yes",
+            )
+            .await?;
         }
         let request = api::EndAdoptionRequest { dry_run: false, force: self.force };
         let ended = invocation.call::<EndAdoption>(WHAT, request).await?;
         let value = message_value(MESSAGE, &ended)?;
-        invocation.printer.result("adopt mode has ended", "ended", &value)
+        invocation.printer.result(
+            "the pause after the restore is over: adopt mode has ended",
+            "ended",
+            &value,
+        )
     }
 }
 
@@ -92,7 +101,7 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
             &forecast.silent_nodes,
         ),
         ("Sending heartbeats but not registered; restart these agents:", &unknown),
-        ("Reasons not to end adopt mode now:", &forecast.objections),
+        ("Reasons not to end the post-restore pause (adopt mode) now:", &forecast.objections),
     ];
     for (title, lines) in sections {
         if !lines.is_empty() {
@@ -107,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn end_adoption_forecast_lists_affected_resources_and_omits_empty_sections() {
+    fn preview_of_ending_machine_adoption_lists_affected_resources_and_omits_empty_sections() {
         let forecast = api::EndAdoptionResponse {
             pools: vec![api::PoolForecast {
                 name: "training".to_owned(),

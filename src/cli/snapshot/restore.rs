@@ -54,8 +54,8 @@ impl RestoreArguments {
         let cluster_id = fleet.cluster_id(&info.group_id).to_owned();
         if !self.yes_take_over {
             let question = format!(
-                "the snapshot's original group must be permanently shut down, because the new \
-                 group takes over every machine of cluster {cluster_id}"
+                "the snapshot's original replica group must be permanently shut down, because the \
+                 new group will manage every machine of cluster {cluster_id}"
             );
             confirm(&question, "take-over", "--yes-take-over").await?;
         }

@@ -127,7 +127,7 @@ impl Connections {
         };
         tokio::select! {
             ended = serving => if let Err(error) = ended {
-                debug!(error, "a connection ended early");
+                debug!(error, "a client connection ended with an error");
             },
             () = answers.stalled(timeout) => {
                 debug!("closing a connection whose client stopped reading a response");

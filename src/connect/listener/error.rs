@@ -20,8 +20,8 @@ pub enum ListenError {
     },
     /// Another process is listening on the address.
     #[error(
-        "cannot listen on {address}: another process has the port; stop it (ss -ltnp shows which it is) or set \
-         server.address to a free port"
+        "cannot listen on {address}: another process has the port; stop that process (`ss -ltnp` \
+         identifies it) or set server.address to a free port"
     )]
     InUse {
         /// The configured address.
@@ -73,7 +73,8 @@ pub enum TlsError {
     },
     /// The certificate and key do not form a valid server configuration.
     #[error(
-        "the certificate in {} is unusable: {source}; check that the key belongs to it", path.display()
+        "the certificate in {} is unusable: {source}; check that the private key matches the \
+         certificate", path.display()
     )]
     Unusable {
         /// The path of the certificate file.

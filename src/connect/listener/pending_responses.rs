@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn slowly_read_response_stalls_only_when_reading_stops() {
+    async fn slowly_read_response_counts_as_stalled_only_after_the_client_stops_reading() {
         let (fake, stalled, mut body) = watched(Body::from("answer"));
         let mut bytes = body.frame().await.unwrap().unwrap().into_data().ok().unwrap();
         drop(body);

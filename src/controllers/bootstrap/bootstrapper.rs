@@ -196,7 +196,7 @@ impl Bootstrapper {
         match outcome {
             Outcome::InProgress(reason) if reason.is_empty() => {}
             Outcome::InProgress(reason) => {
-                tracing::debug!(instance = %id, reason, "waiting for the machine");
+                tracing::debug!(instance = %id, reason, "waiting for the machine to accept setup commands");
                 report.summary = format!("{id}: {reason}");
             }
             Outcome::Retry(problem) => {

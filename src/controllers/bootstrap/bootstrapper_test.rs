@@ -190,7 +190,7 @@ async fn command_ssh_and_address_timeouts_each_fail_the_instance() {
             (0..999).map(|_| lost()).collect(),
             "10.0.0.1",
             600,
-            "no SSH session within 600 s (ssh_timeout): Connection refused",
+            "could not connect to the machine over SSH within 600 s (ssh_timeout): Connection refused",
         ),
         (
             vec![],
@@ -217,7 +217,7 @@ async fn command_ssh_and_address_timeouts_each_fail_the_instance() {
 
 /// The limit stops a command that reboots its machine from being retried forever.
 #[tokio::test(flavor = "current_thread")]
-async fn command_is_retried_after_lost_connection_up_to_ten_times() {
+async fn setup_command_is_retried_up_to_ten_times_after_lost_ssh_connection() {
     let mut fixture = Fixture::new(&["one"]);
     fixture.world.launched("i1", "a");
     let reboot = || std::iter::once(cut_off()).chain((0..100).map(|_| lost()));
@@ -228,7 +228,7 @@ async fn command_is_retried_after_lost_connection_up_to_ten_times() {
     fixture.world.launched("i2", "a");
     fixture.machines.answer((0..10).map(|_| cut_off()));
     fixture.run(60).await;
-    let reason = "set-up command 1 of 1 (one) lost its connection 10 times: Broken pipe";
+    let reason = "set-up command 1 of 1 (one) lost the SSH connection 10 times: Broken pipe";
     assert_eq!(fixture.state("i2"), format!("failed: {reason}"));
 }
 
@@ -291,7 +291,7 @@ async fn missing_ssh_key_blocks_setup_and_is_reported() {
     assert_eq!(
         fixture.state("i1"),
         format!(
-            "failed: no agent registered within 600 s of cloud reporting it as running; {fault}"
+            "failed: no agent registered within 600 s of cloud reporting the machine as running; {fault}"
         )
     );
 }
@@ -312,7 +312,7 @@ async fn registration_timeout_starts_after_last_setup_command() {
     fixture.world.advance(1).await;
     assert_eq!(fixture.world.reconcile(&mut stale).steps, 1);
     assert!(
-        fixture.state("i1").contains("within 600 s of its last set-up command"),
+        fixture.state("i1").contains("within 600 s of the machine's last set-up command"),
         "{}",
         fixture.state("i1")
     );

@@ -31,7 +31,7 @@ pub(super) fn fault(path: &Path) -> Option<String> {
             return Some(format!("{shown} does not exist; every replica needs a copy of the key"));
         }
         Err(error) => {
-            let remedy = "make it a file that the replica's user can read";
+            let remedy = "make the key a file that the replica's user can read";
             return Some(format!("{shown} cannot be read ({error}); {remedy}"));
         }
     };
@@ -50,7 +50,8 @@ pub(super) fn fault(path: &Path) -> Option<String> {
     }
     has_passphrase(&head).then(|| {
         let remedy = format!(
-            "use a key without one, or remove it from a copy with `ssh-keygen -p -f {shown}`"
+            "use a key without a passphrase, or remove the passphrase from a copy with \
+             `ssh-keygen -p -f {shown}`"
         );
         format!("{shown} has a passphrase, which a replica cannot enter; {remedy}")
     })

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_program_name_of_command_is_reported() {
+    fn setup_command_is_reported_by_executable_name_without_its_arguments() {
         for (command, expected) in [
             ("apt-get install -y x", "apt-get"),
             ("TOKEN=abc ./install.sh --key k", "./install.sh"),

@@ -219,9 +219,9 @@ impl SetUp {
         if has_begun {
             (self.is_known, self.silent_since) = (true, now);
             self.losses += 1;
-            let how = format!("lost its connection {} times", self.losses);
+            let how = format!("lost the SSH connection {} times", self.losses);
             return match self.losses < LOSSES {
-                true => Outcome::Retry(self.describe("lost its connection", why)),
+                true => Outcome::Retry(self.describe("lost the SSH connection", why)),
                 false => Outcome::Failed(self.describe(&how, why)),
             };
         }
@@ -232,10 +232,14 @@ impl SetUp {
             return Outcome::InProgress(format!("the machine is still booting: {why}"));
         }
         if now.since(self.silent_since) < self.ssh_timeout() {
-            return Outcome::InProgress(format!("no SSH session yet: {why}"));
+            return Outcome::InProgress(format!(
+                "cannot connect to the machine over SSH yet: {why}"
+            ));
         }
         let limit_s = self.ssh_timeout().as_secs();
-        Outcome::Failed(format!("no SSH session within {limit_s} s (ssh_timeout): {why}"))
+        Outcome::Failed(format!(
+            "could not connect to the machine over SSH within {limit_s} s (ssh_timeout): {why}"
+        ))
     }
 
     fn failed(&mut self, how: &str, output: &str, now: Instant) -> Outcome {

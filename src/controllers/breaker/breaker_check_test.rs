@@ -74,7 +74,7 @@ fn record(world: &TestFleet, open: bool, scope: BreakerScope, name: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn open_breaker_blocks_node_replacement_and_records_the_reason() {
+async fn open_circuit_breaker_blocks_node_replacement_and_records_the_reason() {
     for (scope, name, words) in [
         (BreakerScope::Fleet, "", "the fleet"),
         (BreakerScope::Pool, "a", "pool a"),
@@ -85,7 +85,8 @@ async fn open_breaker_blocks_node_replacement_and_records_the_reason() {
         lose(&world, "m-i0");
         assert_eq!(planned(&world), ["order for i0"]);
         record(&world, true, scope, name);
-        let held = format!("hold-replacement a \"stopped by the breaker of {words}: 6 of 9\"");
+        let held =
+            format!("hold-replacement a \"stopped by the circuit breaker of {words}: 6 of 9\"");
         assert_eq!(planned(&world), [held]);
         world.reconcile(&mut Replacer::new(
             Arc::clone(&world.providers),
@@ -98,12 +99,12 @@ async fn open_breaker_blocks_node_replacement_and_records_the_reason() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_that_is_about_to_open_already_blocks_node_replacement() {
+async fn circuit_breaker_that_is_about_to_open_already_blocks_node_replacement() {
     let world = world();
     world.advance(20).await;
     lose(&world, "m-i0");
     heartbeat(&world, 6);
-    let held = "hold-replacement a \"stopped by the breaker of the fleet, which is about to open\"";
+    let held = "hold-replacement a \"stopped by the circuit breaker of the fleet, which is about to open\"";
     assert_eq!(planned(&world), [held]);
     heartbeat(&world, 5);
     assert_eq!(planned(&world), ["order for i0"]);
@@ -120,7 +121,7 @@ async fn breaker_that_is_about_to_open_already_blocks_node_replacement() {
 /// The old instance must not be terminated during an outage just because its replacement is
 /// running.
 #[tokio::test(flavor = "current_thread")]
-async fn open_breaker_pauses_replacement_in_progress() {
+async fn open_circuit_breaker_pauses_node_replacement_in_progress() {
     let world = world();
     heartbeat(&world, 0);
     lose(&world, "m-i0");
@@ -141,5 +142,8 @@ async fn open_breaker_pauses_replacement_in_progress() {
         reason: "wait".to_owned(),
         breaker_revision: 0,
     }));
-    assert_eq!(planned(&world), ["hold-replacement a \"stopped by the breaker of pool a: wait\""]);
+    assert_eq!(
+        planned(&world),
+        ["hold-replacement a \"stopped by the circuit breaker of pool a: wait\""]
+    );
 }

@@ -181,7 +181,7 @@ fn ran_out(key: &BreakerKey, breaker: &Record) -> Kind {
         name: key.name.to_string(),
         force: BreakerForce::None.into(),
         duration_ms: 0,
-        reason: "the override expired".to_owned(),
+        reason: "the operator's override of the circuit breaker expired".to_owned(),
         breaker_revision: breaker.revision.0,
     })
 }

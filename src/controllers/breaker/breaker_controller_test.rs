@@ -101,7 +101,7 @@ fn unhealthy(world: &TestFleet, node_id: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_opens_when_many_nodes_miss_heartbeats_and_closes_after_recovery_window() {
+async fn circuit_breaker_opens_when_many_nodes_miss_heartbeats_and_closes_after_recovery_window() {
     // Zone z0 has n0 to n6 and z1 has the rest, so six silent nodes exceed the threshold of the
     // pool and of z0.
     let world = nodes(10, |number| if number < 7 { "z0".to_owned() } else { "z1".to_owned() });
@@ -137,7 +137,7 @@ async fn breaker_opens_when_many_nodes_miss_heartbeats_and_closes_after_recovery
 
 /// A new leader has not observed any silence yet, and must not mistake that for recovery.
 #[tokio::test(flavor = "current_thread")]
-async fn leader_change_neither_closes_breaker_nor_restarts_its_window() {
+async fn leader_change_neither_closes_circuit_breaker_nor_restarts_its_recovery_window() {
     let mut world = nodes(10, one_zone);
     Leader::of(&world).live(&world, 60, 6).await;
     assert_eq!(open(&world).len(), 3, "the pool, its zone, and every zone");
@@ -160,7 +160,7 @@ async fn leader_change_neither_closes_breaker_nor_restarts_its_window() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn missing_heartbeats_in_all_zones_open_the_fleet_breaker() {
+async fn missing_heartbeats_in_all_zones_open_the_fleet_wide_circuit_breaker() {
     let world = nodes(12, |number| format!("z{}", number % 2));
     world.register("n99", "z0", None);
     let mut leader = Leader::of(&world);
@@ -181,7 +181,7 @@ async fn missing_heartbeats_in_all_zones_open_the_fleet_breaker() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn mass_unhealthy_verdicts_keep_breaker_open_until_cleared() {
+async fn circuit_breaker_stays_open_while_many_nodes_are_marked_unhealthy() {
     let world = nodes(10, one_zone);
     let mut leader = Leader::of(&world);
     leader.live(&world, 30, 0).await;
@@ -206,7 +206,7 @@ async fn mass_unhealthy_verdicts_keep_breaker_open_until_cleared() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn verdicts_spread_over_time_do_not_open_breaker() {
+async fn nodes_that_become_unhealthy_far_apart_in_time_do_not_open_the_circuit_breaker() {
     let world = nodes(10, one_zone);
     let mut leader = Leader::of(&world);
     for number in 0..8 {
@@ -218,7 +218,7 @@ async fn verdicts_spread_over_time_do_not_open_breaker() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_override_applies_until_it_expires() {
+async fn circuit_breaker_override_applies_until_it_expires() {
     let zone = |number| format!("z{}", number % 5);
     let world = nodes(10, zone);
     let mut leader = Leader::of(&world);
@@ -250,7 +250,7 @@ async fn breaker_override_applies_until_it_expires() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn forced_open_breaker_prevents_declaring_even_one_node_lost() {
+async fn no_node_is_declared_lost_while_circuit_breaker_is_forced_open() {
     let world = nodes(10, one_zone);
     let mut leader = Leader::of(&world);
     force(&world, BreakerForce::Open, 300);
@@ -263,7 +263,7 @@ async fn forced_open_breaker_prevents_declaring_even_one_node_lost() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn instances_missing_from_listing_count_toward_breaker() {
+async fn instances_missing_from_provider_listing_count_toward_circuit_breaker_threshold() {
     let world = TestFleet::new(vec![pool("a", 0, 9)]);
     for number in 0..6 {
         world.running(&format!("i{number}"), "a");
@@ -291,7 +291,7 @@ async fn instances_missing_from_listing_count_toward_breaker() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_of_zone_without_nodes_closes() {
+async fn zone_circuit_breaker_closes_when_the_zone_has_no_nodes() {
     let world = nodes(8, |number| if number < 4 { "z0".to_owned() } else { "z1".to_owned() });
     let mut leader = Leader::of(&world);
     leader.live(&world, 60, 4).await;

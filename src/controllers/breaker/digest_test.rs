@@ -4,7 +4,7 @@ use super::*;
 use crate::testing::{TestFleet, pool};
 
 #[tokio::test(flavor = "current_thread")]
-async fn heartbeat_digest_records_last_seen_time_and_utilization() {
+async fn heartbeat_batch_records_last_seen_time_and_utilization() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.running("i1", "a");
     world.running("i2", "a");
@@ -24,7 +24,7 @@ async fn heartbeat_digest_records_last_seen_time_and_utilization() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_heartbeat_digest_write_is_retried_on_next_reconcile() {
+async fn failed_heartbeat_batch_write_is_retried_on_next_reconcile() {
     for fault in [LocalFault::Refuse, LocalFault::Lose, LocalFault::DropAnswer] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.running("i1", "a");
@@ -38,7 +38,7 @@ async fn failed_heartbeat_digest_write_is_retried_on_next_reconcile() {
 }
 
 #[test]
-fn large_heartbeat_digest_is_split_into_chunks_under_200_kib() {
+fn large_heartbeat_batch_is_split_into_chunks_under_200_kib() {
     use navarch_fleet::NodeNumber;
     use prost::Message as _;
 

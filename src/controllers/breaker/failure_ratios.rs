@@ -80,16 +80,20 @@ impl Group {
         }
     }
 
-    /// Counts a node in the first category that applies: lost, silent or unhealthy.
-    fn count(&mut self, one: &NodeHeartbeat<'_>) {
-        let latched_at = one.node.health.latched_at.filter(|_| one.node.health.latched);
+    /// Counts a node in the first category that applies: lost, silent or unhealthy. Maintenance and
+    /// cloud notices explain an outage, so such a node is in none.
+    fn count(&mut self, fleet: &FleetState, one: &NodeHeartbeat<'_>, now: LogTime) {
         self.share.all += 1;
         self.share.replaced += usize::from(one.replaced);
+        if fleet.is_outage_expected(one.node, now) {
+            return;
+        }
+        let faulty_since = fleet.counted_fault_since(one.node, now);
         if one.node.is_lost() {
             self.share.lost += 1;
         } else if one.silent {
             self.share.silent += 1;
-        } else if latched_at.is_some_and(|at| at.as_ms() > self.unhealthy_from_ms) {
+        } else if faulty_since.is_some_and(|at| at.as_ms() > self.unhealthy_from_ms) {
             self.share.unhealthy += 1;
         }
     }
@@ -113,6 +117,7 @@ impl<'a> FailureRatios<'a> {
         now_ms: u64,
     ) -> Self {
         let window_ms = fleet.settings().breaker_window_ms;
+        let now = LogTime::from_ms(now_ms);
         let mut failure_ratios = Self {
             settings: fleet.settings(),
             whole: Group::of(fleet, BreakerKey::fleet(), now_ms),
@@ -133,10 +138,14 @@ impl<'a> FailureRatios<'a> {
             }
             let pool = pool_of(one.node);
             let new = || Group::of(fleet, BreakerKey::pool(pool), now_ms);
-            failure_ratios.pools.entry(pool).or_insert_with(new).count(&one);
+            failure_ratios.pools.entry(pool).or_insert_with(new).count(fleet, &one, now);
             let new = || Group::of(fleet, BreakerKey::zone(&one.node.zone_key()), now_ms);
-            failure_ratios.zones.entry(zone_of(one.node)).or_insert_with(new).count(&one);
-            failure_ratios.whole.count(&one);
+            failure_ratios
+                .zones
+                .entry(zone_of(one.node))
+                .or_insert_with(new)
+                .count(fleet, &one, now);
+            failure_ratios.whole.count(fleet, &one, now);
         }
         failure_ratios
     }

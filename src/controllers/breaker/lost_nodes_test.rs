@@ -77,7 +77,7 @@ async fn node_without_heartbeats_is_lost_one_timeout_after_registration() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_waits_full_timeout_before_declaring_loss() {
+async fn new_leader_waits_a_full_heartbeat_timeout_before_declaring_a_node_lost() {
     let mut world = nodes(4, one_zone);
     let lost = live(&world, &mut controller(&world), 28, |_| false).await;
     assert!(lost.is_empty());
@@ -181,7 +181,7 @@ async fn rate_limit_on_declaring_nodes_lost_survives_leader_change() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn fleet_of_one_or_two_nodes_without_heartbeats_is_declared_lost_after_ten_timeouts() {
+async fn nodes_of_a_one_or_two_node_fleet_are_declared_lost_after_ten_timeouts_if_all_are_silent() {
     for count in [1, 2] {
         let world = nodes(count, one_zone);
         let lost = live(&world, &mut controller(&world), 400, |_| false).await;
@@ -234,7 +234,7 @@ async fn terminating_instances_do_not_count_as_missing_heartbeats() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn nodes_lost_long_ago_stop_counting_toward_the_breaker_threshold() {
+async fn nodes_lost_long_ago_stop_counting_toward_the_circuit_breaker_threshold() {
     let world = nodes(9, one_zone);
     let mut controller = controller(&world);
     let is_alive = |id: &str| id[1..].parse::<usize>().unwrap() >= 4;

@@ -39,7 +39,7 @@ fn restored() -> (TestFleet, Adopter) {
 }
 
 #[tokio::test]
-async fn only_live_machines_without_a_record_are_adopted() {
+async fn only_live_machines_without_an_instance_record_are_imported_after_a_restore() {
     let (world, mut adopter) = restored();
     let listed = || {
         vec![
@@ -68,7 +68,7 @@ async fn only_live_machines_without_a_record_are_adopted() {
 }
 
 #[tokio::test]
-async fn failed_listings_and_unadoptable_machines_are_reported() {
+async fn failed_provider_listings_and_machines_that_cannot_be_imported_are_reported() {
     let (world, mut adopter) = restored();
     let report = world.reconcile(&mut adopter);
     assert!(
@@ -98,7 +98,7 @@ async fn failed_listings_and_unadoptable_machines_are_reported() {
 
 /// A provider may ignore the label filter and list machines of other clusters.
 #[tokio::test]
-async fn machine_of_another_cluster_is_not_adopted() {
+async fn machine_of_another_cluster_is_not_imported_after_a_restore() {
     let (world, mut adopter) = restored();
     let mut theirs = machine("m-9", "i9", "running");
     theirs.labels.insert(labels::CLUSTER.to_owned(), "cluster-2".to_owned());
@@ -109,7 +109,7 @@ async fn machine_of_another_cluster_is_not_adopted() {
 }
 
 #[tokio::test]
-async fn adopter_lists_nothing_outside_adopt_mode() {
+async fn provider_machines_are_listed_for_import_only_in_post_restore_adopt_mode() {
     let (world, mut adopter) = restored();
     world.accept(Kind::EndAdoption(EndAdoption {}));
     world.cloud().list_from_now(vec![machine("m-i4", "i4", "running")]);
@@ -118,7 +118,7 @@ async fn adopter_lists_nothing_outside_adopt_mode() {
 }
 
 #[test]
-fn only_allowlisted_controllers_run_in_adopt_mode() {
+fn only_allowlisted_controllers_run_in_post_restore_adopt_mode() {
     let (world, _) = restored();
     let parts = crate::ControllerParts {
         liveness: Arc::clone(&world.liveness),
@@ -133,13 +133,21 @@ fn only_allowlisted_controllers_run_in_adopt_mode() {
         .filter(|controller| controller.works_while_adopting())
         .map(|controller| controller.name())
         .collect();
-    let expected =
-        ["drainer", "announcer", "observation", "digest", "retention", "alerts", "adopter"];
+    let expected = [
+        "operations",
+        "drainer",
+        "announcer",
+        "observation",
+        "digest",
+        "retention",
+        "alerts",
+        "adopter",
+    ];
     assert_eq!(working, expected);
 }
 
 #[tokio::test]
-async fn machine_listed_by_two_providers_is_adopted_by_launching_provider() {
+async fn machine_listed_by_two_providers_is_imported_under_the_provider_that_launched_it() {
     let (world, mut adopter) = restored();
     let mut listed = machine("m-i9", "i9", "running");
     listed.labels.insert(labels::PROVIDER.to_owned(), "other".to_owned());

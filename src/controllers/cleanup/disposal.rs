@@ -1,8 +1,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use navarch_fleet::{FleetState, INSTANCE_LABEL, Node, NodeId, SchedulingState};
-use navarch_proto::fleet::{DrainNode, RecordOrphan, proposal::Kind};
+use navarch_fleet::{
+    Cause, FleetState, Gate, INSTANCE_LABEL, LogTime, Node, NodeId, SchedulingState, Step,
+};
+use navarch_proto::fleet::{CreateOperation, DrainNode, RecordOrphan, proposal::Kind};
 use navarch_provider::{Machine, labels};
+use navarch_store::liveness::Liveness;
 
 use super::ownership::label;
 use crate::scheduling::schedulers::Schedulers;
@@ -14,7 +17,9 @@ const NO_POOL: &str = "orphans";
 pub(super) struct Disposal<'a> {
     fleet: &'a FleetState,
     schedulers: &'a Schedulers,
-    now_ms: u64,
+    liveness: &'a Liveness,
+    now: LogTime,
+    gate: Gate<'a>,
     /// Standalone nodes, keyed by the instance label that their agent reports.
     by_instance: BTreeMap<String, &'a Arc<Node>>,
 }
@@ -30,39 +35,124 @@ pub(super) enum Obstacle {
 
 impl<'a> Disposal<'a> {
     /// Indexes the standalone nodes, which scans the whole fleet.
-    pub(super) fn new(fleet: &'a FleetState, schedulers: &'a Schedulers, now_ms: u64) -> Self {
+    pub(super) fn new(
+        fleet: &'a FleetState,
+        schedulers: &'a Schedulers,
+        liveness: &'a Liveness,
+        now: LogTime,
+    ) -> Self {
         let named = |node: &'a Arc<Node>| Some((node.label(INSTANCE_LABEL)?, node));
         let by_instance = fleet.nodes().filter(is_standalone).filter_map(named).collect();
-        Self { fleet, schedulers, now_ms, by_instance }
+        Self { fleet, schedulers, liveness, now, gate: fleet.gate(now), by_instance }
     }
 
-    /// Returns what blocks terminating `machine`, or `None` if it can be terminated now.
-    pub(super) fn obstacle(&self, machine: &Machine) -> Option<Obstacle> {
-        let pool = label(machine, labels::POOL).unwrap_or(NO_POOL);
-        if self.fleet.pool(pool).is_some_and(|pool| pool.paused) {
-            return Some(Obstacle::Kept(format!("pool {pool} is paused")));
-        }
-        let instance = label(machine, labels::INSTANCE).unwrap_or_default();
+    /// Returns the standalone node that runs on `machine`, if any.
+    pub(super) fn node_of(&self, machine: &Machine) -> Option<&'a Node> {
+        let fleet = self.fleet;
         let names = [machine.id.as_str(), machine.name.as_str()];
-        let by_name = names.iter().filter_map(|name| self.fleet.node(name)).find(is_standalone);
-        let Some(node) = by_name.or_else(|| self.by_instance.get(instance).copied()) else {
-            let names = [names[0], names[1], instance];
-            let work = self.schedulers.work_without_node(self.fleet, pool, &names, self.now_ms);
+        let by_name = names.iter().filter_map(|name| fleet.node(name)).find(is_standalone);
+        let by_label = || self.by_instance.get(label(machine, labels::INSTANCE)?).copied();
+        by_name.or_else(by_label).map(|node| &**node)
+    }
+
+    /// Returns whether the node's drain for the termination of its machine has been requested.
+    pub(super) fn is_under_way(&self, node: &Node) -> bool {
+        match self.fleet.has_operations() {
+            true => node.is_orphan_being_removed(),
+            false => matches!(node.administrative, SchedulingState::Draining(_)),
+        }
+    }
+
+    /// Returns what blocks terminating `machine`, or `None` if it can be terminated now. `note` is
+    /// appended to the reason of a drain.
+    pub(super) fn obstacle(
+        &mut self,
+        provider: &str,
+        machine: &Machine,
+        note: &str,
+    ) -> Option<Obstacle> {
+        let (fleet, node) = (self.fleet, self.node_of(machine));
+        let pool = label(machine, labels::POOL).unwrap_or(NO_POOL);
+        if let Some(denial) = self.gate.orphan_denial(provider, pool, node) {
+            return Some(Obstacle::Kept(denial.reason));
+        }
+        let Some(node) = node else {
+            let instance = label(machine, labels::INSTANCE).unwrap_or_default();
+            let names = [machine.id.as_str(), machine.name.as_str(), instance];
+            let work = self.schedulers.work_without_node(fleet, pool, &names, self.now.as_ms());
             return work.map(Obstacle::Kept);
         };
-        match node.administrative {
-            SchedulingState::Active => {
-                Some(Obstacle::Drain(node.id.clone(), Some(Box::new(drain(node, machine)))))
-            }
-            SchedulingState::Cordoned => Some(Obstacle::Kept(format!(
-                "its node {} is cordoned; drain or uncordon it to have the machine terminated",
-                node.id
-            ))),
-            SchedulingState::Draining(drain) if !drain.drained => {
-                Some(Obstacle::Drain(node.id.clone(), None))
-            }
-            SchedulingState::Draining(_) | SchedulingState::Terminated => None,
+        if let Some(why) = self.hold(node).or_else(|| self.possible_work(node)) {
+            return Some(Obstacle::Kept(why));
         }
+        if !self.is_under_way(node) {
+            return Some(match node.operation() {
+                Some(other) if !fleet.may_take_over(node, Cause::Orphan, self.now) => {
+                    Obstacle::Kept(format!(
+                        "the machine's node {} has operation {}",
+                        node.id, other.id
+                    ))
+                }
+                _ => Obstacle::Drain(
+                    node.id.clone(),
+                    Some(Box::new(drain(fleet, node, machine, note))),
+                ),
+            });
+        }
+        if !is_drained(fleet, node) {
+            return Some(Obstacle::Drain(node.id.clone(), None));
+        }
+        let denial = self.gate.check_orphan(provider, pool, Some(node)).err();
+        denial.map(|denial| Obstacle::Kept(denial.reason))
+    }
+
+    /// Returns why a person's hold keeps the node's machine, if it does.
+    fn hold(&self, node: &Node) -> Option<String> {
+        let (state, remedy) = match self.fleet.has_operations() {
+            true if self.fleet.is_protected(node, self.now) => ("in maintenance", "uncordon"),
+            false if node.administrative == SchedulingState::Cordoned => {
+                ("cordoned", "drain or uncordon")
+            }
+            _ => return None,
+        };
+        Some(format!(
+            "the machine's node {} is {state}; {remedy} the node to have the machine terminated",
+            node.id
+        ))
+    }
+
+    /// Returns a sign of work that the node's drain would not wait for.
+    fn possible_work(&self, node: &Node) -> Option<String> {
+        let fleet = self.fleet;
+        if node.is_lost() {
+            let protection = self.schedulers.protection(fleet, node, self.now.as_ms());
+            return protection.map(|protection| protection.to_string());
+        }
+        if fleet.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.r#type != "noop") {
+            return None;
+        }
+        let sign =
+            match self.liveness.last_seen(fleet, node.number).and_then(|seen| seen.utilization) {
+                Some(0) => return None,
+                Some(_) => "reports that its GPUs are in use",
+                None => "reports no GPU utilization",
+            };
+        Some(format!(
+            "the machine's node {} {sign}, and there is no workload system to drain it; adopt the \
+             machine with `navarch instance adopt`, or terminate it at its provider",
+            node.id
+        ))
+    }
+}
+
+/// Returns whether the drain before the termination of an orphan's node has finished.
+pub(super) fn is_drained(fleet: &FleetState, node: &Node) -> bool {
+    match fleet.has_operations() {
+        true => {
+            node.is_orphan_being_removed()
+                && node.operation().is_some_and(|one| one.step() == Some(Step::Terminate))
+        }
+        false => matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained),
     }
 }
 
@@ -74,28 +164,30 @@ fn is_standalone(node: &&Arc<Node>) -> bool {
 
 /// Builds the proposal that drains an orphan's node. The drain has no deadline, because the machine
 /// is healthy.
-fn drain(node: &Node, machine: &Machine) -> Kind {
-    Kind::DrainNode(DrainNode {
-        node_id: node.id.to_string(),
-        reason: format!(
-            "machine {} has this cluster's label but no active instance record; it will be \
-             terminated after the drain",
-            machine.id
-        ),
-        ..DrainNode::default()
-    })
+fn drain(fleet: &FleetState, node: &Node, machine: &Machine, note: &str) -> Kind {
+    let node_id = node.id.to_string();
+    let reason = format!(
+        "machine {} has this cluster's label but no active instance record; it will be \
+         terminated after the drain{note}",
+        machine.id
+    );
+    if fleet.has_operations() {
+        let cause = Cause::Orphan.name().to_owned();
+        Kind::CreateOperation(CreateOperation { node_id, cause, action: String::new(), reason })
+    } else {
+        Kind::DrainNode(DrainNode { node_id, reason, ..DrainNode::default() })
+    }
 }
 
-/// Builds the proposal that records an orphan for termination, or only reports it if `report_only`
-/// is set.
+/// Builds the proposal that records an orphan for termination. `note` is appended to its reason.
 pub(super) fn record(
     provider: &str,
     machine: &Machine,
     instance_id: String,
-    report_only: bool,
-) -> Kind {
+    note: &str,
+) -> RecordOrphan {
     let named = label(machine, labels::INSTANCE).unwrap_or("none");
-    Kind::RecordOrphan(RecordOrphan {
+    RecordOrphan {
         instance_id,
         pool: label(machine, labels::POOL).unwrap_or(NO_POOL).to_owned(),
         provider: provider.to_owned(),
@@ -104,9 +196,9 @@ pub(super) fn record(
         zone: machine.zone.clone(),
         instance_type: machine.instance_type.clone(),
         reason: format!(
-            "machine {} of {provider} has this cluster's label, but no instance record matches it (its instance label: {named})",
+            "machine {} of {provider} has this cluster's label, but no instance record matches it (its instance label: {named}){note}",
             machine.id
         ),
-        report_only,
-    })
+        ..RecordOrphan::default()
+    }
 }

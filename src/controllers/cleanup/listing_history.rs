@@ -41,6 +41,12 @@ pub(crate) struct Findings {
     /// Machines without a record that appear in two listings and have reached the minimum orphan
     /// age.
     pub(crate) orphans: Vec<Machine>,
+    /// Every listed machine without a record, including those that are not confirmed as orphans yet.
+    pub(crate) unrecorded: Vec<Machine>,
+    /// Every listed machine with a closed record, including those that are not confirmed as late yet.
+    pub(crate) closed: Vec<Machine>,
+    /// The number of listed machines that are not terminated or terminating.
+    pub(crate) live: usize,
     /// Instances whose machine is listed as terminated or is missing from two listings.
     pub(crate) absent: Vec<Absence>,
     /// A warning that is set if so many machines are missing that failing their instances is
@@ -144,6 +150,7 @@ impl ListingHistory {
         let mut seen = BTreeSet::new();
         let mut records = Records::at(fleet, provider);
         for machine in machines {
+            findings.live += usize::from(machine.state.is_live());
             let explained = records.find(machine);
             if explained || !machine.state.is_live() {
                 continue;
@@ -158,6 +165,10 @@ impl ListingHistory {
                 ListingMatch::Orphan => None,
             };
             seen.insert(machine.id.as_str());
+            match late {
+                Some(_) => findings.closed.push(machine.clone()),
+                None => findings.unrecorded.push(machine.clone()),
+            }
             let first = *self.unexplained.entry(machine.id.clone()).or_insert(now);
             if now.since(first) <= MIN_LISTING_GAP {
                 continue;

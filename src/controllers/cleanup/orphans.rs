@@ -8,10 +8,10 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use navarch_fleet::{EventKind, FleetState, Instance, LogTime, NodeId, SchedulingState};
+use navarch_fleet::{EventKind, FleetState, Instance, LogTime, NodeId};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, StandDown, proposal::Kind};
-use navarch_provider::{Machine, ProviderError, labels, observes};
+use navarch_provider::{Machine, ProviderError, labels};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
@@ -21,11 +21,11 @@ use crate::{
     Providers,
     breaker::missing_instances::MissingInstances,
     cleanup::{
-        disposal::{Disposal, Obstacle, record},
+        disposal::is_drained,
         listing_history::{Findings, ListingHistory},
-        ownership::{label, launched_by_another},
+        ownership::label,
     },
-    provisioning::{launch_response, shortage, unresolved_launches::UnresolvedLaunches},
+    provisioning::{launch_response, unresolved_launches::UnresolvedLaunches},
     scheduling::schedulers::Schedulers,
 };
 
@@ -50,48 +50,35 @@ pub(crate) struct Orphans {
     pub(super) providers: Arc<Providers>,
     unresolved_launches: UnresolvedLaunches,
     pub(super) missing_instances: MissingInstances,
-    schedulers: Schedulers,
+    pub(super) schedulers: Schedulers,
     /// In-flight provider listings, which may outlive the controller run that started them.
     under_way: FuturesUnordered<BoxFuture<'static, Listed>>,
     listing_providers: BTreeSet<String>,
     /// The sweep state of each provider in this session.
-    known: BTreeMap<String, SweepState>,
+    pub(super) known: BTreeMap<String, SweepState>,
 }
 
 #[derive(Default)]
-struct SweepState {
-    listing_history: ListingHistory,
+pub(super) struct SweepState {
+    pub(super) listing_history: ListingHistory,
     /// When the provider is next listed. `None` means immediately.
     next: Option<Instant>,
     /// Orphans that have been reported and are left running.
-    reported: BTreeSet<String>,
+    pub(super) reported: BTreeSet<String>,
     /// Nodes whose machines are terminated after their drain.
-    draining: Vec<NodeId>,
+    pub(super) draining: Vec<NodeId>,
     /// One message for each machine in the last listing whose termination is blocked.
-    kept: Vec<String>,
+    pub(super) kept: Vec<String>,
+    /// The nodes of the machines in the last listing that are to be terminated, confirmed or not.
+    /// `None` before the first listing.
+    pub(super) unwanted: Option<BTreeSet<NodeId>>,
 }
 
 impl SweepState {
     /// Returns whether a listing is due: on schedule, or as soon as an orphan's node has drained.
     fn is_due(&self, fleet: &FleetState, now: Instant) -> bool {
         let mut nodes = self.draining.iter().filter_map(|id| fleet.node(id.as_str()));
-        self.next.is_none_or(|next| next <= now)
-            || nodes.any(|node| matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained))
-    }
-
-    /// Records why a machine is not terminated yet. Returns the proposal that starts its drain, if
-    /// one is needed.
-    fn wait(&mut self, machine: &Machine, obstacle: Obstacle) -> Option<Kind> {
-        let (why, step) = match obstacle {
-            Obstacle::Kept(why) => (why, None),
-            Obstacle::Drain(node, step) => {
-                let why = format!("its node {node} is draining");
-                self.draining.push(node);
-                (why, step.map(|step| *step))
-            }
-        };
-        self.kept.push(format!("orphaned machine {} is not terminated yet: {why}", machine.id));
-        step
+        self.next.is_none_or(|next| next <= now) || nodes.any(|node| is_drained(fleet, node))
     }
 }
 
@@ -138,9 +125,13 @@ impl Orphans {
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.providers);
         self.known.retain(|name, _| specs.iter().any(|spec| spec.name == *name));
         self.missing_instances.retain(|name| specs.iter().any(|spec| spec.name == name));
+        let held = self.liveness.held_orphans();
+        held.retain(|name| specs.iter().any(|spec| spec.name == name));
         for spec in specs {
             let known = self.known.entry(spec.name.clone()).or_default();
-            if !known.is_due(fleet, now) || self.listing_providers.contains(&spec.name) {
+            if self.listing_providers.contains(&spec.name)
+                || !(held.take_new_release(&spec.name) || known.is_due(fleet, now))
+            {
                 continue;
             }
             (known.draining, known.kept) = (Vec::new(), Vec::new());
@@ -218,74 +209,25 @@ impl Orphans {
         &mut self,
         leader: &LeaderSession,
         name: &str,
-        findings: Findings,
+        mut findings: Findings,
         report: &mut Report,
     ) {
         let fleet = leader.view().fleet;
         let mut steps = Vec::new();
-        for (id, machine) in findings.answers {
+        for (id, machine) in std::mem::take(&mut findings.answers) {
             if let Some(instance) = fleet.instance(&id) {
                 steps.extend(launch_response::record_launch(&fleet, instance, machine));
             }
         }
-        if !(findings.late.is_empty() && findings.orphans.is_empty()) {
-            steps.extend(self.dispose(leader, name, findings.late, findings.orphans));
-        }
+        steps.extend(self.dispose(leader, name, &findings));
         if leader.apply_steps(steps, report).await.is_break() {
             return;
         }
+        let canceled = self.needless_operations(&leader.view().fleet);
+        if leader.apply_steps(canceled, report).await.is_break() {
+            return;
+        }
         self.fail_vanished(leader, name, findings.absent, report).await;
-    }
-
-    /// Plans the termination of machines that have a closed record or no record.
-    fn dispose(
-        &mut self,
-        leader: &LeaderSession,
-        name: &str,
-        late: Vec<(String, Machine)>,
-        mut orphans: Vec<Machine>,
-    ) -> Vec<Kind> {
-        let fleet = leader.view().fleet;
-        // If the provider that launched a machine also lists it, that provider's settings decide
-        // what happens to it.
-        orphans.retain(|machine| {
-            let owner =
-                launched_by_another(&fleet, name, machine).and_then(|one| self.known.get(one));
-            !owner.is_some_and(|owner| owner.listing_history.has_unexplained(&machine.id))
-        });
-        let Some(known) = self.known.get_mut(name) else { return Vec::new() };
-        let disposal = Disposal::new(&fleet, &self.schedulers, leader.now_ms());
-        let is_observed = fleet.provider_spec(name).is_some_and(observes);
-        let mut steps = Vec::new();
-        for (id, machine) in late {
-            let Some(instance) = fleet.instance(&id) else { continue };
-            match disposal.obstacle(&machine) {
-                None => {
-                    known.listing_history.forget(&machine.id);
-                    steps.extend(launch_response::record_launch(&fleet, instance, machine));
-                }
-                Some(_) if is_observed => {}
-                Some(obstacle) => steps.extend(known.wait(&machine, obstacle)),
-            }
-        }
-        let wall_ms = leader.store().clock().wall_ms();
-        for machine in orphans {
-            let report_only = is_observed
-                || fleet.settings().orphans_report_only
-                || launched_by_another(&fleet, name, &machine).is_some();
-            if !report_only && let Some(obstacle) = disposal.obstacle(&machine) {
-                steps.extend(known.wait(&machine, obstacle));
-            } else if !report_only || known.reported.insert(machine.id.clone()) {
-                let free = free_id(&fleet, &machine).map(ToOwned::to_owned);
-                let rng = self.providers.rng();
-                let id = free.unwrap_or_else(|| shortage::new_instance_id(wall_ms, rng));
-                steps.push(record(name, &machine, id, report_only));
-                if !report_only {
-                    known.listing_history.forget(&machine.id);
-                }
-            }
-        }
-        steps
     }
 }
 
@@ -301,12 +243,6 @@ fn newer_group(fleet: &FleetState, machines: &[Machine]) -> Option<Kind> {
     let (restored_ms, machine) = restored_machines.max_by_key(|(restored_ms, _)| *restored_ms)?;
     let stand_down = StandDown { restored_ms, machine: machine.id.clone() };
     (fleet.level() > 0 && restored_ms > fleet.restored_ms()).then_some(Kind::StandDown(stand_down))
-}
-
-/// Returns the machine's instance label for use as its record ID, unless another record already has
-/// that ID.
-fn free_id<'a>(fleet: &FleetState, machine: &'a Machine) -> Option<&'a str> {
-    label(machine, labels::INSTANCE).filter(|id| fleet.instance(id).is_none())
 }
 
 fn unanswered(instance: &Instance) -> Kind {
@@ -359,3 +295,7 @@ mod tests;
 #[cfg(test)]
 #[path = "orphans_safety_test.rs"]
 mod safety_tests;
+
+#[cfg(test)]
+#[path = "orphans_limit_test.rs"]
+mod limit_tests;

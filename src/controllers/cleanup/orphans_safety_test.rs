@@ -1,11 +1,14 @@
 //! Tests that the orphan sweep never terminates a machine that has a record or may be running a
 //! job.
 
-use navarch_fleet::InstanceState;
-use navarch_proto::fleet::{ApplyFleetSpec, CordonNode, FinishDrain, PausePool, RecordTermination};
+use navarch_fleet::{InstanceState, SchedulingState};
+use navarch_proto::fleet::{
+    ApplyFleetSpec, BreakerScope, CordonNode, DrainNode, PausePool, RecordBreaker, RecordOrphan,
+    RecordTermination, RejectionCode,
+};
 
 use super::{
-    tests::{MINE, listed, orphans, sweep, terminating},
+    tests::{MINE, finish_drain, listed, orphans, run_operations, sweep, terminating},
     *,
 };
 use crate::testing::{TestFleet, pool, pool_provider, spec};
@@ -71,7 +74,7 @@ async fn renaming_a_provider_terminates_nothing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_machine_of_observe_mode_provider_is_not_terminated_via_another_provider() {
+async fn orphan_machine_of_read_only_provider_is_not_terminated_via_another_provider() {
     let mut spec = spec(vec![pool("a", 0, 5)]);
     spec.providers[1].options.insert("mode".to_owned(), "observe".to_owned());
     let world = TestFleet::with_spec(spec);
@@ -97,7 +100,7 @@ async fn orphan_is_found_even_if_another_cloud_uses_same_machine_id() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_with_a_node_is_drained_before_termination() {
+async fn orphan_machine_with_a_registered_node_is_drained_before_termination() {
     // Instance `i1` has a closed record, and `i9` has no record.
     for instance_id in ["i1", "i9"] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
@@ -105,22 +108,21 @@ async fn orphan_with_a_node_is_drained_before_termination() {
         world.order("i1", "a");
         world.accept(unanswered(&world.instance("i1")));
         world.register("stray", "z1", Some("a"));
+        world.heartbeat("stray", 0.0);
         let labels = [OURS, (labels::INSTANCE, instance_id)];
         world.cloud().list_from_now(vec![listed(&world, "stray", &labels)]);
         let mut controller = orphans(&world);
         sweep(&world, &mut controller, 30).await;
+        run_operations(&world);
         let node = world.node("stray");
         let SchedulingState::Draining(drain) = node.administrative else { panic!("{node:?}") };
         assert_eq!((drain.deadline, terminating(&world).len()), (None, 0));
         let summary = world.reconcile(&mut controller).summary;
         assert_eq!(
             summary,
-            "orphaned machine stray is not terminated yet: its node stray is draining"
+            "orphaned machine stray is not terminated yet: the machine's node stray is draining"
         );
-        world.accept(Kind::FinishDrain(FinishDrain {
-            node_id: "stray".to_owned(),
-            ..Default::default()
-        }));
+        finish_drain(&world, "stray");
         world.reconcile(&mut controller);
         assert_eq!(terminating(&world), ["stray"]);
         let ended = RecordTermination { instance_id: instance_id.to_owned(), ended_ms: 0 };
@@ -137,7 +139,7 @@ async fn orphan_with_a_node_is_drained_before_termination() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_is_kept_while_pool_is_paused_or_node_is_cordoned() {
+async fn orphan_machine_is_kept_while_its_pool_is_paused_or_its_node_is_cordoned() {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
     let cordon = CordonNode { node_id: "stray".to_owned(), ..CordonNode::default() };
     for (step, expected) in
@@ -145,9 +147,183 @@ async fn orphan_is_kept_while_pool_is_paused_or_node_is_cordoned() {
     {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.register("stray", "z1", Some("a"));
+        world.heartbeat("stray", 0.0);
         world.accept(step);
         world.cloud().list_from_now(vec![listed(&world, "stray", &[OURS, (labels::POOL, "a")])]);
         sweep(&world, &mut orphans(&world), 4).await;
         assert_eq!((state(&world, "stray").as_str(), terminating(&world).len()), (expected, 0));
+    }
+}
+
+/// Returns a fleet at `level` that lists the orphan `stray` of pool `a`, whose node is idle.
+fn with_idle_orphan(level: u32) -> TestFleet {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    world.raise_level_to(level);
+    world.register("stray", "z1", Some("a"));
+    world.heartbeat("stray", 0.0);
+    world.cloud().list_from_now(vec![listed(&world, "stray", &[OURS, (labels::POOL, "a")])]);
+    world
+}
+
+/// Runs the controllers until the node `stray` is draining.
+async fn start_drain(world: &TestFleet) -> Orphans {
+    let mut controller = orphans(world);
+    sweep(world, &mut controller, 1).await;
+    run_operations(world);
+    assert_eq!(state(world, "stray"), "draining");
+    controller
+}
+
+fn record_stray() -> Kind {
+    Kind::RecordOrphan(RecordOrphan {
+        instance_id: "o1".to_owned(),
+        pool: "a".to_owned(),
+        provider: "cloud".to_owned(),
+        provider_ref: "stray".to_owned(),
+        ..RecordOrphan::default()
+    })
+}
+
+fn open_breaker(scope: BreakerScope, name: &str) -> Kind {
+    let (scope, name) = (scope.into(), name.to_owned());
+    Kind::RecordBreaker(RecordBreaker { scope, name, open: true, ..RecordBreaker::default() })
+}
+
+fn reconfigure(change: impl FnOnce(&mut navarch_proto::fleet::FleetSpec)) -> Kind {
+    let mut spec = spec(vec![pool("a", 0, 5)]);
+    change(&mut spec);
+    Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() })
+}
+
+fn observe() -> Kind {
+    reconfigure(|spec| drop(spec.providers[0].options.insert("mode".into(), "observe".into())))
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn pause_circuit_breaker_and_observe_mode_keep_orphans_at_every_feature_level() {
+    let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
+    let blocks = [
+        Kind::PausePool(pause),
+        open_breaker(BreakerScope::Fleet, ""),
+        open_breaker(BreakerScope::Pool, "a"),
+        observe(),
+    ];
+    for (level, block) in
+        [1, 2].into_iter().flat_map(|level| blocks.iter().map(move |one| (level, one)))
+    {
+        let world = with_idle_orphan(level);
+        let mut controller = start_drain(&world).await;
+        world.accept(block.clone());
+        finish_drain(&world, "stray");
+        sweep(&world, &mut controller, 0).await;
+        if level == 2 {
+            assert_eq!(world.reject(record_stray()), RejectionCode::Stale, "{block:?}");
+        }
+        world.cloud().list_from_now(vec![listed(&world, "no-node", &[OURS, (labels::POOL, "a")])]);
+        sweep(&world, &mut controller, 4).await;
+        assert_eq!(terminating(&world), [""; 0], "level {level}, {block:?}");
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn orphan_is_not_recorded_before_an_operation_has_drained_its_node() {
+    let world = with_idle_orphan(2);
+    assert_eq!(world.reject(record_stray()), RejectionCode::Stale);
+    start_drain(&world).await;
+    assert_eq!(world.reject(record_stray()), RejectionCode::Stale);
+    finish_drain(&world, "stray");
+    world.accept(record_stray());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn orphan_is_drained_and_terminated_below_feature_level_two() {
+    let world = with_idle_orphan(1);
+    let mut controller = start_drain(&world).await;
+    finish_drain(&world, "stray");
+    world.reconcile(&mut controller);
+    assert_eq!(terminating(&world), ["stray"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_named_after_the_machine_is_terminated_with_it() {
+    let world = with_idle_orphan(2);
+    let machine = Machine {
+        name: "stray".to_owned(),
+        ..listed(&world, "m-7", &[OURS, (labels::INSTANCE, "i7")])
+    };
+    world.cloud().list_from_now(vec![machine]);
+    let mut controller = start_drain(&world).await;
+    finish_drain(&world, "stray");
+    sweep(&world, &mut controller, 2).await;
+    assert_eq!(
+        (terminating(&world), state(&world, "stray").as_str()),
+        (vec!["m-7".to_owned()], "drained")
+    );
+    world.accept(Kind::RecordTermination(RecordTermination {
+        instance_id: "i7".to_owned(),
+        ended_ms: 0,
+    }));
+    assert_eq!(state(&world, "stray"), "terminated");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn orphan_whose_node_an_operator_drained_is_kept() {
+    let world = with_idle_orphan(2);
+    world
+        .accept(Kind::DrainNode(DrainNode { node_id: "stray".to_owned(), ..DrainNode::default() }));
+    finish_drain(&world, "stray");
+    let mut controller = orphans(&world);
+    sweep(&world, &mut controller, 3).await;
+    assert!(terminating(&world).is_empty() && world.node("stray").operation().is_none());
+    assert!(world.reconcile(&mut controller).summary.contains("is in maintenance"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn operation_is_canceled_when_its_machine_is_no_longer_to_be_terminated() {
+    let report_only =
+        reconfigure(|spec| spec.settings.get_or_insert_default().orphans_report_only = true);
+    for change in [Some(report_only), Some(observe()), None] {
+        let world = with_idle_orphan(2);
+        // An operation is canceled only after every provider has been listed.
+        world.clouds["other"].list_from_now(Vec::new());
+        let mut controller = start_drain(&world).await;
+        match change {
+            Some(change) => drop(world.accept(change)),
+            None => world.cloud().list_from_now(Vec::new()),
+        }
+        sweep(&world, &mut controller, 2).await;
+        assert_eq!(state(&world, "stray"), "active");
+        assert!(world.node("stray").operation().is_none());
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn new_leader_keeps_the_operation_of_an_orphan() {
+    let mut world = with_idle_orphan(2);
+    start_drain(&world).await;
+    world.new_session();
+    sweep(&world, &mut orphans(&world), 2).await;
+    assert_eq!(
+        (state(&world, "stray").as_str(), world.events("operation-finished").len()),
+        ("draining", 0)
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn orphan_that_may_be_working_is_kept_without_a_workload_system() {
+    for (utilization, why) in [(Some(40.0), "GPUs are in use"), (None, "no GPU utilization")] {
+        let world = TestFleet::new(vec![pool("a", 0, 5)]);
+        world.raise_level_to(2);
+        world.register("stray", "z1", Some("a"));
+        utilization.into_iter().for_each(|percent| world.heartbeat("stray", percent));
+        world.cloud().list_from_now(vec![listed(&world, "stray", &[OURS])]);
+        let mut controller = orphans(&world);
+        sweep(&world, &mut controller, 3).await;
+        assert!(world.node("stray").operation().is_none());
+        let summary = world.reconcile(&mut controller).summary;
+        assert!(summary.contains(why), "{summary}");
+        world.heartbeat("stray", 0.0);
+        sweep(&world, &mut controller, 1).await;
+        assert!(world.node("stray").is_orphan_being_removed());
     }
 }

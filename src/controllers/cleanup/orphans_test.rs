@@ -1,5 +1,5 @@
 use navarch_fleet::InstanceState;
-use navarch_proto::fleet::{FleetSpec, RecordTermination, TerminateInstance};
+use navarch_proto::fleet::{FinishDrain, FleetSpec, RecordTermination, TerminateInstance};
 use navarch_provider::MachineState;
 
 use super::*;
@@ -50,6 +50,21 @@ async fn sweep_with_heartbeats(
     }
 }
 
+/// Runs the controller that starts drains.
+pub(super) fn run_operations(world: &TestFleet) {
+    world.reconcile(&mut crate::operations::controller::Operations {
+        providers: Arc::clone(&world.providers),
+        liveness: Arc::clone(&world.liveness),
+        missing_instances: MissingInstances::default(),
+        schedulers: Schedulers::default(),
+    });
+}
+
+pub(super) fn finish_drain(world: &TestFleet, node_id: &str) {
+    let finish = FinishDrain { node_id: node_id.to_owned(), ..FinishDrain::default() };
+    world.accept(Kind::FinishDrain(finish));
+}
+
 pub(super) fn terminating(world: &TestFleet) -> Vec<String> {
     let fleet = world.fleet();
     let all = fleet.instances_in_state(InstanceState::Terminating);
@@ -57,7 +72,7 @@ pub(super) fn terminating(world: &TestFleet) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphans_of_this_cluster_are_terminated_after_two_listings() {
+async fn orphan_machines_of_this_cluster_are_terminated_after_appearing_in_two_provider_listings() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.running("i1", "a");
     let mine = (labels::CLUSTER, MINE);
@@ -71,7 +86,6 @@ async fn orphans_of_this_cluster_are_terminated_after_two_listings() {
         // This second machine with the label of `i1` is an orphan, because an instance has only one
         // machine.
         listed(&world, "twin", &[mine, (labels::INSTANCE, "i1"), (labels::POOL, "a")]),
-        listed(&world, "nameless", &[mine]),
         listed(&world, "theirs", &[(labels::CLUSTER, "cluster-2")]),
         listed(&world, "untagged", &[]),
         young,
@@ -83,8 +97,8 @@ async fn orphans_of_this_cluster_are_terminated_after_two_listings() {
     sweep(&world, &mut controller, 1).await;
     let mut ended = terminating(&world);
     ended.sort();
-    assert_eq!(ended, ["nameless", "stray", "twin"]);
-    assert_eq!(world.events("orphan"), ["orphan-found"; 3]);
+    assert_eq!(ended, ["stray", "twin"]);
+    assert_eq!(world.events("orphan"), ["orphan-found"; 2]);
     assert_eq!(world.instance("i9").pool.as_str(), "a");
     assert_eq!(world.instance("i1").state, InstanceState::Running);
     sweep(&world, &mut controller, 4).await;
@@ -92,7 +106,7 @@ async fn orphans_of_this_cluster_are_terminated_after_two_listings() {
         terminating(&world).contains(&"young".to_owned()),
         "the machine has reached the minimum orphan age"
     );
-    assert_eq!(world.events("orphan").len(), 4, "each orphan must be reported once");
+    assert_eq!(world.events("orphan").len(), 3, "each orphan must be reported once");
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -173,7 +187,7 @@ async fn instance_fails_when_provider_cannot_find_its_machine_and_heartbeats_sto
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_keeps_instances_missing_at_provider_from_failing_during_mass_outage() {
+async fn instances_missing_at_provider_are_not_marked_failed_during_a_mass_outage() {
     let world = silent(10).await;
     world.cloud().list_from_now(all_but(&world, 10, &[0, 1, 2, 3, 4]));
     world.cloud().script_lookups([None; 50]);
@@ -187,7 +201,7 @@ async fn breaker_keeps_instances_missing_at_provider_from_failing_during_mass_ou
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn unlisted_instance_that_sends_heartbeats_is_not_failed() {
+async fn instance_missing_from_provider_listing_is_not_marked_failed_while_it_sends_heartbeats() {
     let world = silent(10).await;
     world.cloud().list_from_now(all_but(&world, 10, &[3]));
     world.cloud().script_lookups([None, None, None]);
@@ -235,7 +249,7 @@ async fn instances_eventually_fail_when_all_machines_are_gone() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn removed_provider_is_no_longer_listed() {
+async fn removed_provider_is_no_longer_polled_for_machines() {
     let world = TestFleet::new(Vec::new());
     let mut controller = orphans(&world);
     world.reconcile(&mut controller);
@@ -286,7 +300,7 @@ async fn unconfirmed_launch_at_non_idempotent_provider_times_out() {
 
 /// Old replicas that come back after a restore must not terminate the restored group's machines.
 #[tokio::test(flavor = "current_thread")]
-async fn raft_group_is_superseded_when_it_finds_a_machine_launched_by_a_restored_group() {
+async fn control_plane_stops_launching_if_it_finds_a_machine_launched_by_its_restored_copy() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level: 1 }));
     let newer = [(labels::CLUSTER, MINE), (labels::RESTORED, "1700000000000")];

@@ -58,7 +58,7 @@ fn plan(fleet: &FleetState, now: LogTime) -> Vec<Kind> {
     let resumed = fleet.pools().filter(|pool| is_due(pool.paused_until)).map(|pool| {
         Kind::PausePool(PausePool {
             pool: pool.name.to_string(),
-            reason: "the pause expired".to_owned(),
+            reason: "the pool's pause expired".to_owned(),
             pool_revision: pool.revision.0,
             ..PausePool::default()
         })

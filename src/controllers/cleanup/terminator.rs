@@ -1,11 +1,11 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, Instance, InstanceState, ProviderName};
+use navarch_fleet::{EventKind, FleetState, Instance, InstanceState, ProviderName, Step};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
 use navarch_provider::{
-    Machine, MachineState, ProviderError, RetryAdvice, Termination, observes, timestamp::millis,
+    Machine, MachineState, ProviderError, RetryAdvice, Termination, timestamp::millis,
 };
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
@@ -92,8 +92,7 @@ impl Terminator {
             self.attempts.get(instance.id.as_str()).map(|attempt| attempt.not_before)
         };
         let is_time = |instance: &Instance| {
-            let provider = fleet.provider_spec(instance.provider.as_str());
-            next_attempt(instance).is_none_or(|at| at <= now) && !provider.is_some_and(observes)
+            next_attempt(instance).is_none_or(|at| at <= now) && !fleet.is_observed(instance)
         };
         // Instances with no attempt yet go first, then the longest waiting. In ID order, slow
         // terminations would starve the last instances.
@@ -214,8 +213,11 @@ async fn terminate_and_check(
     }
     let permitted = provider.acquire().await;
     leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
+    let fleet = leader.view().fleet;
+    let permit = fleet.gate(fleet.log_time()).check_call(&instance, Step::Terminate);
+    let permit = permit.map_err(|denial| ProviderError::Unreachable(denial.reason))?;
     leader.crash_point("terminate", "before");
-    let answer = permitted.terminate(provider_ref, leader.session()).await;
+    let answer = permitted.terminate(permit, provider_ref, leader.session()).await;
     leader.crash_point("terminate", "after");
     match provider.record_retry_after(answer)? {
         // The provider may know the termination time, which is when billing stops.

@@ -78,7 +78,7 @@ async fn termination_is_retried_until_provider_confirms_it() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn not_found_counts_as_terminated_only_after_a_full_minute() {
+async fn machine_not_found_at_provider_counts_as_terminated_only_after_a_full_minute() {
     let never = || Ok(Termination::NeverExisted);
     let there = Some(MachineState::Running);
     let table = [
@@ -140,7 +140,7 @@ async fn terminator_handles_new_terminations_before_retries() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_machine_that_reuses_the_id_is_not_terminated() {
+async fn new_machine_that_reuses_the_id_of_a_terminated_machine_is_not_terminated() {
     let world = terminating();
     world.order("i2", "a");
     let launched = |key: &str, state| {

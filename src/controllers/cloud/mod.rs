@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `offerings` | `Offerings`: each provider's instance types and prices |
 //! | `rate_limited_provider` | `RateLimitedProvider`: enforces a provider's rate limits |
+//! | `client` | `Client`: requires a permit for disruptive calls |
 //! | `providers` | `Providers`: the configured providers |
 //! | `in_flight_calls` | `InFlightCalls`: provider calls that are in progress |
 
+mod client;
 pub(super) mod in_flight_calls;
 pub(super) mod offerings;
 pub(super) mod providers;

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn zero_price_is_unknown_and_other_regions_are_unavailable() {
+    async fn instance_type_has_unknown_price_if_zero_and_is_unavailable_outside_its_regions() {
         let clock = Clock::fake(FakeClock::new(0));
         let table = [
             (h100(2.5, &[], true), Some(2.5), true),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn offerings_are_refreshed_once_a_minute_and_expire() {
+    async fn cached_provider_prices_and_availability_are_refreshed_once_a_minute_and_expire() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let offerings = Offerings::default();

@@ -11,7 +11,10 @@ use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::ProviderSpec;
 use navarch_provider::{CallCounts, CallRate, Provider, ProviderError};
 
-use crate::cloud::offerings::{Offering, Offerings};
+use crate::cloud::{
+    client::Client,
+    offerings::{Offering, Offerings},
+};
 
 /// Default rate limit, in calls per second. Large clouds allow this rate for reads, and small
 /// clouds for all calls.
@@ -112,13 +115,13 @@ impl RateLimitedProvider {
 
     /// Waits until the rate limit allows one call, and returns the client. Callers are served in
     /// arrival order.
-    pub(crate) async fn acquire(&self) -> &dyn Provider {
+    pub(crate) async fn acquire(&self) -> Client<'_> {
         self.wait(&self.bucket).await;
-        &*self.provider
+        Client(&*self.provider)
     }
 
     /// Like `acquire`, but also applies the rate limit for launch requests.
-    pub(crate) async fn acquire_for_launch(&self) -> &dyn Provider {
+    pub(crate) async fn acquire_for_launch(&self) -> Client<'_> {
         if let Some(orders) = &self.orders {
             self.wait(orders).await;
         }
@@ -221,7 +224,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn launches_queued_during_a_pause_stay_rate_limited_after_it() {
+    async fn launches_queued_while_provider_calls_are_paused_stay_rate_limited_after_the_pause() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let cloud: Arc<dyn Provider> = Arc::new(ScriptedCloud::new(clock.clone()));

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use navarch_fleet::{Alert, BreakerScope, FleetState, LogTime, Pool};
+use navarch_fleet::{Alert, BreakerScope, FleetState, LogTime, Node, OperationState, Pool};
 use navarch_proto::fleet::PoolSpec;
 
 /// How long a pool must stay below its target before an alert fires. Launches take time, and
@@ -68,6 +68,10 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
         all.push(of_fleet("backup", format!("the last backup was taken at {taken}")));
     }
     all.extend(open_breakers(fleet, now));
+    for node in fleet.tracked_nodes() {
+        all.extend(blocked(node));
+        all.extend(protection_ending(fleet, node, now));
+    }
     for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
         if let Some(pool) = fleet.pool(&spec.name) {
             all.extend(short(fleet, pool));
@@ -97,6 +101,33 @@ fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condi
             lasting: OPEN_FOR,
         })
     })
+}
+
+fn of_node(node: &Node, kind: &str, text: String) -> Condition {
+    let (key, subject) = (format!("{kind}/{}", node.number.0), format!("node/{}", node.id));
+    Condition { key, subject, text, lasting: Duration::ZERO }
+}
+
+fn blocked(node: &Node) -> Option<Condition> {
+    let operation = node.operation().filter(|one| one.state == OperationState::Blocked)?;
+    let (id, step, message) = (operation.id, operation.step()?, &operation.message);
+    let text = format!("operation {id} on node {} is blocked at step {step}: {message}", node.id);
+    Some(of_node(node, "operation-blocked", text))
+}
+
+/// Warns during the last sixth of the time for which maintenance protects a broken machine, which
+/// is 12 hours by default.
+fn protection_ending(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Condition> {
+    let ends =
+        fleet.protection_ends(node).filter(|ends| now < *ends && node.operation().is_some())?;
+    let text = format!(
+        "node {0} is in maintenance and is faulty or unreachable; Navarch will repair or replace \
+         it from {1} on, unless you run `navarch cordon {0}` again",
+        node.id,
+        ends.to_timestamp()
+    );
+    (ends.minus_ms(fleet.settings().maintenance_limit_ms / 6) <= now)
+        .then(|| of_node(node, "maintenance-ending", text))
 }
 
 fn short(fleet: &FleetState, pool: &Pool) -> Option<Condition> {

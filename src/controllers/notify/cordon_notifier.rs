@@ -151,7 +151,7 @@ impl CordonNotifier {
         if let Some(error) = error {
             let next = if again { "will be retried" } else { "was dropped" };
             let what = announcement.kind.name();
-            report.fail(format!("the {what} notice for node {node_id} {next}: {error}"));
+            report.fail(format!("the {what} notification for node {node_id} {next}: {error}"));
         }
     }
 }

@@ -120,7 +120,10 @@ async fn failed_cordon_notification_is_retried_for_a_minute() {
         world.advance(1).await;
     }
     assert_eq!(tries, ATTEMPTS as usize);
-    assert_eq!(last, "the cordon notice for node m-i1 was dropped: 503 Service Unavailable: later");
+    assert_eq!(
+        last,
+        "the cordon notification for node m-i1 was dropped: 503 Service Unavailable: later"
+    );
     assert_eq!(
         world.node("m-i1").administrative.to_string(),
         "cordoned",

@@ -59,7 +59,7 @@ impl Drainer {
         let nodes = fleet.inactive_nodes().filter(|node| {
             let id = node.id.as_str().to_owned();
             under_way(node).is_some()
-                && !node.is_lost()
+                && !is_presumed_dead(node)
                 && Workloads::of(fleet, node.pool.as_ref()) == Workloads::Notified
                 && !self.calls.is_busy(&id)
                 && self.retries.is_due(&id, now)
@@ -128,6 +128,12 @@ fn under_way(node: &Node) -> Option<Drain> {
     }
 }
 
+/// Returns whether a lost node's drain has nothing to wait for. An operation goes on to disrupt the
+/// machine, so its drain still asks the workload system, whose jobs may have outlived the agent.
+fn is_presumed_dead(node: &Node) -> bool {
+    node.is_lost() && node.operation().is_none_or(|operation| operation.drain.is_none())
+}
+
 fn is_accepted(node: &Node) -> bool {
     under_way(node).is_some_and(|drain| drain.accepted)
 }
@@ -143,7 +149,7 @@ fn plan(fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
 
 fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static str> {
     let drain = under_way(node).filter(|_| workloads != Workloads::Scheduler)?;
-    if node.is_lost() {
+    if is_presumed_dead(node) {
         return Some("the node is lost, so the drain has nothing to wait for");
     }
     if workloads == Workloads::Unconfigured {

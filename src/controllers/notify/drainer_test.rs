@@ -46,7 +46,7 @@ fn state(world: &TestFleet) -> (String, bool, String) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_finishes_immediately_without_workload_system() {
+async fn drain_finishes_immediately_when_no_workload_scheduler_is_configured() {
     let world = world("noop");
     assert_eq!(finished(&world), None);
     drain(&world, 0);
@@ -114,7 +114,7 @@ async fn removing_the_notifier_finishes_pending_drains() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn workload_system_is_notified_and_polled_until_drained() {
+async fn workload_scheduler_is_notified_of_a_drain_and_polled_until_the_node_is_drained() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);
@@ -147,7 +147,7 @@ async fn refused_drain_is_rolled_back() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn stale_refusal_does_not_cancel_newer_drain() {
+async fn late_refusal_of_an_earlier_drain_does_not_cancel_a_newer_drain() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);
@@ -191,7 +191,7 @@ async fn failed_drain_notification_is_retried_until_deadline() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn forced_drain_is_still_notified() {
+async fn forced_drain_still_sends_a_drain_notification() {
     let world = world("webhook");
     drain(&world, world.now_ms());
     let report = world.reconcile(&mut world.drainer());

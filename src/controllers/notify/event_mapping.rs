@@ -79,7 +79,7 @@ mod tests {
     use crate::testing::{TestFleet, pool};
 
     #[tokio::test(flavor = "current_thread")]
-    async fn only_health_changes_map_to_transitions() {
+    async fn only_events_that_change_node_health_produce_health_transition_notifications() {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.running("i1", "a");
         world.report("m-i1", HealthStatus::Unhealthy, HealthStatus::Unknown);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn health_transition_includes_the_rule_name_even_if_the_rule_is_unchanged() {
+    async fn health_change_notification_names_the_health_rule_even_if_the_rule_is_unchanged() {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.running("i1", "a");
         let verdict = |verdict: HealthStatus| {

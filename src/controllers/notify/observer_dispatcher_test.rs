@@ -129,7 +129,7 @@ async fn each_health_transition_is_delivered_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn stale_and_failed_instances_use_separate_callbacks() {
+async fn observers_get_separate_callbacks_for_registration_timeouts_and_launch_failures() {
     let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
     let mut dispatcher = of(&world, &recorder);
     world.launched("i3", "a");
@@ -141,7 +141,7 @@ async fn stale_and_failed_instances_use_separate_callbacks() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resumes_delivery_from_saved_cursor() {
+async fn new_leader_resumes_event_delivery_from_saved_cursor() {
     let (mut world, recorder) = (world(), Arc::<RecordingObserver>::default());
     // The first leader session delivers no events, but saves the delivery cursor that the second
     // session starts from.

@@ -34,7 +34,7 @@ mod tests {
     };
 
     #[tokio::test(flavor = "current_thread")]
-    async fn spent_cost_budget_allows_only_replacement_launches() {
+    async fn exhausted_cost_budget_allows_only_replacement_launches() {
         for is_old in [false, true] {
             let world = TestFleet::new(vec![pool("a", 0, 10)]);
             let scale = |target| {

@@ -297,7 +297,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn launch_hold_caused_by_provider_error_is_labeled_with_the_error_kind() {
+    fn launches_blocked_by_a_provider_error_are_labeled_with_the_error_kind() {
         let text = || "x".to_owned();
         let retry_after = Duration::from_secs(5);
         for (error, expected) in [

@@ -120,7 +120,7 @@ async fn new_leader_resolves_unneeded_launch_requests_by_listing_provider_machin
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn launch_refusal_after_ambiguous_attempt_is_verified_by_listing() {
+async fn launch_refused_after_an_attempt_with_unknown_outcome_is_checked_in_provider_listing() {
     for refusal in [ProviderError::Quota, ProviderError::Capacity, ProviderError::Invalid] {
         for (is_listed, expected) in [
             (Some(true), InstanceState::PendingRegistration),
@@ -150,7 +150,7 @@ async fn launch_refusal_after_ambiguous_attempt_is_verified_by_listing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_launch_retry_fails_instance_only_after_provider_listing_lag_has_passed() {
+async fn refused_launch_retry_fails_instance_only_once_provider_listing_has_had_time_to_update() {
     let world = TestFleet::new(vec![pool("a", 1, 1)]);
     world.advance(1).await;
     world.order("i1", "a");

@@ -35,7 +35,7 @@ async fn each_missing_instance_is_launched_exactly_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn ambiguous_launch_is_retried_with_same_key_and_body() {
+async fn launch_with_unknown_outcome_is_retried_with_the_original_idempotency_key_and_body() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.cloud().script_launches((0..9).map(|_| ambiguous()));
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
@@ -67,7 +67,7 @@ async fn ambiguous_launch_is_retried_with_same_key_and_body() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resends_same_launch_request() {
+async fn new_leader_resends_pending_launch_request_unchanged() {
     let mut world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.cloud().script_launches([ambiguous()]);
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
@@ -79,7 +79,7 @@ async fn new_leader_resends_same_launch_request() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn final_refusal_fails_launch_and_next_launch_has_new_id() {
+async fn non_retryable_provider_refusal_fails_the_launch_and_next_launch_gets_a_new_id() {
     let errors = [ProviderError::Capacity, ProviderError::Quota, ProviderError::Invalid];
     for error in errors {
         let world = TestFleet::new(vec![pool("a", 1, 5)]);
@@ -107,7 +107,7 @@ async fn final_refusal_fails_launch_and_next_launch_has_new_id() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn unauthorized_or_unreachable_provider_falls_back_to_next() {
+async fn launch_falls_back_to_next_provider_on_authorization_or_connection_error() {
     for (error, times) in
         [(ProviderError::Unauthorized as fn(_) -> _, 1), (ProviderError::Unreachable, 2)]
     {
@@ -142,7 +142,7 @@ async fn unauthorized_or_unreachable_provider_falls_back_to_next() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn unauthorized_retry_after_ambiguous_attempt_keeps_launch_pending() {
+async fn launch_with_unknown_outcome_stays_pending_if_its_retry_is_rejected_as_unauthorized() {
     let world = TestFleet::new(vec![pool("a", 1, 3)]);
     world.advance(1).await;
     let refused = || LaunchResponse::Refused(ProviderError::Unauthorized("key expired".to_owned()));
@@ -164,7 +164,7 @@ async fn unauthorized_retry_after_ambiguous_attempt_keeps_launch_pending() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn launch_retry_waits_for_provider_retry_after() {
+async fn launch_retry_waits_for_the_retry_after_delay_from_the_provider() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     let retry_after = Duration::from_secs(20);
     let limited = ProviderError::RateLimited { message: "slow".to_owned(), retry_after };
@@ -216,7 +216,7 @@ async fn proposal_with_unknown_outcome_stops_further_launch_proposals() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn ambiguous_launch_is_not_resent_to_non_idempotent_provider() {
+async fn launch_with_unknown_outcome_is_not_resent_to_non_idempotent_provider() {
     let mut world = TestFleet::new(vec![pool("a", 2, 5)]);
     world.cloud().disable_idempotency();
     let busy = ProviderError::RateLimited {
@@ -322,7 +322,7 @@ async fn provisioner_polls_faster_while_launches_are_pending() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cost_and_availability_strategies_choose_provider_by_offering() {
+async fn cost_and_availability_strategies_choose_provider_by_its_listed_price_and_capacity() {
     // Each row has the strategy, the price and availability at `cloud` and at `other`, and the
     // expected provider.
     let table = [

@@ -57,7 +57,7 @@ async fn requested_and_booting_instances_count_toward_target() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn launches_never_raise_occupancy_above_max_nodes() {
+async fn launches_never_raise_pool_instance_count_above_max_nodes() {
     let world = TestFleet::new(vec![pool("a", 3, 3)]);
     for id in ["i1", "i2", "i3"] {
         world.running(id, "a");
@@ -109,7 +109,7 @@ async fn reason_for_blocked_launches_is_recorded_once_and_cleared_when_unblocked
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn truncated_hold_reason_is_recorded_only_once() {
+async fn truncated_reason_for_blocked_launches_is_recorded_only_once() {
     let regions = (0..100).map(|number| format!("region-{number:04}")).collect();
     let provider = PoolProvider { regions, ..pool_provider("cloud") };
     let mut broad = pool("a", 0, 200);
@@ -168,7 +168,7 @@ fn steps_ignoring_pauses(world: &TestFleet) -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn concurrent_refusals_count_as_one_for_backoff() {
+async fn concurrent_launch_refusals_count_as_one_failure_for_backoff() {
     let world = TestFleet::new(vec![pool("a", 5, 9)]);
     for number in 0..5 {
         world.order(&format!("i{number}"), "a");

@@ -1,7 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, Instance, InstanceState};
+use navarch_fleet::{EventKind, FleetState, Instance, InstanceState, LogTime};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
@@ -85,20 +85,26 @@ impl StaleInstances {
         let progress = self.set_ups.progress(&instance.id);
         let reason = match (&progress, self.boot_watch.boot(instance)) {
             (Some(Progress::Done { .. }), _) => {
-                format!("{no_agent} its last set-up command, which should start the agent")
+                format!(
+                    "{no_agent} the machine's last set-up command, which should start the agent"
+                )
             }
-            (_, Boot::Running(_)) => format!("{no_agent} {provider} reporting it as running"),
+            (_, Boot::Running(_)) => {
+                format!("{no_agent} {provider} reporting the machine as running")
+            }
             (_, Boot::Booting) => still_booting(instance, boot_s),
             (_, Boot::Gone(_)) => {
                 format!(
-                    "no agent registered, and {provider} has reported it as gone for {timeout_s} s"
+                    "no agent registered, and {provider} has reported the machine as gone for \
+                     {timeout_s} s"
                 )
             }
             (_, Boot::Unknown(error)) => {
                 let error = if error.is_empty() { error } else { format!(": {error}") };
                 let waited_s = boot_s + timeout_s;
                 format!(
-                    "no agent registered within {waited_s} s of the launch, and its state at {provider} is unknown{error}"
+                    "no agent registered within {waited_s} s of the launch, and the machine's \
+                     state at {provider} is unknown{error}"
                 )
             }
         };
@@ -137,8 +143,14 @@ impl StaleInstances {
                 continue;
             }
             let id = &instance.id;
-            match self.in_use(fleet, instance, now_ms) {
-                Some(why) => report.fail(format!("instance {id} has no agent, but is kept: {why}")),
+            let denial = fleet.gate(LogTime::from_ms(now_ms)).check_instance(instance, false).err();
+            match denial
+                .map(|denial| denial.reason)
+                .or_else(|| self.in_use(fleet, instance, now_ms))
+            {
+                Some(why) => report.fail(format!(
+                    "instance {id} has no registered agent, but is not terminated: {why}"
+                )),
                 None => steps.push(Kind::FailInstance(FailInstance {
                     instance_id: id.to_string(),
                     kind: FailureKind::Stale.into(),

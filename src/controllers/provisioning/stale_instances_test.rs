@@ -47,7 +47,7 @@ async fn registration_timeout_starts_when_machine_is_running() {
         let world = launched(pool("a", 0, 5), level);
         world.running("i2", "a");
         world.order("i3", "a");
-        let reason = "no agent registered within 600 s of cloud reporting it as running";
+        let reason = "no agent registered within 600 s of cloud reporting the machine as running";
         assert_eq!(failure(&world, boots_for(22)).await, (32, reason.to_owned()), "level {level}");
         assert_eq!(world.events("instance-failed").len(), 1);
         assert_eq!(world.events("instance-booted").len(), usize::from(level == 2));
@@ -78,7 +78,7 @@ async fn machine_that_keeps_booting_fails_at_boot_timeout() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn one_spurious_not_found_does_not_fail_a_booting_machine() {
+async fn one_spurious_not_found_response_does_not_fail_a_booting_machine() {
     let world = launched(pool("a", 0, 5), 2);
     let state = |minute| boots_for(22)(minute).filter(|_| minute != 15);
     assert_eq!(failure(&world, state).await.0, 32);
@@ -89,7 +89,7 @@ async fn one_spurious_not_found_does_not_fail_a_booting_machine() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_running_at_launch_fails_exactly_at_registration_timeout() {
+async fn machine_that_boots_instantly_but_never_registers_fails_exactly_at_registration_timeout() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.raise_level_to(2);
     world.order("i1", "a");

@@ -18,7 +18,9 @@ pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
         Kind::FailInstance(FailInstance {
             instance_id: request.id.to_string(),
             kind: kind.into(),
-            reason: format!("withdrawn before a provider accepted it: {reason}"),
+            reason: format!(
+                "the launch request was withdrawn before a provider accepted it: {reason}"
+            ),
             instance_revision: 0,
             ended_ms: 0,
         })
@@ -64,7 +66,7 @@ fn unneeded_in<'a>(
         if pool.paused {
             Some("an operator paused the pool")
         } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
-            Some("its provider is in observe mode")
+            Some("the requested provider is in observe mode, which does not launch machines")
         } else {
             // A withdrawal is final even before it is committed, whatever the pool needs now.
             withdrawn.contains(&request.id).then_some(ENOUGH)

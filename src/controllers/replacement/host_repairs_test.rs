@@ -6,7 +6,7 @@ use navarch_proto::fleet::{
 use navarch_provider::{HostFault, ProviderError, Restart};
 
 use super::*;
-use crate::replacement::host_repairs::HostRepairs;
+use crate::operations::host_repairs::HostRepairs;
 
 async fn reserved() -> TestFleet {
     let world = able("").await;
@@ -34,7 +34,7 @@ fn break_gpu(world: &TestFleet) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn host_is_repaired_twice_for_same_gpu_and_then_replaced() {
+async fn host_is_replaced_after_two_repairs_for_faults_of_one_gpu() {
     let world = reserved().await;
     for (boot_id, again) in [("b2", false), ("b3", true)] {
         break_gpu(&world);
@@ -62,7 +62,7 @@ async fn host_fault_report_is_retried_until_provider_responds() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn host_is_reported_when_restart_does_not_recover_it() {
+async fn host_is_reported_to_provider_as_faulty_when_a_restart_does_not_recover_it() {
     let world = reserved().await;
     lose(&world, NODE);
     pass(&world);

@@ -54,6 +54,7 @@ fn step(
         CommandState::Succeeded => {
             Some(serve(node, &format!("the node passed preflight check {name}")))
         }
+        CommandState::Failed | CommandState::Expired if fleet.is_observed(instance) => None,
         CommandState::Failed | CommandState::Expired => {
             let why = check.error.lines().next().unwrap_or_default();
             Some(Kind::FailInstance(FailInstance {

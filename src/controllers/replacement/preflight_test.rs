@@ -41,7 +41,7 @@ fn check(world: &TestFleet, result: CommandResult) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_is_uncordoned_after_passing_preflight() {
+async fn node_is_uncordoned_after_passing_its_preflight_check() {
     let world = joined().await;
     check(&world, CommandResult::Succeeded);
     assert_eq!(world.node("m-a1").administrative, SchedulingState::Active);
@@ -49,7 +49,7 @@ async fn node_is_uncordoned_after_passing_preflight() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_preflight_fails_instance_and_delays_next_launch() {
+async fn failed_preflight_check_fails_instance_and_delays_next_launch() {
     let world = joined().await;
     check(&world, CommandResult::Failed);
     let fleet = world.fleet();
@@ -60,7 +60,7 @@ async fn failed_preflight_fails_instance_and_delays_next_launch() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn operator_cordon_is_not_lifted_by_preflight() {
+async fn passing_the_preflight_check_does_not_remove_an_operators_cordon() {
     let world = joined().await;
     let node_id = "m-a1".to_owned();
     world.accept(Kind::CordonNode(CordonNode { node_id, ..CordonNode::default() }));
@@ -69,7 +69,7 @@ async fn operator_cordon_is_not_lifted_by_preflight() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_launched_before_restore_skips_preflight() {
+async fn machine_launched_before_a_backup_restore_skips_the_preflight_check() {
     let world = joined().await;
     world.advance(1).await;
     let (machine_tag, restored_ms) = ("cluster-1".to_owned(), world.now_ms());

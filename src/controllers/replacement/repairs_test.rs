@@ -8,7 +8,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::{replacement::restarter::Restarter, testing::Call};
+use crate::{operations::restarter::Restarter, testing::Call};
 
 #[path = "host_repairs_test.rs"]
 mod host_repairs;
@@ -196,7 +196,7 @@ async fn lost_machine_is_restarted_once_before_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn reclaimed_machine_is_drained_while_replacement_launches() {
+async fn machine_being_reclaimed_by_provider_is_drained_while_its_replacement_launches() {
     let world = able("").await;
     let event = DecidingEvent {
         gpu_index: -1,

@@ -64,6 +64,9 @@ impl Replacer {
         now_ms: u64,
         new_id: impl FnMut() -> String,
     ) -> Vec<Kind> {
+        if fleet.has_operations() {
+            return Vec::new();
+        }
         let now = LogTime::from_ms(now_ms);
         let planner = LaunchPlanner::new(fleet, &self.providers, now);
         let mut cases: BTreeMap<&str, Vec<ReplacementCandidate<'_>>> = BTreeMap::new();
@@ -71,6 +74,7 @@ impl Replacer {
         // not have to scan the whole fleet.
         for node in fleet.inactive_nodes() {
             if let Some(mut case) = assess(fleet, node, now_ms)
+                && !fleet.is_observed(case.instance)
                 && !case.is_held(&self.drain_backoff, now_ms)
             {
                 if case.is_lost() {
@@ -121,7 +125,7 @@ impl Controller for Replacer {
                 || !pool.replacement_held.is_empty()
         });
         let waits = replaces || fleet.inactive_nodes().any(suffers);
-        if waits { BUSY_PERIOD } else { IDLE_PERIOD }
+        if waits && !fleet.has_operations() { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {

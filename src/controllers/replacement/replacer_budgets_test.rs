@@ -62,7 +62,7 @@ async fn cancelled_replacement_counts_toward_hourly_limit() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn mostly_unhealthy_pool_holds_replacements_until_operator_acts() {
+async fn replacements_in_a_mostly_unhealthy_pool_are_blocked_until_an_operator_acts() {
     use navarch_proto::fleet::{BreakerForce, BreakerScope, OverrideBreaker, UncordonNode};
 
     let world = roomy(10);
@@ -119,7 +119,7 @@ async fn node_drained_by_operator_is_not_replaced_in_paused_pool() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_gpu_driver_gets_grace_period_even_with_unhealthy_after_1() {
+async fn gpu_driver_failure_gets_grace_period_even_if_unhealthy_threshold_is_one_report() {
     let world = TestFleet::new(vec![PoolSpec { unhealthy_after: 1, ..pool("a", 1, 2) }]);
     world.running("a1", "a");
     world.accept(Kind::RecordVerdict(navarch_proto::fleet::RecordVerdict {

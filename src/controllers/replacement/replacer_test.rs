@@ -140,7 +140,7 @@ async fn replacement_requires_consecutive_unhealthy_reports() {
 /// An agent sends each event only once, and an agent that crashed when its GPU failed sends no
 /// further health reports.
 #[tokio::test(flavor = "current_thread")]
-async fn unconfirmed_unhealthy_event_triggers_replacement_after_ten_minutes() {
+async fn single_unhealthy_event_without_later_reports_triggers_replacement_after_ten_minutes() {
     let world = running(&["a"]);
     world.report("m-a2", HEALTHY, UNHEALTHY);
     world.advance(599).await;
@@ -167,7 +167,7 @@ async fn healthy_report_after_drain_does_not_stop_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn clearing_verdict_prevents_replacement() {
+async fn clearing_unhealthy_status_prevents_node_replacement() {
     use navarch_proto::fleet::UncordonNode;
 
     let world = running(&["a"]);
@@ -179,7 +179,7 @@ async fn clearing_verdict_prevents_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn standalone_nodes_and_pools_without_auto_replace_are_skipped() {
+async fn nodes_without_an_instance_or_in_pools_without_auto_replace_are_not_replaced() {
     let mut manual = pool("a", 1, 3);
     manual.auto_replace = false;
     let world = TestFleet::new(vec![manual, pool("b", 0, 3)]);
@@ -277,7 +277,7 @@ async fn replacement_is_launched_before_drain_if_pool_has_room() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn recovered_node_cancels_its_replacement() {
+async fn replacement_is_canceled_when_the_lost_node_recovers() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.reconcile(&mut replacer(&world));
@@ -340,7 +340,7 @@ mod repairs_of_agents;
 
 /// A full reservation has no spare capacity until the lost machine is terminated.
 #[tokio::test(flavor = "current_thread")]
-async fn lost_machine_is_removed_first_when_provider_has_no_capacity() {
+async fn lost_machine_is_removed_before_it_is_replaced_if_provider_has_no_capacity() {
     let world = roomy(4);
     lose(&world, "m-a1");
     assert_eq!(planned(&world), ["order for a1"]);

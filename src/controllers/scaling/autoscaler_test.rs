@@ -61,7 +61,7 @@ fn planned(world: &TestFleet) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn each_new_decision_is_recorded_once_with_its_inputs() {
+async fn each_new_autoscaler_decision_is_recorded_once_with_its_inputs() {
     let world = running(scaled(1, 4), 3, 90.0);
     let last = |world: &TestFleet| {
         let fleet = world.fleet();
@@ -116,7 +116,7 @@ async fn paused_pool_is_neither_scaled_nor_repaired() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn open_breaker_blocks_scale_up_for_unhealthy_nodes() {
+async fn open_circuit_breaker_blocks_scale_up_that_would_compensate_for_unhealthy_nodes() {
     use navarch_proto::fleet::{BreakerScope, RecordBreaker};
 
     let world = running(PoolSpec { auto_replace: false, ..scaled(3, 6) }, 3, 50.0);
@@ -142,7 +142,7 @@ async fn open_breaker_blocks_scale_up_for_unhealthy_nodes() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn nodes_with_latched_unhealthy_verdict_do_not_count_as_capacity() {
+async fn nodes_still_marked_unhealthy_do_not_count_as_capacity() {
     let world = running(PoolSpec { auto_replace: false, ..scaled(3, 6) }, 3, 50.0);
     for status in [HealthStatus::Unhealthy, HealthStatus::Unhealthy, HealthStatus::Healthy] {
         world.report("m-i1", status, HealthStatus::Unknown);
@@ -173,7 +173,7 @@ fn heartbeat(world: &TestFleet, count: u32, utilization: f64) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn target_changes_only_outside_utilization_thresholds() {
+async fn pool_target_size_changes_only_when_utilization_is_outside_the_thresholds() {
     for (utilization, expected) in
         [(90.0, vec!["target a 4"]), (80.0, vec![]), (20.0, vec![]), (10.0, vec!["target a 2"])]
     {
@@ -220,7 +220,7 @@ async fn scale_up_and_scale_down_have_separate_cooldowns() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cooldown_and_operator_hold_survive_leader_change() {
+async fn scaling_cooldown_and_operator_suspension_of_autoscaling_survive_leader_change() {
     let mut world = running(scaled(1, 6), 3, 90.0);
     pass(&world);
     world.running("i4", "a");
@@ -241,7 +241,7 @@ async fn cooldown_and_operator_hold_survive_leader_change() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn missing_utilization_holds_target_instead_of_scaling_down() {
+async fn autoscaler_keeps_target_size_when_utilization_data_is_missing() {
     let world = running(scaled(1, 6), 3, 10.0);
     world.advance(30).await;
     assert_eq!(planned(&world), ["target a 2"], "utilization is fresh until the heartbeat timeout");
@@ -250,7 +250,7 @@ async fn missing_utilization_holds_target_instead_of_scaling_down() {
     assert_eq!(pass(&world), 1, "the missing data must be recorded");
     assert_eq!(
         &*world.fleet().pool("a").unwrap().reason,
-        "no recent utilization data (pushed: no value was pushed, or the last one has expired; heartbeats: no node in service has \
+        "no recent utilization data (pushed: no value was pushed for this metric, or the last pushed value has expired; heartbeats: no node in service has \
          reported utilization recently): holding 3"
     );
     world.advance(30).await;
@@ -265,7 +265,7 @@ async fn missing_utilization_holds_target_instead_of_scaling_down() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_autoscales_on_utilization_from_replicated_heartbeat_digest() {
+async fn new_leader_autoscales_on_utilization_from_replicated_heartbeats() {
     let mut world = running(scaled(1, 6), 3, 90.0);
     world.reconcile(&mut Digest::new(Arc::clone(&world.liveness)));
     world.new_session();
@@ -312,7 +312,7 @@ async fn autoscaler_compensates_for_failed_nodes_only_without_auto_replace() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn schedule_window_is_clamped_to_pool_limits() {
+async fn scheduled_target_size_is_clamped_to_pool_limits() {
     let window = Window { start_hour: 0, end_hour: 24, min_nodes: 9, max_nodes: 9, days: vec![] };
     let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
     let autoscaling =

@@ -2,11 +2,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
-    Drain, EventKind, FleetState, Instance, InstanceState, Node, Pool, SchedulingState,
+    Drain, EventKind, FleetState, Instance, InstanceState, LogTime, Node, Pool, SchedulingState,
 };
 use navarch_proto::fleet::{
-    DrainNode, HoldScaleDown, PoolSpec, RefuseDrain, TerminateInstance, UncordonNode,
-    proposal::Kind,
+    DrainNode, HoldScaleDown, PoolSpec, RefuseDrain, UncordonNode, proposal::Kind,
 };
 use navarch_scaling::{removal_order, surplus};
 use navarch_store::{
@@ -14,13 +13,14 @@ use navarch_store::{
     liveness::Liveness,
 };
 
+use super::removals;
 use crate::{
     notify::drain_backoff::DrainBackoff,
     periods::DRAIN_DEADLINE_MS,
     provisioning::shortage::truncate_reason,
     replacement::candidate::candidate,
     scheduling::{
-        drain_reasons::{above_target, is_scale_down, removal},
+        drain_reasons::is_scale_down,
         occupation::Occupation,
         schedulers::{SchedulerAnswer, Schedulers},
     },
@@ -56,12 +56,13 @@ impl ScaleDown {
             let surplus = surplus(fleet, &spec.name, pool.target);
             let view = match &answer {
                 SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => continue,
-                _ if surplus == 0 => continue,
+                _ if surplus == 0 || self.may_count_gone_machine(fleet, pool) => continue,
                 SchedulerAnswer::NoScheduler => None,
                 SchedulerAnswer::Fresh(view) => Some(&**view),
             };
             let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
             let mut candidates = removal_order(fleet, &spec.name, pool.target, last_seen);
+            candidates.retain(|one| !is_protected(fleet, one, now_ms));
             let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
             let occupation =
                 |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
@@ -70,19 +71,39 @@ impl ScaleDown {
             candidates.sort_by_cached_key(|one| (occupation(one), is_held(one)));
             let others = candidates.split_off(surplus.min(candidates.len()));
             for instance in candidates.into_iter().filter(|one| !is_held(one)) {
+                if fleet.has_operations() {
+                    steps.extend(removals::begin(fleet, instance, LogTime::from_ms(now_ms)));
+                    continue;
+                }
                 let is_busy = occupation(instance) == Occupation::Busy;
                 let step = step(fleet, instance, deadline_ms(spec, now_ms));
                 // A busy machine is not terminated, because work may have started on it after its
                 // drain finished.
                 let cuts_off = is_busy && matches!(step, Some(Kind::TerminateInstance(_)));
-                steps.extend(step.filter(|_| !cuts_off));
+                steps.extend(step.filter(|_| !cuts_off && !fleet.is_observed(instance)));
             }
-            if view.is_some() {
+            if view.is_some() || fleet.has_operations() {
                 passed_over.extend(others.into_iter().map(|one| one.id.as_str()));
             }
         }
-        steps.extend(cancel_needless_drains(fleet, &passed_over, now_ms));
+        steps.extend(match fleet.has_operations() {
+            true => removals::cancel_needless(fleet, &passed_over),
+            false => cancel_needless_drains(fleet, &passed_over, now_ms),
+        });
         steps
+    }
+
+    /// Returns whether the pool has a node from a restored snapshot that has neither sent a heartbeat
+    /// since nor been declared lost. Its machine may be gone, and its replacement would then look
+    /// like a surplus.
+    fn may_count_gone_machine(&self, fleet: &FleetState, pool: &Pool) -> bool {
+        let is_unconfirmed = |node: &Arc<Node>| {
+            let seen_ms = self.liveness.last_seen_ms(fleet, node.number);
+            seen_ms.max(node.registered_at.as_ms()) < fleet.restored_ms()
+                && !node.is_lost()
+                && fleet.instance_of(node).is_some_and(|one| one.state == InstanceState::Running)
+        };
+        fleet.restored_ms() > 0 && fleet.nodes_in_pool(pool.name.as_str()).any(is_unconfirmed)
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that
@@ -96,6 +117,11 @@ impl ScaleDown {
             SchedulingState::Draining(_) | SchedulingState::Terminated => false,
         })
     }
+}
+
+fn is_protected(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
+    let node = fleet.node_of_instance(instance.id.as_str());
+    node.is_some_and(|node| fleet.is_protected_from_scale_down(node, LogTime::from_ms(now_ms)))
 }
 
 /// Returns the proposal that sets or clears the pool's scale-down hold, which applies while its
@@ -123,17 +149,11 @@ fn deadline_ms(spec: &PoolSpec, now_ms: u64) -> u64 {
     }
 }
 
-/// Returns the next step for removing an instance, or `None` while its node is draining.
+/// Returns the next step for removing an instance below feature level 2, or `None` while its node is
+/// draining.
 fn step(fleet: &FleetState, instance: &Instance, deadline_ms: u64) -> Option<Kind> {
-    let pool = instance.pool.as_str();
-    let reason = if fleet.is_retiring(pool) { removal(pool) } else { above_target(pool) };
-    let terminate = |reason| {
-        Kind::TerminateInstance(TerminateInstance {
-            instance_id: instance.id.as_str().to_owned(),
-            reason,
-            instance_revision: instance.revision.0,
-        })
-    };
+    let reason = removals::reason(fleet, instance);
+    let terminate = |reason| removals::terminate(instance, reason);
     let Some(node) = fleet.node_of_instance(instance.id.as_str()) else {
         return Some(terminate(reason));
     };

@@ -92,7 +92,7 @@ async fn scale_down_removes_least_useful_instances_first() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_leaves_pending_launch_request_alone() {
+async fn scale_down_does_not_terminate_an_instance_whose_launch_is_pending() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.order("i1", "a");
     assert_eq!(planned(&world), [""; 0]);
@@ -117,7 +117,7 @@ async fn pending_launch_requests_do_not_displace_running_instances() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn draining_node_stays_selected_when_utilization_changes() {
+async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes() {
     let world = running_with_webhook(3);
     scale(&world, 2);
     pass(&world);
@@ -164,7 +164,7 @@ async fn scale_down_drain_is_cancelled_when_target_rises() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cancelled_scale_down_keeps_unhealthy_verdict() {
+async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status() {
     let world = running(3);
     for checks in [HealthStatus::Unhealthy, HealthStatus::Healthy] {
         world.report("m-i2", checks, HealthStatus::Unknown);

@@ -58,7 +58,7 @@ fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) 
             && fleet.repair(node).is_none();
         if !seen.work.is_empty() {
             busy += 1;
-        } else if seen.cordoned_by_others.is_some() || is_by_hand(node) || stays_broken {
+        } else if seen.cordoned_by_others.is_some() || is_by_hand(fleet, node) || stays_broken {
             held += 1;
         }
     }
@@ -98,9 +98,9 @@ pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerVie
         summary += &format!(", {held} unavailable");
     }
     summary += &match waiting.jobs {
-        0 => ", no job waits for machines".to_owned(),
-        1 => format!(", 1 job waits for {}", nodes(waiting.nodes)),
-        jobs => format!(", {jobs} jobs wait for {}", nodes(waiting.nodes)),
+        0 => ", no jobs are waiting for machines".to_owned(),
+        1 => format!(", 1 job is waiting for {}", nodes(waiting.nodes)),
+        jobs => format!(", {jobs} jobs are waiting for {}", nodes(waiting.nodes)),
     };
     let others = waiting.others.iter().take(NAMED);
     let others: Vec<String> = others.map(|(why, count)| format!("{count} for {why}")).collect();

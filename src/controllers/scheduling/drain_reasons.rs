@@ -1,7 +1,7 @@
-//! The reason texts that distinguish a scale-down drain from an operator's drain. A finished drain
-//! keeps its reason as a prefix.
+//! The reasons of scale-down drains. Below feature level 2, only they distinguish such a drain from
+//! an operator's. A finished drain keeps its reason as a prefix.
 
-use navarch_fleet::{Node, SchedulingState};
+use navarch_fleet::{FleetState, Node, SchedulingState};
 
 pub(crate) fn above_target(pool: &str) -> String {
     format!("pool {pool} is above its target")
@@ -19,7 +19,10 @@ pub(crate) fn is_scale_down(node: &Node) -> bool {
 }
 
 /// Returns whether an operator cordoned or drained the node in Navarch.
-pub(super) fn is_by_hand(node: &Node) -> bool {
+pub(super) fn is_by_hand(fleet: &FleetState, node: &Node) -> bool {
+    if fleet.has_operations() {
+        return node.operator_hold().is_some();
+    }
     match node.administrative {
         SchedulingState::Cordoned => !node.awaits_preflight && node.spare_since.is_none(),
         SchedulingState::Draining(drain) => !drain.for_verdict && !is_scale_down(node),

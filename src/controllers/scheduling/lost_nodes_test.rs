@@ -15,8 +15,10 @@ use navarch_store::leader::Controller;
 
 use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
+    breaker::missing_instances::MissingInstances,
     cleanup::orphans::Orphans,
     notify::alerts::Alerts,
+    operations::controller::Operations,
     provisioning::stale_instances::StaleInstances,
     replacement::replacer::Replacer,
     testing::{TestFleet, machine, pool, scheduler::ScriptedScheduler, spec},
@@ -33,11 +35,15 @@ struct Fixture {
 impl Fixture {
     /// Creates a fleet of ten machines that have joined Slurm as `n1` to `n10`.
     async fn new(pool: PoolSpec) -> Self {
+        Self::at_level(2, pool).await
+    }
+
+    async fn at_level(level: u32, pool: PoolSpec) -> Self {
         let slurm =
             Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
         let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() };
         let fleet = TestFleet::with_spec(spec(vec![PoolSpec { notifier: Some(notifier), ..pool }]));
-        fleet.raise_level_to(2);
+        fleet.raise_level_to(level);
         let mut world = Self { fleet, slurm: Arc::default(), controllers: Vec::new() };
         for number in 1..=10 {
             world.fleet.launched(&format!("i{number}"), "a");
@@ -58,6 +64,12 @@ impl Fixture {
         let (liveness, providers) = (|| Arc::clone(liveness), || Arc::clone(providers));
         let schedulers = Schedulers::default();
         self.controllers = vec![
+            Box::new(Operations {
+                providers: providers(),
+                liveness: liveness(),
+                missing_instances: MissingInstances::default(),
+                schedulers: schedulers.clone(),
+            }),
             Box::new(Replacer::new(providers(), liveness()).with_schedulers(schedulers.clone())),
             Box::new(
                 StaleInstances::new(liveness(), providers()).with_schedulers(schedulers.clone()),
@@ -73,7 +85,10 @@ impl Fixture {
         for _ in 0..seconds / 5 {
             (2..=10).for_each(|number| self.fleet.heartbeat(&format!("m-i{number}"), 50.0));
             for controller in &mut self.controllers {
-                self.fleet.reconcile(&mut **controller);
+                // A finished step of an operation triggers the next one at once.
+                while self.fleet.reconcile(&mut **controller).steps > 0
+                    && controller.name() == "operations"
+                {}
             }
             self.fleet.advance(5).await;
         }
@@ -103,10 +118,13 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
+async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_scheduler() {
     // The first case tries a restart first, and the second replaces the machine immediately.
-    for repair in [vec![], vec!["reset-gpu".to_owned()]] {
-        let mut world = Fixture::new(PoolSpec { repair, ..pool("a", 10, 10) }).await;
+    let repairs = [vec![], vec!["reset-gpu".to_owned()]];
+    for (level, repair) in
+        [1, 2].into_iter().flat_map(|level| repairs.clone().map(|one| (level, one)))
+    {
+        let mut world = Fixture::at_level(level, PoolSpec { repair, ..pool("a", 10, 10) }).await;
         world.slurm.run("n1", &["job 17"]);
         world.lose_agent();
         world.run(3_600).await;
@@ -127,7 +145,7 @@ async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn job_started_just_before_cordon_protects_lost_node() {
+async fn lost_node_is_not_disrupted_if_a_job_started_just_before_the_cordon() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.lose_agent();
     world.run(5).await;
@@ -153,7 +171,7 @@ async fn lost_node_is_not_disrupted_while_scheduler_is_unreachable() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn wait_for_jobs_starts_when_lost_node_stops_responding_to_scheduler() {
+async fn timeout_for_jobs_on_a_lost_node_starts_when_the_node_stops_responding_to_the_scheduler() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.run("n1", &["job 17"]);
     world.lose_agent();

@@ -56,6 +56,7 @@ pub(super) fn plan(
         cordoned_by_us: ours && is_out,
         cordoned_by_others: others.unwrap_or_default().to_owned(),
         waits_for,
+        is_automatic: fleet.level() >= 2 && seen.is_cordoned_automatically,
     };
     let was_cordoned = node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
     let has_old_reason =
@@ -117,7 +118,7 @@ fn drained(
 fn resumed(node: &Node, scheduler: &str) -> Kind {
     Kind::UncordonNode(UncordonNode {
         node_id: node.id.as_str().to_owned(),
-        reason: format!("resumed in {scheduler}"),
+        reason: format!("an operator resumed the node in {scheduler}"),
         ..UncordonNode::default()
     })
 }

@@ -26,7 +26,9 @@ impl SchedulerView {
         match node.and_then(|node| self.node(node.id.as_str())) {
             Some(seen) if !seen.work.is_empty() => Occupation::Busy,
             Some(seen) if seen.cordoned_by_others.is_some() => Occupation::CordonedByOthers,
-            Some(_) if node.is_some_and(|node| is_by_hand(node)) => Occupation::CordonedByOthers,
+            Some(_) if node.is_some_and(|node| is_by_hand(fleet, node)) => {
+                Occupation::CordonedByOthers
+            }
             Some(_) => Occupation::Idle,
             None if self.unmatched_busy_node(fleet, instance.pool.as_str()).is_some() => {
                 Occupation::Busy

@@ -7,7 +7,7 @@ use std::{
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use navarch_fleet::{EventKind, FleetState, Node, SchedulerStatus, SchedulingState};
-use navarch_host::Instant;
+use navarch_host::{Instant, SharedRng};
 use navarch_proto::fleet::{
     NotifierSpec, RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
 };
@@ -91,6 +91,11 @@ impl SchedulerNodes {
             memories: BTreeMap::new(),
             errors: BTreeMap::new(),
         }
+    }
+
+    /// Sets the source of the jitter between polls, so that a simulation is reproducible.
+    pub(crate) fn with_rng(self, rng: SharedRng) -> Self {
+        Self { polls: Retries::with_rng(rng), ..self }
     }
 
     fn begin(&mut self, leader: &LeaderSession, fleet: &Arc<FleetState>, now: Instant) {
@@ -282,7 +287,9 @@ impl Pass {
                 Ok(()) => report.steps += 1,
                 Err(why) => {
                     let (name, node) = (view.name, &seen.name);
-                    report.fail(format!("{name} node {node}, whose machine is gone: {why}"));
+                    report.fail(format!(
+                        "cannot remove {name} node {node}, whose machine is gone: {why}"
+                    ));
                 }
             }
         }

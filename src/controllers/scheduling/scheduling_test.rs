@@ -224,7 +224,7 @@ async fn scale_down_switches_from_busy_draining_node_to_idle_one() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn demand_target_is_sum_of_busy_nodes_unavailable_nodes_and_nodes_for_queued_jobs() {
+async fn autoscaler_target_is_sum_of_busy_nodes_unavailable_nodes_and_nodes_for_queued_jobs() {
     let mut world = world(3, 0);
     world.slurm.run("n1", &["job 1"]);
     world.slurm.change("n2", |node| node.cordoned_by_others = Some("disk".to_owned()));
@@ -234,7 +234,7 @@ async fn demand_target_is_sum_of_busy_nodes_unavailable_nodes_and_nodes_for_queu
     let pool = world.fleet.fleet().pool("a").unwrap().clone();
     assert_eq!(
         (pool.target, &*pool.reason),
-        (6, "Slurm: 1 node busy, 1 unavailable, 4 jobs wait for 4 nodes: 3 to 6")
+        (6, "Slurm: 1 node busy, 1 unavailable, 4 jobs are waiting for 4 nodes: 3 to 6")
     );
     world.slurm.silence(true);
     world.poll().await;
@@ -244,7 +244,7 @@ async fn demand_target_is_sum_of_busy_nodes_unavailable_nodes_and_nodes_for_queu
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scheduler_drops_terminated_node_and_drain_of_node_unknown_to_it_finishes() {
+async fn terminated_node_is_removed_from_scheduler_and_node_unknown_to_scheduler_still_drains() {
     let mut world = world(1, 0);
     let instance_id = "i1".to_owned();
     world.fleet.accept(Kind::TerminateInstance(TerminateInstance {

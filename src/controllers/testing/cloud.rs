@@ -27,6 +27,7 @@ struct Script {
     forgets_orders: bool,
     listing_lag: Duration,
     restarts: bool,
+    restart_errors: VecDeque<ProviderError>,
     host_repairs: VecDeque<Result<Restart, ProviderError>>,
     address: Option<String>,
 }
@@ -52,6 +53,10 @@ pub(crate) enum LaunchResponse {
 impl ScriptedCloud {
     pub(crate) fn new(clock: Clock) -> Self {
         Self { clock, script: Mutex::default() }
+    }
+
+    pub(crate) fn fail_restart(&self, error: ProviderError) {
+        self.script.lock().unwrap().restart_errors.push_back(error);
     }
 
     pub(crate) fn answer_host_repair(&self, answer: Result<Restart, ProviderError>) {
@@ -159,7 +164,8 @@ impl Provider for ScriptedCloud {
     async fn restart(&self, provider_ref: &str, _: u64) -> Result<Restart, ProviderError> {
         let mut script = self.script.lock().unwrap();
         script.calls.push(Call::Restart(provider_ref.to_owned()));
-        Ok(if script.restarts { Restart::Begun } else { Restart::NotOffered })
+        let usual = if script.restarts { Restart::Begun } else { Restart::NotOffered };
+        script.restart_errors.pop_front().map_or(Ok(usual), Err)
     }
 
     async fn terminate(&self, provider_ref: &str, _: u64) -> Result<Termination, ProviderError> {

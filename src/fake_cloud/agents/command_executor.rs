@@ -45,6 +45,7 @@ impl CommandExecutor {
             result: kind.into(),
             output: result.clone().unwrap_or_default(),
             error: result.err().unwrap_or_default(),
+            could_not_run: false,
         };
         (acknowledgement, fresh)
     }

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn late_acknowledgment_starts_a_new_heartbeat_period() {
+    fn heartbeat_log_records_a_break_in_liveness_when_a_heartbeat_is_acknowledged_late() {
         let log = HeartbeatLog::default();
         let second = Duration::from_secs(1);
         for (sent_ms, acked_ms) in [(0, 10), (1_000, 1_900), (2_000, 2_990), (3_000, 4_001)] {

@@ -3,6 +3,7 @@ use std::time::Duration;
 use navarch_client::{Answer, Backoff, CallError, CallOptions, MinDelay, Rpc, rpc};
 use navarch_proto::api;
 use navarch_provider::{Machine, labels};
+use tokio::sync::Notify;
 use tonic::Code;
 
 use super::{command_executor::CommandExecutor, readings, shared::Shared};
@@ -41,14 +42,14 @@ pub(super) async fn live(shared: &Shared, machine: &Machine) {
 /// Runs one agent, using `joining` for its first registration and `shared` for all other calls.
 async fn live_with(joining: &Shared, shared: &Shared, machine: &Machine, secret: &[u8]) {
     let mut executor = CommandExecutor::default();
-    let boot = rand::random();
+    let (boot, repaired) = (rand::random(), Notify::new());
     loop {
         let config = register(joining, shared, machine, boot, secret).await;
         // All three loops stop as soon as one of them finds that the node is not registered.
         let NotRegistered(after) = tokio::select! {
             not_registered = send_heartbeats(shared, machine, interval(config.heartbeat_interval_seconds)) => not_registered,
-            not_registered = report(shared, machine, &config) => not_registered,
-            not_registered = process(shared, machine, &mut executor) => not_registered,
+            not_registered = report(shared, machine, &config, &repaired) => not_registered,
+            not_registered = process(shared, machine, &mut executor, &repaired) => not_registered,
         };
         tracing::debug!(
             node = machine.id,
@@ -109,6 +110,9 @@ async fn register(
     }
 }
 
+/// The agent of a machine with this label reports idle GPUs, whatever the load of its pool.
+const IDLE_LABEL: &str = "fake-cloud.idle";
+
 /// Sends heartbeats at the interval that the control plane last returned. A failed heartbeat is not
 /// retried.
 async fn send_heartbeats(
@@ -119,7 +123,8 @@ async fn send_heartbeats(
     let pool = machine.labels.get(labels::POOL).map_or("", String::as_str);
     for number in 0_u64.. {
         let sent_ms = shared.clock.wall_ms();
-        let busy = shared.options.loads.of(pool, sent_ms);
+        let is_idle = machine.labels.contains_key(IDLE_LABEL);
+        let busy = if is_idle { 0.0 } else { shared.options.loads.of(pool, sent_ms) };
         let request = readings::heartbeat(machine, number, busy);
         match call::<rpc::Heartbeat>(shared, request).await {
             Ok(answer) => {
@@ -140,8 +145,14 @@ async fn send_heartbeats(
     NotRegistered(None)
 }
 
-/// Sends health reports at the configured interval, and immediately when the node's faults change.
-async fn report(shared: &Shared, machine: &Machine, config: &api::NodeConfig) -> NotRegistered {
+/// Sends health reports at the configured interval, and immediately when the node's faults change or
+/// a repair has run.
+async fn report(
+    shared: &Shared,
+    machine: &Machine,
+    config: &api::NodeConfig,
+    repaired: &Notify,
+) -> NotRegistered {
     let period = interval(config.health_check_interval_seconds);
     let ailments = &shared.options.ailments;
     for number in 0_u64.. {
@@ -164,6 +175,7 @@ async fn report(shared: &Shared, machine: &Machine, config: &api::NodeConfig) ->
         tokio::select! {
             () = shared.clock.sleep(spread(period, number)) => {}
             () = ailments.wait_for_change(&machine.id, &fault) => {}
+            () = repaired.notified() => {}
         }
     }
     NotRegistered(None)
@@ -180,6 +192,7 @@ async fn process(
     shared: &Shared,
     machine: &Machine,
     executor: &mut CommandExecutor,
+    repaired: &Notify,
 ) -> NotRegistered {
     let mut backoff = new_backoff();
     loop {
@@ -190,6 +203,8 @@ async fn process(
                     if acknowledge(shared, machine, executor, &command).await.is_err() {
                         // An unacknowledged command stays queued and is redelivered.
                         shared.clock.sleep(backoff.next_delay(rand::random())).await;
+                    } else if command.parameters.contains_key("boot_id") {
+                        repaired.notify_one();
                     }
                 }
             }

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn load_ramps_linearly_from_current_utilization() {
+    fn simulated_gpu_load_ramps_linearly_from_current_utilization() {
         let loads = Loads::default();
         loads.begin("p", (100.0, 1_000), 10_000);
         assert_eq!(

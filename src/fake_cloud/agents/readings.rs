@@ -63,7 +63,7 @@ fn gpu_uuid(machine: &Machine, index: u32) -> String {
 }
 
 /// Builds the heartbeat with sequence number `sequence`. Its metrics vary slightly around
-/// `utilization`.
+/// `utilization`, unless the GPUs are idle.
 pub(super) fn heartbeat(
     machine: &Machine,
     sequence: u64,
@@ -71,7 +71,7 @@ pub(super) fn heartbeat(
 ) -> api::HeartbeatRequest {
     let gpu_metrics = (0..machine.gpu_count)
         .map(|index| {
-            let jitter = jitter(sequence + u64::from(index));
+            let jitter = if utilization > 0.0 { jitter(sequence + u64::from(index)) } else { 0.0 };
             api::GpuMetrics {
                 gpu_index: index.cast_signed(),
                 temperature: 55,
@@ -119,7 +119,7 @@ pub fn health_report(
     };
     let results = checks.iter().chain(unasked).map(result).collect();
     let events = fault.xid.map(xid_event).into_iter().collect();
-    api::ReportHealthRequest { node_id: node_id.to_owned(), results, events }
+    api::ReportHealthRequest { node_id: node_id.to_owned(), results, events, notices: None }
 }
 
 /// Builds an XID event in the format of a real agent.

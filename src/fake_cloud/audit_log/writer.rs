@@ -46,7 +46,7 @@ pub struct Written(oneshot::Receiver<()>);
 
 /// The audit log can no longer be written, and the fake cloud is stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the ledger cannot be written any more")]
+#[error("the fake cloud's ledger (its audit log) can no longer be written")]
 pub struct AuditLogClosed;
 
 impl AuditLogWriter {

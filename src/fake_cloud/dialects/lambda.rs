@@ -222,7 +222,7 @@ fn label(key: &str) -> String {
 }
 
 fn region(name: &str) -> Value {
-    json!({ "name": name, "description": "A place to try things on" })
+    json!({ "name": name, "description": "A simulated region for testing" })
 }
 
 fn kind(name: &str, gpus: u32, gpu_type: &str, price_per_hour: f64) -> Value {

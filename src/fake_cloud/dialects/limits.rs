@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn run_instances_is_throttled_at_documented_ec2_rate() {
+    async fn fake_ec2_throttles_run_instances_requests_at_the_documented_rate() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let limits = Limits::default();

@@ -4,14 +4,16 @@
 //! |---|---|
 //! | `envelope` | decoding and validation of a log entry's payload |
 //! | `record` | snapshot errors and record validation |
-//! | `node`, `health`, `instance`, `pool`, `node_command`, `breaker` | protobuf conversions |
+//! | `node`, `health`, `lifecycle`, `instance`, `pool`, `node_command`, `breaker` | protobuf conversions |
 //! | `snapshot` | writing the state as a sequence of items, and the state hash |
-//! | `restore` | reading the state from a snapshot |
+//! | `item_reader`, `restore` | reading the state from a snapshot |
 
 mod breaker;
 mod envelope;
 mod health;
 mod instance;
+mod item_reader;
+mod lifecycle;
 mod money;
 mod node;
 mod node_command;

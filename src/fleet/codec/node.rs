@@ -3,7 +3,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use navarch_proto::fleet::{self, NodeRecord};
 
-use super::record::{RecordError, known, optional_id, text_of};
+use super::{
+    lifecycle,
+    record::{RecordError, known, optional_id, text_of},
+};
 use crate::{
     ids::{InstanceId, NodeId, NodeNumber, PoolName, Revision},
     model::{
@@ -69,6 +72,7 @@ pub(super) fn to_record(node: &Node) -> NodeRecord {
         deciding_event: node.health.event.as_deref().cloned(),
         also_found: node.health.also.iter().map(to_finding).collect(),
         health_latched_ms: ms_or_zero(node.health.latched_at),
+        lifecycle: node.lifecycle.as_deref().map(lifecycle::to_record),
         lost: loss.is_some(),
         lost_ms: loss.map_or(0, |loss| loss.at.as_ms()),
         lost_reason: loss.map(|loss| loss.reason.to_string()).unwrap_or_default(),
@@ -122,6 +126,7 @@ pub(super) fn from_record(
             latched_at: LogTime::optional(record.health_latched_ms),
         },
         liveness: liveness(record),
+        lifecycle: record.lifecycle.as_ref().map(lifecycle::from_record).transpose()?.map(Arc::new),
     })
 }
 
@@ -147,6 +152,7 @@ fn to_scheduler(status: &SchedulerStatus) -> fleet::SchedulerNodeRecord {
         node_id: String::new(),
         cordoned_by_us: status.cordoned_by_us,
         cordoned_by_others: status.cordoned_by_others.to_string(),
+        is_automatic: status.is_automatic,
         waits_for: status.waits_for.to_string(),
     }
 }

@@ -30,6 +30,7 @@ pub(super) fn to_record(pool: &Pool) -> PoolState {
         scale_up_after_ms,
         scale_down_after_ms,
         hold_until_ms: ms_or_zero(pool.hold_until),
+        scaled_ms: ms_or_zero(pool.scaled_down_at),
         choices: pool.choices,
         replaced_ms: pool.replaced_at.iter().map(|at| at.as_ms()).collect(),
         launch_failures: pool.launch_failures.iter().map(to_failures).collect(),
@@ -57,6 +58,7 @@ pub(super) fn from_record(record: &PoolState) -> Result<Pool, RecordError> {
             record.scale_down_after_ms,
         )),
         hold_until: LogTime::optional(record.hold_until_ms),
+        scaled_down_at: LogTime::optional(record.scaled_ms),
         choices: record.choices,
         replaced_at: record.replaced_ms.iter().copied().map(LogTime::from_ms).collect(),
         launch_failures: record

@@ -1,16 +1,15 @@
-use std::{
-    io::{self, Read},
-    sync::Arc,
-};
+use std::{io::Read, sync::Arc};
 
 use navarch_proto::{
     api::FleetEvent,
-    fleet::{Header, Outcome, RequestRecord, SnapshotItem, snapshot_item::Item},
+    fleet::{Header, OperationRecord, Outcome, RequestRecord, snapshot_item::Item},
 };
 use prost::Message as _;
 
 use super::{
-    breaker, health, instance, node, node_command, pool,
+    breaker, health, instance,
+    item_reader::ItemReader,
+    lifecycle, node, node_command, pool,
     record::{RecordError, SnapshotError},
     snapshot::SNAPSHOT_FORMAT,
     token,
@@ -19,7 +18,6 @@ use crate::{
     idempotency_table::{RequestId, StoredOutcome},
     ids::SessionId,
     level::{HIGHEST_LEVEL, LOWEST_LEVEL},
-    limits::MAX_SNAPSHOT_ITEM_BYTES,
     model::Adoption,
     settings::effective,
     state::{FleetState, Session},
@@ -37,7 +35,7 @@ impl FleetState {
     ///
     /// Fails on an I/O error, or if the data is not a snapshot that this build understands.
     pub fn read_snapshot(reader: &mut dyn Read) -> Result<Self, SnapshotError> {
-        let mut items = ItemReader { reader, buffer: Vec::new(), items: 0 };
+        let mut items = ItemReader::new(reader);
         let (mut state, next_event_index) = match items.next()? {
             Item::Header(header) => (with_header(&header)?, header.next_event_index),
             _ => return Err(items.misplaced("the first item must be the header")),
@@ -52,10 +50,10 @@ impl FleetState {
             rank = kind;
             if let Item::Trailer(trailer) = &item {
                 if trailer.items != items.position() {
-                    return Err(items.misplaced("the number of items does not match the trailer"));
+                    return Err(items.misplaced("the item count differs from the trailer's count"));
                 }
                 if state.journal.next_index() != next_event_index {
-                    return Err(items.misplaced("the number of events does not match the header"));
+                    return Err(items.misplaced("the event count differs from the header's count"));
                 }
                 return Ok(state);
             }
@@ -118,10 +116,18 @@ impl FleetState {
             }
             Item::Spending(record) => self.restore_spending(&record)?,
             Item::Alert(record) => self.restore_alert(&record),
+            Item::Operation(record) => self.restore_operation(&record)?,
             Item::Request(record) => self.restore_request(record)?,
             Item::Audited(event) => self.restore_audited(event)?,
             Item::Event(event) => self.restore_event(event)?,
         }
+        Ok(())
+    }
+
+    fn restore_operation(&mut self, record: &OperationRecord) -> Result<(), RecordError> {
+        let operation = lifecycle::from_operation(record)?;
+        check_unique(&operation.id, !self.finished_operations.contains_key(&operation.id))?;
+        self.finished_operations.insert(operation.id, Arc::new(operation));
         Ok(())
     }
 
@@ -189,8 +195,9 @@ impl FleetState {
     }
 
     fn restore_request(&mut self, record: RequestRecord) -> Result<(), RecordError> {
-        let key =
-            record.key.ok_or_else(|| RecordError::Other("the request has no key".to_owned()))?;
+        let key = record
+            .key
+            .ok_or_else(|| RecordError::Other("the stored request has no key".to_owned()))?;
         let payload_hash = <[u8; 32]>::try_from(&*key.payload_hash)
             .map_err(|_| RecordError::Other("the payload hash is not 32 bytes long".to_owned()))?;
         Outcome::decode(&*record.outcome)
@@ -217,7 +224,11 @@ impl FleetState {
         if is_first {
             self.journal.set_next_index(event.index);
         } else if event.index != end {
-            return Err(RecordError::Other(format!("event {} follows {}", event.index, end - 1)));
+            return Err(RecordError::Other(format!(
+                "event {} is out of sequence after event {}",
+                event.index,
+                end - 1
+            )));
         }
         let event = self.journal.append(event);
         if self.level > 0 {
@@ -244,8 +255,8 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
     }
     if !(LOWEST_LEVEL..=HIGHEST_LEVEL).contains(&header.level) {
         let message = format!(
-            "the group is at feature level {}, but this build supports levels {LOWEST_LEVEL} to \
-             {HIGHEST_LEVEL}; run a release that supports it",
+            "the replica group is at feature level {}, but this build supports levels \
+             {LOWEST_LEVEL} to {HIGHEST_LEVEL}; run a release that supports that level",
             header.level
         );
         return Err(SnapshotError::Invalid { item: 0, message });
@@ -253,6 +264,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
     for (word, count) in [
         ("the configuration revision", header.spec_revision),
         ("the policy revision", header.policy_revision),
+        ("the number of the last operation", header.last_operation),
         ("the next event index", header.next_event_index),
         ("the number of displaced events", header.events_displaced),
     ] {
@@ -279,6 +291,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
         }),
         restored_ms: header.restored_ms,
         superseded_ms: header.superseded_ms,
+        last_operation: header.last_operation,
         spec_revision: header.spec_revision,
         policy_revision: header.policy_revision,
         observed_event_index: header.observed_event_index,
@@ -316,79 +329,10 @@ fn rank_of(item: &Item) -> u8 {
         Item::Token(_) => 14,
         Item::Spending(_) => 15,
         Item::Alert(_) => 16,
-        Item::Request(_) => 17,
-        Item::Audited(_) => 18,
-        Item::Event(_) => 19,
-        Item::Trailer(_) => 20,
-    }
-}
-
-struct ItemReader<'a> {
-    reader: &'a mut dyn Read,
-    buffer: Vec<u8>,
-    items: u64,
-}
-
-impl ItemReader<'_> {
-    fn next(&mut self) -> Result<Item, SnapshotError> {
-        let length = self.length()?;
-        let too_long = || SnapshotError::ItemTooLong {
-            item: self.items,
-            length,
-            limit: MAX_SNAPSHOT_ITEM_BYTES,
-        };
-        let length = usize::try_from(length)
-            .ok()
-            .filter(|length| *length <= MAX_SNAPSHOT_ITEM_BYTES)
-            .ok_or_else(too_long)?;
-        self.buffer.resize(length, 0);
-        self.reader.read_exact(&mut self.buffer).map_err(|error| self.cut_off(error))?;
-        let item = SnapshotItem::decode(self.buffer.as_slice())
-            .map_err(|error| SnapshotError::Undecodable {
-                item: self.items,
-                message: error.to_string(),
-            })?
-            .item;
-        self.items += 1;
-        item.ok_or_else(|| SnapshotError::Undecodable {
-            item: self.position(),
-            message: "its kind is unknown to this build; upgrade this replica".to_owned(),
-        })
-    }
-
-    /// Reads a length prefix, which is a varint of at most ten bytes.
-    fn length(&mut self) -> Result<u64, SnapshotError> {
-        let mut length = 0_u64;
-        for shift in (0..64).step_by(7) {
-            let mut byte = [0];
-            self.reader.read_exact(&mut byte).map_err(|error| self.cut_off(error))?;
-            length |= u64::from(byte[0] & 0x7f) << shift;
-            if byte[0] & 0x80 == 0 {
-                return Ok(length);
-            }
-        }
-        let limit = MAX_SNAPSHOT_ITEM_BYTES;
-        Err(SnapshotError::ItemTooLong { item: self.items, length: u64::MAX, limit })
-    }
-
-    fn cut_off(&self, error: io::Error) -> SnapshotError {
-        if error.kind() == io::ErrorKind::UnexpectedEof {
-            SnapshotError::CutOff { items: self.items }
-        } else {
-            SnapshotError::Read(error)
-        }
-    }
-
-    /// Returns the zero-based position of the last item read.
-    fn position(&self) -> u64 {
-        self.items.saturating_sub(1)
-    }
-
-    fn misplaced(&self, message: &str) -> SnapshotError {
-        SnapshotError::Misplaced { item: self.position(), message: message.to_owned() }
-    }
-
-    fn invalid(&self, error: &RecordError) -> SnapshotError {
-        SnapshotError::Invalid { item: self.position(), message: error.to_string() }
+        Item::Operation(_) => 17,
+        Item::Request(_) => 18,
+        Item::Audited(_) => 19,
+        Item::Event(_) => 20,
+        Item::Trailer(_) => 21,
     }
 }

@@ -3,7 +3,7 @@ use std::io::{self, Write};
 use navarch_proto::fleet::{self, Header, SnapshotItem, Trailer, snapshot_item::Item};
 use prost::Message as _;
 
-use super::{breaker, health, instance, money, node, node_command, pool, token};
+use super::{breaker, health, instance, lifecycle, money, node, node_command, pool, token};
 use crate::state::FleetState;
 
 /// The newest snapshot format that this build reads and writes. Groups above level 0 use it.
@@ -66,7 +66,7 @@ impl FleetState {
         for record in self.tokens.values() {
             items.write(Item::Token(token::to_record(record)))?;
         }
-        self.write_spending_and_alerts(&mut items)?;
+        self.write_spending_alerts_and_operations(&mut items)?;
         for (id, stored) in self.requests.iter() {
             items.write(Item::Request(stored.to_record(id)))?;
         }
@@ -80,12 +80,15 @@ impl FleetState {
         items.write(Item::Trailer(trailer))
     }
 
-    fn write_spending_and_alerts(&self, items: &mut ItemWriter<'_>) -> io::Result<()> {
+    fn write_spending_alerts_and_operations(&self, items: &mut ItemWriter<'_>) -> io::Result<()> {
         for (key, nano_dollars) in &self.spending {
             items.write(Item::Spending(money::to_spending(key, *nano_dollars)))?;
         }
         for alert in self.alerts.values() {
             items.write(Item::Alert(money::to_alert(alert)))?;
+        }
+        for operation in self.finished_operations.values() {
+            items.write(Item::Operation(lifecycle::to_operation(operation)))?;
         }
         Ok(())
     }
@@ -120,6 +123,7 @@ impl FleetState {
             session_boot_id: self.session.boot_id.to_string(),
             observed_event_index: self.observed_event_index,
             last_backup: self.last_backup.as_deref().cloned(),
+            last_operation: self.last_operation,
             restored_ms: self.restored_ms,
             superseded_ms: self.superseded_ms,
             machine_tag: self.machine_tag.to_string(),

@@ -124,7 +124,7 @@ impl Health {
             next.reason = stored(report.reason, MAX_REASON_BYTES);
             // A repeated identical finding must not change the record.
             if unhealthy || (&next.rule, &next.reason) != (&self.rule, &self.reason) {
-                next.event = report.event.map(|event| Arc::new(kept(event, now)));
+                next.event = report.event.map(|event| Arc::new(kept_event(event, now)));
             }
         }
         if unhealthy {
@@ -146,7 +146,7 @@ impl Health {
             let finding = HealthFinding {
                 rule: stored(rule, MAX_REASON_BYTES),
                 reason: stored(reason, MAX_REASON_BYTES),
-                event: event.map(|event| Arc::new(kept(event, now))),
+                event: event.map(|event| Arc::new(kept_event(event, now))),
                 at: now,
             };
             self.also = self.also.iter().cloned().chain([finding]).collect();
@@ -231,7 +231,7 @@ impl Health {
 }
 
 /// Returns a truncated and timestamped copy of an event for storage.
-fn kept(event: &DecidingEvent, now: LogTime) -> DecidingEvent {
+pub(crate) fn kept_event(event: &DecidingEvent, now: LogTime) -> DecidingEvent {
     DecidingEvent {
         event_type: event.event_type,
         code: event.code,

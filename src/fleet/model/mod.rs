@@ -60,8 +60,8 @@ pub use breaker::{
 pub use cooldown::Cooldown;
 pub use gpu_record::{GpuIncident, GpuRecord};
 pub(crate) use health::Report;
-pub(crate) use health::verdict_word;
 pub use health::{Health, HealthFinding};
+pub(crate) use health::{kept_event, verdict_word};
 pub(crate) use instance::InstanceLocation;
 pub use instance::{Instance, OrderedLocation};
 pub use instance_state::InstanceState;

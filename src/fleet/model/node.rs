@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     ids::{InstanceId, NodeId, NodeNumber, PoolName, Revision},
+    lifecycle::Lifecycle,
     limits::MAX_REASON_BYTES,
     text::stored,
     time::LogTime,
@@ -87,6 +88,9 @@ pub struct Node {
     pub health: Health,
     /// Whether the node is sending heartbeats.
     pub liveness: Liveness,
+    /// The node's conditions, holds and operation. From feature level 2 on, `administrative` and
+    /// `health` are derived from them.
+    pub(crate) lifecycle: Option<Arc<Lifecycle>>,
 }
 
 impl Node {

@@ -33,6 +33,7 @@ fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
         scheduler: None,
         health: Health { latched, reason: Arc::from("XID 79"), ..Health::default() },
         liveness: if lost { Liveness::Lost(loss) } else { Liveness::Beating },
+        lifecycle: None,
     }
 }
 

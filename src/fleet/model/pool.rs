@@ -15,7 +15,8 @@ pub struct Pool {
     pub name: PoolName,
     /// The desired number of instances.
     pub target: u32,
-    /// Incremented when the pool's configuration, target or hold changes.
+    /// The version of this record, for detecting concurrent changes. It is incremented when the
+    /// pool's configuration, its target size, or the reason that its actions are blocked changes.
     pub revision: Revision,
     /// The reason for the current target.
     pub reason: Arc<str>,
@@ -35,6 +36,9 @@ pub struct Pool {
     pub cooldown: Cooldown,
     /// The time until which the autoscaler must not change the target.
     pub hold_until: Option<LogTime>,
+    /// The time at which an operator scaled the pool down, until the surplus is gone. Not recorded
+    /// below level 2.
+    pub scaled_down_at: Option<LogTime>,
     /// The total number of launch requests, used as the round-robin counter.
     pub choices: u64,
     /// The times of the last hour's replacements of failed machines, oldest first.

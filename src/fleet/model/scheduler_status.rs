@@ -11,6 +11,8 @@ pub struct SchedulerStatus {
     pub cordoned_by_us: bool,
     /// The reason for a scheduler cordon set outside Navarch, or empty if there is none.
     pub cordoned_by_others: Arc<str>,
+    /// Whether the scheduler set that cordon by itself. Always false below feature level 2.
+    pub is_automatic: bool,
     /// The work that the node's drain is waiting for, or empty if none is known.
     pub waits_for: Arc<str>,
 }
@@ -21,6 +23,7 @@ impl SchedulerStatus {
         Self {
             cordoned_by_us: record.cordoned_by_us,
             cordoned_by_others: stored(&record.cordoned_by_others, MAX_REASON_BYTES),
+            is_automatic: record.is_automatic,
             waits_for: stored(&record.waits_for, MAX_REASON_BYTES),
         }
         .non_default()
@@ -29,6 +32,13 @@ impl SchedulerStatus {
     /// Returns a copy with `waits_for` cleared, or `None` if no other field is set.
     pub(crate) fn waiting_for_nothing(&self) -> Option<Arc<Self>> {
         Self { waits_for: Arc::default(), ..self.clone() }.non_default()
+    }
+
+    /// Returns the status after the node's scheduling state has changed. An active node forgets
+    /// Navarch's cordon, so that its removal is not mistaken for an operator's uncordon later.
+    pub(crate) fn after_change(&self, is_active: bool) -> Option<Arc<Self>> {
+        let cordoned_by_us = self.cordoned_by_us && !is_active;
+        Self { cordoned_by_us, ..self.clone() }.waiting_for_nothing()
     }
 
     fn non_default(self) -> Option<Arc<Self>> {

@@ -12,7 +12,7 @@ use crate::{
     wording::wording,
 };
 
-use super::shared;
+use super::{commands, lifecycle::results::CommandEnd};
 
 /// Records a command's result. The first result wins. A late or repeated acknowledgment changes
 /// nothing, but is accepted so that the agent stops retrying.
@@ -43,7 +43,9 @@ pub(super) fn apply(
         })?;
     let after = command.state.next(step);
     if after != command.state {
-        shared::finish_command(state, context, &id, after, &proposal.output, &proposal.error);
+        let (error, could_not_run) = (&proposal.error, proposal.could_not_run);
+        let end = CommandEnd { command: &command, state: after, could_not_run, error };
+        commands::finish(state, context, &end, &proposal.output);
     }
     Ok(Accepted { command_id: id.to_string(), ..Accepted::default() })
 }

@@ -94,6 +94,12 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordSchedulerNodes(_)
         | Kind::HoldScaleDown(_)
         | Kind::RecordBoot(_)
+        // The gate decides about the steps of operations.
+        | Kind::CreateOperation(_)
+        | Kind::AdvanceOperation(_)
+        | Kind::RefreshNodes(_)
+        | Kind::CancelOperation(_)
+        | Kind::RetryOperation(_)
         | Kind::RecordBackup(_) => RequiredMode::Any,
     }
 }

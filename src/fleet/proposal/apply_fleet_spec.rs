@@ -107,6 +107,7 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         decision: None,
         cooldown: Cooldown::default(),
         hold_until: None,
+        scaled_down_at: None,
         choices: 0,
         replaced_at: Vec::new(),
         launch_failures: Vec::new(),

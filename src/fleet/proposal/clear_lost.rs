@@ -36,8 +36,8 @@ pub(super) fn apply(
         .change("liveness", "lost", "beating");
     context.emit(shared::with_status_change(event, state, &node));
     // The node's pending replacement is canceled. If the node stays unhealthy, a new replacement is
-    // requested.
-    let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
+    // requested. From feature level 2 on, the node's operation decides.
+    let instance = state.instance_of(&node).filter(|_| node.operation().is_none());
     if let Some(instance) = instance.filter(|one| one.is_being_replaced()).cloned() {
         keep_instance::cancel_replacement(
             state,

@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_proto::fleet::{Accepted, ClearRuleVerdicts};
 
-use super::{shared, spares};
+use super::{commands, lifecycle, shared, spares};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::PoolName,
@@ -40,7 +40,12 @@ pub(super) fn apply(
         return Err(none_decided(proposal, state));
     }
     for node in &decided {
-        clear(state, context, node, proposal);
+        match state.has_operations() {
+            true => {
+                lifecycle::holds::clear_rule(state, context, node, &proposal.rule, &proposal.reason)
+            }
+            false => clear(state, context, node, proposal),
+        }
     }
     Ok(Accepted { count: decided.len() as u64, ..Accepted::default() })
 }
@@ -69,7 +74,7 @@ fn clear(
         }
     });
     if !health.latched {
-        shared::cancel_repairs(state, context, node.id.as_str());
+        commands::cancel_repairs(state, context, node.id.as_str());
     }
     let kind = match node.administrative {
         // This event notifies the workload system that the node accepts work again.

@@ -1,6 +1,6 @@
 use navarch_proto::fleet::Accepted;
 
-use super::shared;
+use super::{commands, lifecycle::results::CommandEnd};
 use crate::{
     event::Context, ids::CommandId, limits::MAX_EXPIRED, model::CommandStep, state::FleetState,
 };
@@ -15,12 +15,17 @@ pub(super) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accept
         .map(|(_, id)| id.clone())
         .collect();
     for id in &due {
-        let Some(command) = state.commands.get(id.as_str()) else {
+        let Some(command) = state.commands.get(id.as_str()).cloned() else {
             continue;
         };
         let after = command.state.next(CommandStep::Expire);
         let error = "its deadline passed without an acknowledgement";
-        shared::finish_command(state, context, id, after, "", error);
+        commands::finish(
+            state,
+            context,
+            &CommandEnd { command: &command, state: after, could_not_run: false, error },
+            "",
+        );
     }
     Accepted { count: due.len() as u64, ..Accepted::default() }
 }

@@ -29,11 +29,7 @@ pub(super) fn apply(
     shared::check_revision(&what, proposal.instance_revision, instance.revision)?;
     let wanted = format!("fail ({})", word(kind));
     let after = shared::next_instance_state(state, &instance, InstanceStep::Fail(kind), &wanted)?;
-    // These failures are inferred and may be wrong during an outage, so an open breaker blocks
-    // them.
-    if matches!(kind, FailureKind::NodeLost | FailureKind::NodeUnhealthy | FailureKind::Vanished) {
-        breaker_changes::check_instance(state, &instance, context.now)?;
-    }
+    check_safeguards(state, context, &instance, kind)?;
     check_node(state, &instance, kind)?;
     fail(state, context, &instance, kind, after, &proposal.reason);
     if state.level() == 0 {
@@ -49,7 +45,9 @@ pub(super) fn apply(
         }
         FailureKind::Vanished | FailureKind::Ended => {
             state.record_final_cost(&instance, proposal.ended_ms);
-            if launch_failures::is_new(state, &instance, context.now) {
+            let node = state.node_of_instance(instance.id.as_str());
+            let is_expected = node.is_some_and(|node| state.is_outage_expected(node, context.now));
+            if launch_failures::is_new(state, &instance, context.now) && !is_expected {
                 launch_failures::record_failure(state, context, &instance, &proposal.reason);
             }
             shared::terminate_node(state, context, &instance, "the provider has no such machine");
@@ -85,6 +83,27 @@ pub(super) fn apply(
         }
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))
+}
+
+fn check_safeguards(
+    state: &FleetState,
+    context: &Context<'_>,
+    instance: &Instance,
+    kind: FailureKind,
+) -> Result<(), Refusal> {
+    match kind {
+        // These failures are inferred and may be wrong during an outage, so an open breaker blocks
+        // them.
+        FailureKind::NodeLost | FailureKind::NodeUnhealthy | FailureKind::Vanished => {
+            breaker_changes::check_instance(state, instance, context.now)
+        }
+        // The machine still exists, so failing it means terminating it.
+        FailureKind::Stale => {
+            let permit = state.gate(context.now).check_instance(instance, false);
+            permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn failure_kind(value: i32, level: u32) -> Result<FailureKind, Refusal> {

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, HandOutCommands};
 
-use super::shared;
+use super::{commands, lifecycle::results::CommandEnd, shared};
 use crate::{
     event::Context,
     model::{CommandStep, NodeCommand},
@@ -23,7 +23,12 @@ pub(super) fn apply(
     for command in &open {
         let after = command.state.next(CommandStep::HandOut);
         let output = wording!(state.level(), delivered_without_acknowledgement());
-        shared::finish_command(state, context, &command.id, after, output, "");
+        commands::finish(
+            state,
+            context,
+            &CommandEnd { command, state: after, could_not_run: false, error: "" },
+            output,
+        );
     }
     Ok(Accepted {
         count: open.len() as u64,

@@ -28,7 +28,7 @@ pub(super) fn record_node(
     node: &Node,
     reason: &str,
 ) {
-    let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
+    let instance = state.instance_of(node).filter(|_| !state.is_outage_expected(node, context.now));
     if let Some(instance) = instance.filter(|one| is_new(state, one, context.now)).map(Arc::clone) {
         record_failure(state, context, &instance, reason);
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use navarch_proto::api::RegisterNodeRequest;
 
 use super::{
-    missing_gpus, quarantined_gpus, record_purchase, register_node::named_instance, shared, spares,
+    lifecycle, missing_gpus, quarantined_gpus, record_purchase, register_node::named_instance,
+    shared, spares,
 };
 use crate::{
     event::{Context, Event, EventKind, Subject},
@@ -112,7 +113,7 @@ pub(super) fn join(
     }
 }
 
-/// Joins the standalone node of an orphaned or late machine to its terminating instance. The node
+/// Joins the standalone node of a late machine to its terminating instance. The node
 /// is then terminated with the machine, and its missed heartbeats open no breaker. Does nothing
 /// below level 2.
 pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
@@ -124,7 +125,12 @@ pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context
     }
 }
 
-fn link(state: &mut FleetState, context: &mut Context<'_>, node: &Node, instance: &Instance) {
+pub(super) fn link(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    instance: &Instance,
+) {
     let node_id = &node.id;
     let (id, pool) = (instance.id.clone(), instance.pool.clone());
     let event = Event::new(EventKind::NodeJoined, Subject::Node(node_id.as_str()))
@@ -181,6 +187,10 @@ fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &
     let Some(node) = state.nodes.get(node_id.as_str()).cloned() else { return };
     let pool = node.pool.as_ref().and_then(|pool| state.pool_spec(pool.as_str()));
     let name = pool.map(|pool| pool.preflight.clone()).unwrap_or_default();
+    if state.has_operations() && !name.is_empty() && node.operator_hold().is_none() {
+        state.nodes.update(node_id.as_str(), |record| record.awaits_preflight = true);
+        return lifecycle::settle(state, context, node_id.as_str());
+    }
     if state.level() == 0 || name.is_empty() || node.administrative != SchedulingState::Active {
         return;
     }

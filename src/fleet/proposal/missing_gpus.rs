@@ -3,7 +3,7 @@
 
 use navarch_proto::api::{DecidingEvent, HealthStatus};
 
-use super::{launch_failures, shared};
+use super::{launch_failures, lifecycle::reports, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::NodeId,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The rule name recorded in these verdicts.
-const RULE: &str = "gpu-count";
+pub(super) const RULE: &str = "gpu-count";
 
 /// Marks a node unhealthy if it has fewer GPUs than its instance specifies. A node that registers
 /// with none is left to its health reports, which distinguish a failed driver from an agent that
@@ -22,7 +22,11 @@ pub(super) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &Node
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
     let expected = instance.map_or(0, |instance| instance.gpu_count);
     let found = node.gpu_count;
-    if state.level() == 0 || found == 0 || found >= expected || node.health.is_found_by(RULE) {
+    if state.has_operations() && found >= expected {
+        return reports::record_at_registration(state, context, &node, RULE, None);
+    }
+    let is_known = !state.has_operations() && node.health.is_found_by(RULE);
+    if state.level() == 0 || found == 0 || found >= expected || is_known {
         return;
     }
     let reason = format!("{found} of {expected} expected GPUs found");
@@ -38,6 +42,9 @@ pub(super) fn latch(
     reason: &str,
     event: Option<&DecidingEvent>,
 ) {
+    if state.has_operations() {
+        return reports::record_at_registration(state, context, node, rule, Some((reason, event)));
+    }
     let report = Report {
         checks: HealthStatus::Unknown,
         events: HealthStatus::Unhealthy,

@@ -5,12 +5,13 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `lifecycle` | conditions, holds and operations |
 //! | `matching` | joins nodes to instances |
 //! | `missing_gpus` | compares a node's GPU count with its instance's |
 //! | `quarantined_gpus` | GPU quarantine |
 //! | `gpu_records` | GPU incident history |
 //! | `rule_notices` | hourly notices about shadowed and failed health rules |
-//! | `shared`, `breaker_changes` | common checks and state changes |
+//! | `shared`, `commands`, `breaker_changes` | common checks and state changes |
 //! | `retirement` | keeps removed pools and providers while they have instances |
 //! | `launch_failures`, `relaunches` | launch backoff and the hourly relaunch limit |
 //! | `adopt_mode` | the proposals that adopt mode rejects |
@@ -25,6 +26,7 @@ mod begin_adoption;
 mod breaker_changes;
 mod clear_lost;
 mod clear_rule_verdicts;
+mod commands;
 mod cordon_node;
 mod declare_lost;
 mod drain_node;
@@ -43,6 +45,7 @@ mod hold_scale_down;
 mod join_token;
 mod keep_instance;
 mod launch_failures;
+mod lifecycle;
 mod mark_delivered;
 mod matching;
 mod missing_gpus;
@@ -90,14 +93,38 @@ use navarch_proto::fleet::{Accepted, proposal::Kind};
 use crate::{event::Context, outcome::Refusal, state::FleetState};
 
 /// Applies a proposal of any kind.
-#[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
 pub(crate) fn apply(
     kind: Kind,
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     adopt_mode::check(&kind, state)?;
+    if !state.has_operations() {
+        return dispatch(kind, state, context);
+    }
+    lifecycle::check_origin(&kind, context)?;
+    let accepted = match kind {
+        Kind::CordonNode(proposal) => lifecycle::holds::cordon(proposal, state, context),
+        Kind::DrainNode(proposal) => lifecycle::holds::drain(proposal, state, context),
+        Kind::UncordonNode(proposal) => lifecycle::holds::uncordon(proposal, state, context),
+        kind => dispatch(kind, state, context),
+    }?;
+    lifecycle::settle_affected(state, context);
+    Ok(accepted)
+}
+
+#[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
+fn dispatch(
+    kind: Kind,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
     match kind {
+        Kind::CreateOperation(proposal) => lifecycle::requests::create(proposal, state, context),
+        Kind::AdvanceOperation(proposal) => lifecycle::steps::advance(&proposal, state, context),
+        Kind::RefreshNodes(proposal) => lifecycle::requests::refresh(&proposal, state, context),
+        Kind::CancelOperation(proposal) => lifecycle::requests::cancel(&proposal, state, context),
+        Kind::RetryOperation(proposal) => lifecycle::requests::retry(proposal, state, context),
         Kind::OpenSession(proposal) => open_session::apply(proposal, state, context),
         Kind::ApplyFleetSpec(proposal) => apply_fleet_spec::apply(proposal, state, context),
         Kind::BeginAdoption(proposal) => begin_adoption::apply(proposal, state, context),

@@ -32,6 +32,17 @@ pub(super) fn remember(
     // A GPU driver failure is no evidence of a hardware fault.
     let node = node.filter(|node| state.level() < 2 || !node.health.is_only_gpu_driver());
     let uuids = node.map(|node| uuids(node)).unwrap_or_default();
+    quarantine(state, context, instance, uuids, reason);
+}
+
+/// Like [`remember`], for the given GPUs of the instance's node.
+pub(super) fn quarantine(
+    state: &mut FleetState,
+    context: &Context<'_>,
+    instance: &Instance,
+    uuids: Vec<String>,
+    reason: &str,
+) {
     let gpu = QuarantinedGpu {
         instance_id: Arc::from(instance.id.as_str()),
         reason: stored(reason, MAX_REASON_BYTES),
@@ -91,6 +102,9 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
             Some(&event),
         );
     }
+    if state.has_operations() && state.is_observed(&instance) {
+        return;
+    }
     let kind = FailureKind::BadGpu;
     let Ok(after) = instance.next(InstanceStep::Fail(kind)) else { return };
     let reason = wording!(state.level(), gpu_is_quarantined(uuid));
@@ -128,7 +142,7 @@ pub(super) fn drop_expired(state: &mut FleetState, context: &Context<'_>, limit:
     due.len()
 }
 
-fn uuids(node: &Node) -> Vec<String> {
+pub(super) fn uuids(node: &Node) -> Vec<String> {
     let gpus = node.inventory().gpus;
     gpus.into_iter().map(|gpu| gpu.uuid).filter(|uuid| !uuid.is_empty()).collect()
 }

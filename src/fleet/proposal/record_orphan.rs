@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use navarch_proto::fleet::{Accepted, RecordOrphan};
 
 use super::{matching, shared};
@@ -5,7 +7,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, PoolName, ProviderRef},
     limits::MAX_REASON_BYTES,
-    model::{Instance, InstanceState},
+    model::{Instance, InstanceState, Node},
     outcome::Refusal,
     state::FleetState,
     text::stored,
@@ -48,6 +50,7 @@ pub(super) fn apply(
     if state.instances.get(id.as_str()).is_some() {
         return Err(Refusal::already_exists(wording!(state.level(), duplicate_orphan_id(&id))));
     }
+    let node = ask_gate(proposal, state, context)?;
     let event = Event::new(EventKind::OrphanFound, Subject::Instance(id.as_str()))
         .reason(&proposal.reason)
         .change("state", "", InstanceState::Terminating)
@@ -61,6 +64,42 @@ pub(super) fn apply(
         status_message: stored(&proposal.reason, MAX_REASON_BYTES),
         ..begun
     });
-    matching::join_for_termination(state, context, id.as_str());
+    if let Some((node, instance)) = node.zip(state.instances.get(id.as_str()).cloned()) {
+        matching::link(state, context, &node, &instance);
+    }
     Ok(shared::accepted_instance(state, id.as_str()))
+}
+
+/// Checks that the machine may be terminated, and returns its standalone node, which is terminated
+/// with it. Below level 2, only the proposing leader checks, and the node stays.
+fn ask_gate(
+    proposal: &RecordOrphan,
+    state: &FleetState,
+    context: &Context<'_>,
+) -> Result<Option<Arc<Node>>, Refusal> {
+    if !state.has_operations() {
+        return Ok(None);
+    }
+    let id = if proposal.node_id.is_empty() { &proposal.provider_ref } else { &proposal.node_id };
+    let node = state.nodes.get(id).filter(|node| node.instance_id.is_none() && !node.is_gone());
+    if node.is_none() && !proposal.node_id.is_empty() {
+        return Err(Refusal::stale(format!("node {id} has changed; read it again")));
+    }
+    let mut gate = state.gate(context.now);
+    let permit = gate.check_orphan(&proposal.provider, &proposal.pool, node.map(|node| &**node));
+    permit.map(|_| node.cloned()).map_err(|denial| Refusal::stale(denial.reason))
+}
+
+/// Checks again that a late machine may be terminated, if an operation is draining its node.
+pub(super) fn check_late(
+    state: &FleetState,
+    context: &Context<'_>,
+    instance: &Instance,
+    machine: &ProviderRef,
+) -> Result<(), Refusal> {
+    let node = state.nodes.get(machine.as_str()).filter(|node| node.is_orphan_being_removed());
+    let Some(node) = node else { return Ok(()) };
+    let (provider, pool) = (instance.provider.as_str(), instance.pool.as_str());
+    let permit = state.gate(context.now).check_orphan(provider, pool, Some(node));
+    permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use navarch_proto::fleet::{Accepted, RecordPurchase};
 
-use super::{matching, shared};
+use super::{matching, record_orphan, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{ProviderRef, check_text},
@@ -33,6 +33,9 @@ pub(super) fn apply(
     check_machine(state, &instance, &provider_ref)?;
     if after == instance.state {
         return Ok(shared::accepted_instance(state, instance.id.as_str()));
+    }
+    if after == InstanceState::Terminating {
+        record_orphan::check_late(state, context, &instance, &provider_ref)?;
     }
     clear_backoff(state, &instance, |backoff| !backoff.bad_gpu);
     record_launch(state, context, &instance, proposal, provider_ref, after);

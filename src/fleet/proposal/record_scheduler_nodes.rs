@@ -35,6 +35,9 @@ pub(super) fn apply(
             };
             context.emit(Event::new(kind, Subject::Node(node.id.as_str())).reason(&after));
         }
+        if state.has_operations() {
+            super::lifecycle::holds::follow_scheduler(state, context, node.id.as_str());
+        }
     }
     Ok(Accepted::default())
 }

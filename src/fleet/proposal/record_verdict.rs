@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{Accepted, RecordVerdict, ReportedEvent},
 };
 
-use super::{gpu_records, launch_failures, rule_notices, shared};
+use super::{gpu_records, launch_failures, lifecycle, rule_notices, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REPORTED_EVENTS,
@@ -47,6 +47,23 @@ pub(super) fn apply(
         gpu_records::record_faults(state, context, &node, &reported);
         state.histories.remember(&node.id, context.index, reported.into_iter());
     }
+    match state.has_operations() {
+        true => lifecycle::reports::record(proposal, state, context, &node),
+        false => latch(report, &proposal.request_id, state, context, &node),
+    }
+    rule_notices::make(state, context, &node, &proposal.remarks);
+    Ok(shared::accepted_node(state, node.id.as_str()))
+}
+
+/// Updates the node's health below feature level 2, where an unhealthy verdict stays until it is
+/// cleared.
+fn latch(
+    report: Report<'_>,
+    request_id: &str,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+) {
     let health = node.health.after(report, context.now);
     if health != node.health {
         let event = Event::new(EventKind::NodeHealthChanged, Subject::Node(node.id.as_str()))
@@ -56,14 +73,14 @@ pub(super) fn apply(
             .change("also", node.health.also_line(), health.also_line());
         let latched = (health.latched && !node.health.latched).then(|| health.reason.clone());
         let rule = (node.health.rule.clone(), health.rule.clone());
-        let report_id = Arc::from(proposal.request_id.as_str());
+        let report_id = Arc::from(request_id);
         let earlier = node.earlier_reports.and(&node.last_report_id, context.now);
         state.nodes.update(node.id.as_str(), |record| {
             record.health = health;
             record.last_report_id = report_id;
             record.earlier_reports = earlier;
         });
-        let event = shared::with_status_change(event, state, &node);
+        let event = shared::with_status_change(event, state, node);
         let uuid = report.event.map_or("", |event| &event.gpu_uuid);
         let is_named = latched.is_some() && state.level() > 0;
         let event = if is_named { event.change("gpu", "", uuid) } else { event };
@@ -73,12 +90,10 @@ pub(super) fn apply(
         }
         let by_operator = report.event.is_some_and(|event| !event.requested_by.is_empty());
         if let Some(reason) = latched.filter(|_| !by_operator) {
-            gpu_records::record_verdict_incident(state, context, &node, report.event, &reason);
-            launch_failures::record_node(state, context, &node, &reason);
+            gpu_records::record_verdict_incident(state, context, node, report.event, &reason);
+            launch_failures::record_node(state, context, node, &reason);
         }
     }
-    rule_notices::make(state, context, &node, &proposal.remarks);
-    Ok(shared::accepted_node(state, node.id.as_str()))
 }
 
 /// Returns whether a report with this request id already changed the node's health.

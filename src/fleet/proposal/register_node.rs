@@ -92,6 +92,7 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
         scheduler: None,
         health: Health::default(),
         liveness: Liveness::Beating,
+        lifecycle: None,
         instance_id: None,
         pool: None,
         ..(*node).clone()
@@ -232,6 +233,7 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         scheduler: None,
         health: Health::default(),
         liveness: Liveness::Beating,
+        lifecycle: None,
     }
 }
 

@@ -1,11 +1,12 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{Accepted, RequestInstance};
+use navarch_proto::fleet::{Accepted, RequestInstance, Witness};
 
 use super::{breaker_changes, launch_failures, relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, PoolName, ProviderName, check_text},
+    lifecycle::Step,
     limits::{MAX_REASON_BYTES, MAX_REQUEST_BODY_BYTES},
     model::{BackoffKey, Instance, InstanceLocation, InstanceState, Pool},
     outcome::Refusal,
@@ -31,7 +32,7 @@ pub(super) fn apply(
     let provider = provider(state, &proposal, context)?;
     let replaces = replaced(state, &proposal, &pool.name)?;
     if let Some(replaced) = replaces.as_ref().and_then(|id| state.instances.get(id.as_str())) {
-        breaker_changes::check_instance(state, replaced, context.now)?;
+        check_replacement(state, context, replaced)?;
     }
     check_room(state, &pool.name)?;
     if proposal.within_target && replaces.is_none() {
@@ -70,6 +71,25 @@ pub(super) fn apply(
         ..order
     });
     Ok(shared::accepted_instance(state, id.as_str()))
+}
+
+/// Checks that nothing blocks the replacement of an instance.
+fn check_replacement(
+    state: &FleetState,
+    context: &Context<'_>,
+    replaced: &Instance,
+) -> Result<(), Refusal> {
+    if !state.has_operations() || !context.is_by_controller() {
+        return breaker_changes::check_instance(state, replaced, context.now);
+    }
+    let node =
+        state.node_of_instance(replaced.id.as_str()).filter(|node| state.wants_replacement(node));
+    let node = node.ok_or_else(|| {
+        Refusal::stale(format!("instance {} no longer needs a replacement", replaced.id))
+    })?;
+    // A launch ends no work, so the scheduler's testimony is left to the planner.
+    let permit = state.gate(context.now).check(node, Step::LaunchReplacement, Witness::Idle);
+    permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))
 }
 
 fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), Refusal> {

@@ -24,7 +24,10 @@ pub(super) fn apply(
     let hold_until = LogTime::optional(proposal.hold_until_ms);
     let why = if proposal.reason.is_empty() { "" } else { ": " };
     let reason = wording!(state.level(), scaled_manually(context.actor, why, &proposal.reason));
+    let wanted = proposal.target + state.wanted_spares(&proposal.pool, proposal.target);
+    let shrinks = state.has_operations() && state.pool_counts(&proposal.pool).size() > wanted;
     let after = Pool {
+        scaled_down_at: shrinks.then_some(context.now),
         target: proposal.target,
         reason: stored(&reason, MAX_REASON_BYTES),
         hold_until,

@@ -1,8 +1,9 @@
 use navarch_proto::fleet::{Accepted, SetLevel};
 
-use super::relaunches;
+use super::{lifecycle, relaunches};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    lifecycle::LIFECYCLE_LEVEL,
     outcome::Refusal,
     state::FleetState,
     wording::wording,
@@ -36,6 +37,9 @@ pub(super) fn apply(
     }
     if let Some(adoption) = state.adoption {
         state.restored_ms = adoption.restored_ms;
+    }
+    if level == LIFECYCLE_LEVEL {
+        lifecycle::convert::convert(state, context);
     }
     Ok(Accepted::default())
 }

@@ -28,7 +28,9 @@ pub(super) fn apply(
     let spec = state.pool_spec(pool.name.as_str()).filter(|_| proposal.start_cooldown);
     let cooldown = spec.map_or(pool.cooldown, |spec| Cooldown::begin(spec, context.now));
     let reason = stored(&proposal.reason, MAX_REASON_BYTES);
-    let after = Pool { target: proposal.target, reason, cooldown, ..(*pool).clone() };
+    let scaled_down_at = pool.scaled_down_at.filter(|_| proposal.target == pool.target);
+    let after =
+        Pool { target: proposal.target, reason, cooldown, scaled_down_at, ..(*pool).clone() };
     let changes = after != *pool;
     let after = Pool { decision: decision(proposal, &pool, context.now), ..after };
     if changes || cause(&after) != cause(&pool) {

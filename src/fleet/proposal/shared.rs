@@ -2,10 +2,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_proto::{api::NodeCommandType, fleet::Accepted};
 
-use super::gpu_records;
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    ids::{CommandId, InstanceId, NodeId, PoolName, ProviderName, Revision, check_text},
+    ids::{InstanceId, NodeId, PoolName, ProviderName, Revision, check_text},
     limits::{MAX_PARAMETER_BYTES, MAX_PARAMETERS, MAX_REASON_BYTES},
     model::{
         CommandState, Instance, InstanceLocation, InstanceState, InstanceStep, Node, NodeCommand,
@@ -116,10 +115,11 @@ pub(super) fn set_administrative(
         return;
     }
     state.end_spare(node);
+    let keeps_preflight = state.has_operations() && administrative != SchedulingState::Terminated;
     state.nodes.update(node.id.as_str(), |record| {
         record.administrative = administrative;
         record.administrative_reason = reason.clone();
-        record.awaits_preflight = false;
+        record.awaits_preflight &= keeps_preflight;
         // `waits_for` is cleared, because it lists the work that the node's previous drain was
         // waiting for.
         record.scheduler = record.scheduler.take().and_then(|status| status.waiting_for_nothing());
@@ -245,56 +245,6 @@ pub(super) fn command_event(kind: EventKind, command: &NodeCommand, after: Comma
         .change("command", command.state, after)
 }
 
-/// Records a command's final state and emits an event.
-pub(super) fn finish_command(
-    state: &mut FleetState,
-    context: &mut Context<'_>,
-    id: &CommandId,
-    after: CommandState,
-    output: &str,
-    error: &str,
-) {
-    let Some(before) = state.commands.get(id.as_str()).cloned() else {
-        return;
-    };
-    let limit = crate::limits::MAX_OUTPUT_BYTES;
-    state.commands.update(id.as_str(), |command| {
-        command.state = after;
-        command.finished_at = Some(context.now);
-        command.output = stored(output, limit);
-        command.error = stored(error, limit);
-    });
-    let repaired = gpu_records::record_repair(state, context, &before, after);
-    let kind = match after {
-        CommandState::Expired => EventKind::CommandExpired,
-        CommandState::Queued
-        | CommandState::Delivered
-        | CommandState::Succeeded
-        | CommandState::Failed => EventKind::CommandFinished,
-    };
-    let event = command_event(kind, &before, after);
-    context.emit(match repaired {
-        Some((action, gpu)) => event.change("repair", "", action.name()).change("gpu", "", gpu),
-        None => event,
-    });
-}
-
-/// Expires a node's open repair commands, which would otherwise kill the node's jobs once it is
-/// back in service. Does nothing at feature level 0.
-pub(super) fn cancel_repairs(state: &mut FleetState, context: &mut Context<'_>, node_id: &str) {
-    let open = state.commands.open(node_id).filter(|command| command.repair().is_some());
-    let open: Vec<Arc<NodeCommand>> = open.filter(|_| state.level() > 0).cloned().collect();
-    let reason = wording!(state.level(), repair_cancelled());
-    for command in open {
-        state.commands.update(command.id.as_str(), |record| {
-            record.state = CommandState::Expired;
-            record.finished_at = Some(context.now);
-            record.error = stored(reason, MAX_REASON_BYTES);
-        });
-        context.emit(command_event(EventKind::CommandExpired, &command, CommandState::Expired));
-    }
-}
-
 /// Cancels the replacement that `instance` was launched for, so that the old instance counts toward
 /// the size again.
 pub(super) fn release_replaced(
@@ -354,8 +304,8 @@ pub(super) fn check_provider(state: &FleetState, name: &str) -> Result<(), Refus
     )))
 }
 
-/// Describes one kind of pool hold, which is stored as a reason string. An empty reason means no
-/// hold.
+/// Describes one way to suspend automatic actions on a pool. The pool stores the reason for the
+/// suspension as a string, which is empty if the actions are not suspended.
 pub(super) struct Hold {
     /// The field's name in events.
     pub(super) field: &'static str,

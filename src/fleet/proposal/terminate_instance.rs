@@ -1,10 +1,13 @@
+use std::sync::Arc;
+
 use navarch_proto::fleet::{Accepted, TerminateInstance};
 
 use super::{relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    lifecycle::Permit,
     limits::MAX_REASON_BYTES,
-    model::InstanceStep,
+    model::{Instance, InstanceState, InstanceStep, Pool},
     outcome::Refusal,
     state::FleetState,
     text::stored,
@@ -23,22 +26,46 @@ pub(super) fn apply(
     let after =
         shared::next_instance_state(state, &instance, InstanceStep::Terminate, "be terminated")?;
     if after != instance.state {
-        let event =
-            Event::new(EventKind::InstanceTerminating, Subject::Instance(instance.id.as_str()))
-                .reason(&proposal.reason)
-                .change("state", instance.state, after);
-        context.emit(event);
-        state.instances.update(instance.id.as_str(), |record| {
-            record.enter(after, context.now);
-            record.status_message = stored(&proposal.reason, MAX_REASON_BYTES);
-        });
-        relaunches::shrink(state, &instance);
-        shared::release_replaced(
-            state,
-            context,
-            &instance,
-            wording!(state.level(), replacement_terminating()),
-        );
+        let by_operator = !context.is_by_controller();
+        let permit =
+            state.gate(context.now).check_instance(&instance, by_operator).map_err(|denial| {
+                let message = denial.reason;
+                if by_operator { Refusal::precondition(message) } else { Refusal::stale(message) }
+            })?;
+        terminate(state, context, &instance, &proposal.reason, &permit);
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))
+}
+
+/// Moves an instance that has a machine to the terminating state.
+pub(super) fn terminate(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    instance: &Instance,
+    reason: &str,
+    _: &Permit,
+) {
+    let event = Event::new(EventKind::InstanceTerminating, Subject::Instance(instance.id.as_str()))
+        .reason(reason)
+        .change("state", instance.state, InstanceState::Terminating);
+    context.emit(event);
+    state.instances.update(instance.id.as_str(), |record| {
+        record.enter(InstanceState::Terminating, context.now);
+        record.status_message = stored(reason, MAX_REASON_BYTES);
+    });
+    relaunches::shrink(state, instance);
+    shared::release_replaced(
+        state,
+        context,
+        instance,
+        wording!(state.level(), replacement_terminating()),
+    );
+    let is_done = |pool: &&Arc<Pool>| {
+        pool.scaled_down_at.is_some()
+            && state.pool_counts(pool.name.as_str()).size() <= state.wanted_size(pool)
+    };
+    if let Some(pool) = state.pools.get(instance.pool.as_str()).filter(is_done) {
+        let after = Pool { scaled_down_at: None, ..(**pool).clone() };
+        state.pools.insert(after.name.clone(), Arc::new(after));
+    }
 }

@@ -3,7 +3,7 @@ use navarch_proto::{
     fleet::{Accepted, UncordonNode},
 };
 
-use super::{shared, spares};
+use super::{commands, shared, spares};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REASON_BYTES,
@@ -74,7 +74,7 @@ fn uncordon(
         }
     });
     if clears {
-        shared::cancel_repairs(state, context, node.id.as_str());
+        commands::cancel_repairs(state, context, node.id.as_str());
     }
     let mut event = Event::new(EventKind::NodeUncordoned, Subject::Node(node.id.as_str()))
         .reason(reason)

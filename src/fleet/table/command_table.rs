@@ -136,7 +136,6 @@ impl CommandTable {
     }
 
     /// Returns whether every index matches a full scan.
-    #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self::default();
         for command in self.iter() {

@@ -124,7 +124,6 @@ impl HistoryTable {
     }
 
     /// Returns whether every index matches a full scan.
-    #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self { displaced: self.displaced, ..Self::default() };
         for (node, history) in self.iter() {

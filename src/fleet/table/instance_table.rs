@@ -183,7 +183,6 @@ impl InstanceTable {
     }
 
     /// Returns whether every index matches a full scan.
-    #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self::default();
         for instance in self.iter() {

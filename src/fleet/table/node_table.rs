@@ -17,6 +17,8 @@ pub(crate) struct NodeTable {
     /// How many nodes each zone has.
     zones: OrdMap<Zone, usize>,
     attention: OrdSet<NodeId>,
+    /// See `Node::is_tracked`.
+    tracked: OrdSet<NodeId>,
     gpu_holders: GpuHolders,
     last_seen: OrdMap<NodeNumber, LastSeen>,
     next_number: u32,
@@ -30,6 +32,7 @@ impl Default for NodeTable {
             by_pool: Index::default(),
             zones: OrdMap::new(),
             attention: OrdSet::new(),
+            tracked: OrdSet::new(),
             gpu_holders: GpuHolders::default(),
             last_seen: OrdMap::new(),
             // Numbers start at 1, so that an unset field never matches a node.
@@ -102,6 +105,10 @@ impl NodeTable {
         self.attention.iter().filter_map(|id| self.by_id.get(id))
     }
 
+    pub(crate) fn tracked(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.tracked.iter().filter_map(|id| self.by_id.get(id))
+    }
+
     pub(crate) fn next_number(&self) -> u32 {
         self.next_number
     }
@@ -146,6 +153,9 @@ impl NodeTable {
         if node.wants_attention() {
             self.attention.insert(node.id.clone());
         }
+        if node.is_tracked() {
+            self.tracked.insert(node.id.clone());
+        }
         self.by_id.insert(node.id.clone(), node);
     }
 
@@ -155,7 +165,7 @@ impl NodeTable {
             return;
         };
         let pool_before = stored.pool.clone();
-        let attention_before = stored.wants_attention();
+        let (attention_before, tracked_before) = (stored.wants_attention(), stored.is_tracked());
         let zone_before = stored.zone_key();
         let inventory_before = Arc::clone(&stored.inventory);
         let node = Arc::make_mut(stored);
@@ -174,19 +184,20 @@ impl NodeTable {
             }
         }
         let (zone, wants_attention) = (node.zone_key(), node.wants_attention());
-        let id = node.id.clone();
+        let (id, is_tracked) = (node.id.clone(), node.is_tracked());
         if zone != zone_before {
             self.leave_zone(&zone_before);
             self.enter_zone(zone);
         }
-        match (attention_before, wants_attention) {
-            (false, true) => {
-                self.attention.insert(id);
+        for (index, before, after) in [
+            (&mut self.attention, attention_before, wants_attention),
+            (&mut self.tracked, tracked_before, is_tracked),
+        ] {
+            match (before, after) {
+                (false, true) => drop(index.insert(id.clone())),
+                (true, false) => drop(index.remove(&id)),
+                (false, false) | (true, true) => {}
             }
-            (true, false) => {
-                self.attention.remove(&id);
-            }
-            (false, false) | (true, true) => {}
         }
     }
 
@@ -198,6 +209,7 @@ impl NodeTable {
         self.by_number.remove(&node.number);
         self.last_seen.remove(&node.number);
         self.attention.remove(&node.id);
+        self.tracked.remove(&node.id);
         self.leave_zone(&node.zone_key());
         if let Some(pool) = &node.pool {
             self.by_pool.remove(pool, &node.id);
@@ -227,7 +239,6 @@ impl NodeTable {
     }
 
     /// Returns whether every index matches a full scan.
-    #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self { next_number: self.next_number, ..Self::default() };
         for node in self.iter() {
@@ -238,6 +249,7 @@ impl NodeTable {
             && rebuilt.zones == self.zones
             && rebuilt.gpu_holders == self.gpu_holders
             && rebuilt.attention == self.attention
+            && rebuilt.tracked == self.tracked
             && self.last_seen.keys().all(|number| self.by_number.contains_key(number))
             && self.by_number.keys().all(|number| number.0 < self.next_number)
     }

@@ -1,5 +1,5 @@
-//! Compatibility tests against each release's log and event kinds, which `examples/record_log.rs`
-//! recorded in `tests/released`.
+//! Compatibility tests against each release's log and event kinds, which
+//! `tests/fleet/examples/record_log.rs` recorded in `tests/released`.
 
 #![allow(
     clippy::unwrap_used,
@@ -27,7 +27,7 @@ fn lines(bytes: Vec<u8>) -> Vec<String> {
 }
 
 #[test]
-fn released_logs_replay_to_the_same_state_hashes() {
+fn raft_logs_of_earlier_releases_replay_to_the_state_hashes_those_releases_recorded() {
     for (folder, log) in files("log.zst") {
         let hashes = lines(fs::read(folder.join("hashes.txt")).unwrap());
         let hashes: BTreeMap<u64, &str> = hashes
@@ -59,7 +59,7 @@ fn released_logs_replay_to_the_same_state_hashes() {
 }
 
 #[test]
-fn released_event_kinds_still_exist() {
+fn event_kinds_of_earlier_releases_still_exist() {
     for (folder, events) in files("events.txt") {
         let known = |kind: &String| EventKind::ALL.iter().any(|known| known.as_str() == kind);
         let gone: Vec<_> = lines(events).into_iter().filter(|kind| !known(kind)).collect();

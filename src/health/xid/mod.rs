@@ -121,6 +121,18 @@ pub(super) fn leaves_at(event: &HealthEvent) -> Option<Timestamp> {
     notice_at.map(|seconds| Timestamp { seconds: seconds.into(), nanos: 0 }).or(event.timestamp)
 }
 
+/// Returns whether the event is a cloud notice of a reboot, which the machine survives.
+pub(super) fn is_reboot_notice(event: &HealthEvent) -> bool {
+    event.metrics.contains_key("notice")
+        && event.metrics.get("notice_kind").is_some_and(|kind| kind == "reboot")
+}
+
+/// Returns the end of a cloud notice's maintenance window in Unix milliseconds, or 0 if it has none.
+pub(super) fn window_end_ms(event: &HealthEvent) -> u64 {
+    let until = event.metrics.get("notice").and(event.metrics.get("notice_until"));
+    until.and_then(|text| number(text)).map_or(0, |seconds| u64::from(seconds) * 1_000)
+}
+
 /// Parses a non-negative integer. Some agents format integers as floats.
 fn number(text: &str) -> Option<u32> {
     let value: f64 = text.parse().ok()?;
@@ -196,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn action_of_nvlink_and_recovery_xids_comes_from_the_message() {
+    fn repair_action_for_nvlink_and_gpu_recovery_xids_is_parsed_from_the_xid_message() {
         let none = XidActions::new();
         let changed = |to| format!("XID 154: GPU recovery action changed from 0x0 (None) to {to}");
         for (code, message, expected) in [
@@ -219,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn policy_xid_actions_override_the_catalog() {
+    fn xid_actions_in_health_policy_override_the_built_in_xid_catalog() {
         let actions = XidActions::from([(63, Action::ResetGpu), (154, Action::None)]);
         assert_eq!(action("63", "", &actions), "reset-gpu");
         assert_eq!(action("154", "changed from 0x0 (None) to 0x1 (x)", &actions), "none");

@@ -106,7 +106,8 @@ impl Ec2 {
 }
 
 fn form(action: &str, parameters: &Parameters) -> String {
-    let mut url = Url::parse("http://form").unwrap_or_else(|_| unreachable!("a constant"));
+    let mut url = Url::parse("http://form")
+        .unwrap_or_else(|_| unreachable!("the hard-coded URL should always be valid"));
     let pairs = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     url.query_pairs_mut()
         .extend_pairs([("Action", action), ("Version", VERSION)])

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn run_instances_parameters_include_network_tags_and_market() {
+    fn ec2_run_instances_request_includes_network_settings_tags_and_spot_options() {
         let options = options(&[
             ("subnets.us-east-1a", "subnet-a"),
             ("subnets.us-east-1b", "subnet-b"),

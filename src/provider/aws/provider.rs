@@ -128,7 +128,9 @@ impl AwsProvider {
                 return Ok(machines);
             }
         }
-        Err(ProviderError::Unanswered(format!("the list for {region} has too many pages")))
+        Err(ProviderError::Unanswered(format!(
+            "cannot list all EC2 instances: the list for {region} has too many pages"
+        )))
     }
 
     async fn tagged(
@@ -171,7 +173,7 @@ impl AwsProvider {
         let found = self.tagged(region, (labels::INSTANCE, &order.instance_id)).await;
         let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
         found.into_iter().next().ok_or_else(|| {
-            ProviderError::Ambiguous(format!("{why}, and no machine has the launch tag yet"))
+            ProviderError::Ambiguous(format!("{why}, and no machine has the launch's tag yet"))
         })
     }
 
@@ -236,7 +238,7 @@ impl Provider for AwsProvider {
         let terms = OrderTerms::of(order)?;
         let region = self.region(&terms)?;
         if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.clock) {
-            return self.find_launched(order, region, "the request is too old to resend").await;
+            return self.find_launched(order, region, "the launch is too old to resend").await;
         }
         let mut parameters = self.launch.parameters(&order.instance_id, region, &terms)?;
         self.add_disk(region, &mut parameters).await?;
@@ -244,7 +246,7 @@ impl Provider for AwsProvider {
         let answer: Reservation = match answer {
             Err(error) if has_code(&error, &[MISMATCH, ENDED]) => {
                 // The request changed (for example, a new AMI), or its instance has terminated.
-                return self.find_launched(order, region, "the request already succeeded").await;
+                return self.find_launched(order, region, "the launch already succeeded").await;
             }
             answer => answer?,
         };
@@ -352,7 +354,7 @@ impl Provider for AwsProvider {
             // EC2 reports a successful dry run as this error.
             Err(error) if has_code(&error, &["DryRunOperation"]) => Some(Ok(())),
             Err(error) => Some(Err(error)),
-            Ok(_) => Some(Err(ProviderError::Unanswered("DryRun is unsupported".to_owned()))),
+            Ok(_) => Some(Err(ProviderError::Unanswered("EC2 ignored DryRun".to_owned()))),
         }
     }
 

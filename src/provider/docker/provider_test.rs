@@ -85,7 +85,7 @@ fn order(name: &str, cluster: &str) -> Order {
 }
 
 #[tokio::test]
-async fn docker_container_is_launched_once_listed_and_terminated() {
+async fn docker_provider_launches_without_duplicates_and_lists_and_terminates_the_container() {
     if let Err(why) = make_image() {
         navarch_testing::skip(&why);
         return;

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn capacity_outage_affects_one_type_or_all_until_it_ends() {
+    fn simulated_capacity_outage_blocks_one_or_all_instance_types_until_the_outage_ends() {
         let mut outages = CapacityOutages::default();
         outages.set(Some("a"), true);
         assert_eq!((outages.cover("a"), outages.cover("b")), (true, false));

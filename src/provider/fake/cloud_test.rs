@@ -47,7 +47,7 @@ fn machine_state_follows_boot_and_shutdown_delays() {
 }
 
 #[test]
-fn idempotency_key_returns_same_machine_after_termination() {
+fn reusing_an_idempotency_key_returns_the_original_machine_even_after_termination() {
     let mut cloud = SimulatedCloud::new(options());
     let first = cloud.order("k", &body("p", "l4-1x"), 0).unwrap().machine;
     cloud.terminate(&first.id, 10);

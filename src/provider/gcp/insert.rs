@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn gcp_insert_body_has_market_reservation_disk_and_network() {
+    fn gcp_insert_request_includes_spot_reservation_disk_and_network_settings() {
         let spec = ProviderSpec::default();
         let options = InsertOptions::new(CloudOptions(&spec));
         let order = OrderSpec { instance_type: "a4-highgpu-8g".into(), ..OrderSpec::default() };

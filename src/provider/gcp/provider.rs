@@ -134,7 +134,10 @@ impl GcpProvider {
                 return Ok(found);
             }
         }
-        Err(ProviderError::Unanswered("the list response has too many pages".to_owned()))
+        Err(ProviderError::Unanswered(
+            "cannot list all Compute Engine resources: the list response has too many pages"
+                .to_owned(),
+        ))
     }
 
     async fn machines(&self, filter: &str) -> Result<Vec<Machine>, ProviderError> {
@@ -238,10 +241,16 @@ impl Provider for GcpProvider {
         let operation: Operation = Kind::Change.decode(&reply)?;
         let machine = match self.follow(zone, operation).await {
             Ok(Progress::Done) => {
-                self.find_launched(zone, name, "the insert operation succeeded").await?
+                self.find_launched(zone, name, "the Compute Engine insert operation succeeded")
+                    .await?
             }
             Ok(Progress::UnderWay) => {
-                self.find_launched(zone, name, "the insert operation is still running").await?
+                self.find_launched(
+                    zone,
+                    name,
+                    "the Compute Engine insert operation is still running",
+                )
+                .await?
             }
             // The instance may exist although its operation failed or cannot be read.
             Err(error) => {

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_read_request_is_never_ambiguous() {
+    fn failed_provider_read_is_never_classified_as_having_an_unknown_outcome() {
         for status in [302, 404, 409, 500, 503] {
             let error = Kind::Read.refused(&reply(status, "internal"));
             assert!(matches!(error, ProviderError::Unanswered(_)), "{error:?}");

@@ -50,14 +50,14 @@ impl HttpOptions {
         };
         let url = Url::parse(&self.url).map_err(|error| refuse(&error.to_string()))?;
         if !matches!(url.scheme(), "http" | "https") || url.cannot_be_a_base() {
-            return Err(refuse("it must start with http:// or https://"));
+            return Err(refuse("the URL must start with http:// or https://"));
         }
         if !url.username().is_empty() || url.password().is_some() {
             // This error omits the URL, because it may contain a password.
             return Err(HttpOptionsError::UrlWithCredentials);
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(refuse("it must not have a query or a fragment"));
+            return Err(refuse("the URL must not have a query or a fragment"));
         }
         Ok(url)
     }

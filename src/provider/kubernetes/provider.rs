@@ -207,7 +207,9 @@ impl Provider for KubernetesProvider {
                 return Ok(machines);
             }
         }
-        Err(ProviderError::Unanswered("the list of Pods has too many pages".to_owned()))
+        Err(ProviderError::Unanswered(
+            "cannot list all machines: the list of Pods has too many pages".to_owned(),
+        ))
     }
 
     async fn terminate(

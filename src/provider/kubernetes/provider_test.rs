@@ -156,7 +156,7 @@ fn order(name: &str) -> Order {
 }
 
 #[tokio::test]
-async fn pods_are_launched_once_listed_across_pages_and_terminated() {
+async fn kubernetes_provider_launches_each_pod_once_and_lists_and_terminates_pods() {
     let folder = tempfile::tempdir().unwrap();
     let (path, cluster) = (folder.path().join("config"), Cluster::default());
     cluster.serve(&path, "secret").await;

@@ -124,8 +124,8 @@ impl ManagementController {
                 [only] => self.at(&only.id)?,
                 several => {
                     return Err(ProviderError::Unauthorized(format!(
-                        "the management controller has {} machines; specify one of them in \
-                         bmc_url, like {}",
+                        "the baseboard management controller manages {} machines; specify one of \
+                         them in bmc_url, like {}",
                         several.len(),
                         several.first().map_or(SYSTEMS, |one| one.id.as_str())
                     )));

@@ -81,7 +81,8 @@ impl StaticProvider {
     fn fitting(&self, order: &Order, spec: &OrderSpec) -> Result<Vec<&Host>, ProviderError> {
         let is_plain = |one: u8| one.is_ascii_alphanumeric() || b"-_".contains(&one);
         if order.instance_id.is_empty() || !order.instance_id.bytes().all(is_plain) {
-            let message = format!("{:?} is not usable as a file name", order.instance_id);
+            let message =
+                format!("instance ID {:?} is not usable as a file name", order.instance_id);
             return Err(ProviderError::Invalid(message));
         }
         if !spec.user_data.is_empty() && !spec.user_data.starts_with("#!") {
@@ -101,7 +102,7 @@ impl StaticProvider {
                 format!(" in zone {}", spec.zone)
             };
             let message =
-                format!("no host in service is of type {}{zone_suffix}", spec.instance_type);
+                format!("no host in service has instance type {}{zone_suffix}", spec.instance_type);
             return Err(ProviderError::Capacity(message));
         }
         Ok(fitting)

@@ -23,7 +23,7 @@ use crate::{MachineState, ProviderError, Restart, Termination, labels};
 const OURS: (&str, &str) = (labels::CLUSTER, "c-1");
 
 #[tokio::test]
-async fn concurrent_leaders_keep_one_claim_per_host_and_one_host_per_launch() {
+async fn two_concurrent_leaders_assign_each_static_host_to_one_launch_and_each_launch_one_host() {
     let Some(racks) = Racks::start(2).await else { return };
     let spec = racks.spec("");
     let (first, second) = (provider(&spec), provider(&spec));
@@ -75,7 +75,7 @@ async fn concurrent_launches_get_distinct_hosts_and_run_user_data_once() {
 
 /// The next user of a host must not find the previous user's data.
 #[tokio::test]
-async fn host_stays_claimed_until_wipe_command_succeeds() {
+async fn static_host_is_not_released_for_reuse_until_its_wipe_command_succeeds() {
     let Some(racks) = Racks::start(1).await else { return };
     let leader = provider(&racks.spec("echo disk is busy; test -e wiped"));
     leader.order(&order("i-1"), 1).await.unwrap();
@@ -98,7 +98,8 @@ async fn host_stays_claimed_until_wipe_command_succeeds() {
     leader.order(&order("i-2"), 1).await.unwrap();
 }
 
-/// Otherwise, the machines on an unreachable host would be treated as terminated.
+/// Listing machines must fail while a host is unreachable. A partial list would omit that host's
+/// machine, and the control plane would treat the machine as terminated.
 #[tokio::test]
 async fn listing_fails_while_a_host_is_unreachable() {
     let Some(mut racks) = Racks::start(2).await else { return };
@@ -131,7 +132,7 @@ async fn listing_fails_while_a_host_is_unreachable() {
 }
 
 #[tokio::test]
-async fn later_claim_wins_when_one_launch_claimed_two_hosts() {
+async fn launch_that_reserved_two_static_hosts_keeps_the_host_reserved_last() {
     let Some(mut racks) = Racks::start(2).await else { return };
     let spec = racks.spec("");
     let first = provider(&spec).order(&order("i-1"), 1).await.unwrap();

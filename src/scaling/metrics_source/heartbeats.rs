@@ -102,7 +102,9 @@ impl MetricsSource for Heartbeats {
                 }
             }
             None if self.utilization_ceiling(query).is_some() => PoolMetricValues {
-                utilization: MetricValue::missing("the GPUs report no utilization, as with MIG"),
+                utilization: MetricValue::missing(
+                    "the GPUs do not report utilization (for example, because MIG is enabled)",
+                ),
                 ..PoolMetricValues::default()
             },
             None => PoolMetricValues {

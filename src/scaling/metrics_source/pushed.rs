@@ -16,7 +16,9 @@ fn metric_value<T>(reported: Option<ReportedValue<T>>, now: LogTime) -> MetricVa
         Some(reported) => MetricValue::known(reported.value, reported.at.as_ms()),
         // The reason for the missing data is the same whether or not the expired metrics report has
         // been deleted yet.
-        None => MetricValue::missing("no value was pushed, or the last one has expired"),
+        None => MetricValue::missing(
+            "no value was pushed for this metric, or the last pushed value has expired",
+        ),
     }
 }
 

@@ -58,7 +58,7 @@ pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(
     }
     if !terminating.is_empty() {
         return Err(SchedulerError::Failed(format!(
-            "still terminating: {}",
+            "these Pods are still terminating: {}",
             first_of(&terminating, ", ")
         )));
     }

@@ -35,7 +35,7 @@ async fn evict(eviction: Eviction, answers: &[(u16, Value)]) -> (String, Vec<Str
 
 #[tokio::test]
 async fn eviction_waits_for_terminating_non_gpu_pods_until_the_deadline() {
-    let terminating = "still terminating: Pod web/a";
+    let terminating = "these Pods are still terminating: Pod web/a";
     let done = || (201, json!({}));
     for (eviction, answers, error_text) in [
         (Graceful, vec![pods(0, false), done()], terminating),

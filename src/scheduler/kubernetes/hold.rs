@@ -62,7 +62,7 @@ pub(super) async fn set_taint(
     }
     let message = format!(
         "node {node} was modified concurrently {ATTEMPTS} times while updating its taint \
-         {TAINT}; find out which client writes to it so often"
+         {TAINT}; find out which client updates the node so often"
     );
     Err(SchedulerError::Failed(message))
 }

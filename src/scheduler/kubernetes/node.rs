@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn machine_ids_come_from_provider_id_label_and_node_name() {
+    fn kubernetes_node_is_identified_by_its_provider_id_its_label_and_its_name() {
         let node = describe(json!({
             "metadata": { "name": "a", "labels": { "navarch.dev/instance": "i-1", "kubernetes.io/hostname": "host" } },
             "spec": { "providerID": "aws:///eu-1a/i-0abc" },
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_responding_unless_ready_condition_is_unknown_or_missing() {
+    fn kubernetes_node_counts_as_responding_unless_ready_condition_is_unknown_or_missing() {
         for (ready, expected) in [("True", true), ("False", true), ("Unknown", false)] {
             let conditions = json!([
                 { "type": "NavarchHealthy", "status": "True" },
@@ -199,6 +199,7 @@ mod tests {
             let metadata =
                 json!({ "name": "a", "annotations": { "navarch.dev/reason": "XID 79" } });
             let node = describe(json!({ "metadata": metadata, "spec": spec }));
+            assert!(!node.is_cordoned_automatically);
             (node.cordoned_by_us, node.cordoned_by_others)
         };
         let taint = |key: &str| json!([{ "key": key, "effect": "NoSchedule" }]);

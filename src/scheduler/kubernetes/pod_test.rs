@@ -107,7 +107,7 @@ fn waits(reason: &str, message: &str) -> Value {
 }
 
 #[test]
-fn only_gpu_pods_unschedulable_for_lack_of_nodes_create_demand() {
+fn only_gpu_pods_unschedulable_for_lack_of_nodes_count_as_autoscaling_demand() {
     let full = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu.";
     let volume = "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.";
     let need = |spec: Value, status: Value| {
@@ -132,7 +132,7 @@ fn only_gpu_pods_unschedulable_for_lack_of_nodes_create_demand() {
 
 /// Each new node gets another DaemonSet Pod, so counting them would grow the pool without bound.
 #[test]
-fn daemon_set_and_node_pinned_pods_create_no_demand() {
+fn daemon_set_pods_and_pods_pinned_to_a_node_do_not_count_as_autoscaling_demand() {
     let full = || waits("Unschedulable", "Insufficient nvidia.com/gpu.");
     let spec = json!({ "containers": [container(1)] });
     assert_eq!(MachineRequest::of(&pod("DaemonSet", json!({}), spec.clone(), full())), None);

@@ -243,8 +243,8 @@ fn decode<T: DeserializeOwned>(reply: &Reply) -> Result<T, SchedulerError> {
 
 fn no_token(detail: &[u8]) -> SchedulerError {
     SchedulerError::Refused(format!(
-        "Slurm rejected the token ({}): it is not signed with Slurm's `jwt_key`, it has expired, \
-         or the clocks of the two hosts differ",
+        "Slurm rejected the token ({}): the token is not signed with Slurm's `jwt_key` or has \
+         expired, or the clocks of the two hosts differ",
         quote(detail)
     ))
 }

@@ -32,8 +32,8 @@ impl SlurmCredential {
                 let key = fs::read(path).map(Zeroizing::new).map_err(|error| {
                     let path = path.display();
                     format!(
-                        "cannot read the key {path}: {error}; copy the file that Slurm's \
-                         AuthAltParameters name as jwt_key"
+                        "cannot read the key {path}: {error}; copy the file that `jwt_key` \
+                         points to in Slurm's AuthAltParameters"
                     )
                 })?;
                 Ok(sign(&key, user, now_ms / 1_000))

@@ -64,8 +64,9 @@ fn numbers(ranges: &str, limit: usize) -> Result<Vec<String>, String> {
             text.parse::<u64>().map_err(|_| format!("{range:?} is not a number or a range"))
         };
         let (from, to) = (number(first)?, number(last)?);
-        let more =
-            to.checked_sub(from).ok_or_else(|| format!("{range:?} ends before it begins"))?;
+        let more = to
+            .checked_sub(from)
+            .ok_or_else(|| format!("the range {range:?} ends before it begins"))?;
         let more = usize::try_from(more).unwrap_or(usize::MAX);
         if more.saturating_add(numbers.len()) >= limit {
             return Err(too_many());

@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn only_jobs_pending_for_lack_of_machines_create_demand() {
+    fn only_slurm_jobs_pending_for_lack_of_nodes_count_as_autoscaling_demand() {
         let why = |fields: Value| waits(fields).not_for_machines;
         for reason in ["Resources", "Priority", "ReqNodeNotAvail", "PartitionConfig"] {
             assert_eq!(why(json!({ "state_reason": reason })), None, "{reason}");
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn job_uses_its_squeue_id_and_has_no_end_time_without_a_limit() {
+    fn slurm_job_is_identified_by_its_squeue_id_and_has_no_end_time_without_a_time_limit() {
         let number = |number: u64| json!({ "set": true, "infinite": false, "number": number });
         let unlimited = json!({ "set": false, "infinite": true, "number": 0 });
         let task = job(json!({

@@ -8,6 +8,50 @@ use crate::{OWN_REASON, SchedulerNode};
 /// reason, and the node would appear cordoned by Navarch if it later went down.
 pub(super) const RELEASED: &str = "released by navarch";
 
+/// The reasons that Slurm's daemons set by themselves, without the details that some have in
+/// parentheses. Source: `node_mgr.c`, `ping_nodes.c`, `agent.c`, `job_mgr.c`, `proc_req.c` and
+/// `power_save.c` of slurmctld, and the callers of `stepd_drain_node`, in Slurm 26.11.
+const AUTOMATIC_REASONS: [&str; 20] = [
+    "Not responding",
+    "Node unexpectedly rebooted",
+    "ResumeTimeout reached",
+    "NO NETWORK ADDRESS FOUND",
+    "Prolog error",
+    "Epilog error",
+    "Prolog/Epilog failure",
+    "Job env setup error",
+    "Kill task failed",
+    "batch job complete failure",
+    "Duplicate jobid",
+    "SlurmdSpoolDir is full",
+    "switch_g_job_postfini failed",
+    "Bad core count",
+    "Low socket*core*thread count",
+    "Low CPUs",
+    "Low RealMemory",
+    "Low TmpDisk",
+    "CoreSpec differ",
+    "Could not unpack gres data",
+];
+
+/// The reasons that follow a name such as `gres/gpu` after an invalid registration. Source:
+/// `src/interfaces/gres.c` in Slurm 26.11.
+const GRES_REASONS: [&str; 5] = [
+    "count too low",
+    "count reported lower than configured",
+    "count changed and jobs are using them",
+    "type changed and jobs are using them",
+    "type",
+];
+
+fn is_automatic_reason(reason: &str) -> bool {
+    let reason = reason.split_once(" (").map_or(reason, |(reason, _)| reason);
+    match reason.strip_prefix("gres/").and_then(|gres| gres.split_once(' ')) {
+        Some((_, problem)) => GRES_REASONS.contains(&problem),
+        None => AUTOMATIC_REASONS.contains(&reason),
+    }
+}
+
 /// The fields of a Slurm node that Navarch reads. Source: `v0.0.42_node` in Slurm's OpenAPI
 /// specification.
 #[derive(Deserialize)]
@@ -46,6 +90,18 @@ impl Node {
         self.reason.starts_with(OWN_REASON)
     }
 
+    /// Returns whether Slurm alone took the node out of service. Slurm appends its reasons to an
+    /// administrator's (`set_node_reason` in `node_mgr.c`), so every part must be its own.
+    fn is_held_automatically(&self) -> bool {
+        let parts = self.reason.split(" : ").flat_map(|part| part.split(", "));
+        let mut reasons = parts.filter(|part| !["", RELEASED].contains(part)).peekable();
+        self.is_held()
+            && match reasons.peek() {
+                Some(_) => reasons.all(is_automatic_reason),
+                None => self.is(&["NOT_RESPONDING", "INVALID_REG"]),
+            }
+    }
+
     pub(super) fn is_busy(&self) -> bool {
         self.is(&["ALLOCATED", "MIXED", "COMPLETING"])
     }
@@ -75,6 +131,7 @@ impl Node {
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
             cordoned_by_others,
+            is_cordoned_automatically: self.is_held_automatically(),
             labels: self
                 .features
                 .into_iter()
@@ -104,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn cordon_owner_is_derived_from_node_state_and_reason() {
+    fn slurm_node_state_and_reason_determine_who_cordoned_the_node() {
         let of = |state: &[&str], reason: &str| {
             let node = describe(state, reason);
             (node.cordoned_by_us, node.cordoned_by_others)
@@ -122,7 +179,29 @@ mod tests {
     }
 
     #[test]
-    fn node_is_responding_unless_flagged_not_responding() {
+    fn slurm_cordon_is_automatic_only_if_slurm_set_every_part_of_the_reason() {
+        for (reason, is_automatic) in [
+            ("Not responding", true),
+            ("released by navarch : Not responding", true),
+            ("Kill task failed (JobId=17 StepId=0)", true),
+            ("Low CPUs, Low RealMemory (reported:1 < 100.00% of configured:2)", true),
+            ("gres/gpu count reported lower than configured (7 < 8)", true),
+            ("new cables : Not responding", false),
+            ("Prolog error, keep for the vendor", false),
+            ("gres/gpu is being replaced", false),
+            ("navarch: XID 79 : Not responding", false),
+            ("Reboot ASAP", false),
+            (RELEASED, false),
+        ] {
+            let node = describe(&["IDLE", "DRAIN"], reason);
+            assert_eq!(node.is_cordoned_automatically, is_automatic, "{reason}");
+        }
+        assert!(describe(&["DOWN", "NOT_RESPONDING"], RELEASED).is_cordoned_automatically);
+        assert!(!describe(&["IDLE"], "Not responding").is_cordoned_automatically);
+    }
+
+    #[test]
+    fn slurm_node_counts_as_responding_unless_it_has_the_not_responding_flag() {
         assert!(describe(&["ALLOCATED"], "").is_responding);
         assert!(describe(&["MIXED", "DRAIN"], "navarch: no heartbeat").is_responding);
         assert!(!describe(&["ALLOCATED", "NOT_RESPONDING"], "").is_responding);

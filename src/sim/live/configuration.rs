@@ -87,7 +87,7 @@ assertions: [{lost_nodes: 0}]
 ";
 
     #[test]
-    fn live_config_uses_fake_clouds_labels_pools_and_drops_notifier() {
+    fn live_simulation_config_uses_fake_clouds_marks_pools_simulated_and_disables_notifier() {
         let scenario = parse(SCENARIO, "s.yaml").unwrap();
         let urls = BTreeMap::from([("cloud".to_owned(), "http://127.0.0.1:7".to_owned())]);
         let applied = Applied::new(&scenario.config, &urls);

@@ -226,7 +226,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn live_run_rejects_group_with_real_machines_even_with_force() {
+    fn live_simulation_refuses_a_cluster_with_real_machines_even_with_force_flag() {
         let found = ExistingResources {
             pools: vec![pool("training", 2)],
             instances: vec![instance("i-1", true), instance("i-2", false)],
@@ -251,7 +251,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn existing_config_without_real_machines_requires_force() {
+    fn live_simulation_requires_force_flag_on_a_configured_cluster_without_real_machines() {
         let table = [
             ExistingResources { pools: vec![pool("training", 0)], ..ExistingResources::default() },
             ExistingResources {
@@ -285,7 +285,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn live_run_accepts_new_group_without_force() {
+    fn live_simulation_runs_on_an_unconfigured_cluster_without_force_flag() {
         let lines = [
             "instance_manager.orphans: unset -> terminate",
             "instance_manager.stale_check_interval: 1s -> 1m",
@@ -298,7 +298,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn live_scenario_cleanup_accepts_only_leftover_pools_from_the_same_scenario() {
+    fn live_simulation_cleanup_accepts_only_pools_left_by_the_scenario_being_cleaned_up() {
         let scenario = parse(SCENARIO, "s.yaml").unwrap();
         let retiring = |name| PoolInfo { retiring: true, ..pool(name, 1) };
         let table = [

@@ -79,7 +79,10 @@ fn when(section: &Section<'_>, duration_ms: u64) -> Option<When> {
         (true, false) => Some(When::Within(at_ms, until("within")?)),
         (false, true) => Some(When::Throughout(at_ms, until("throughout")?)),
         (true, true) => {
-            section.problem("throughout", "cannot be combined with `within`; keep one of them");
+            section.problem(
+                "throughout",
+                "`throughout` cannot be combined with `within`; keep one of them",
+            );
             None
         }
     }
@@ -90,7 +93,8 @@ fn at_no_time(section: &Section<'_>, duration_ms: u64) -> Option<When> {
         if section.has(key) {
             section.problem(
                 key,
-                "requires a start time in `at`, which is missing; write for example `at: 30s`",
+                "this key requires a start time in `at`, which is missing; write for example \
+                 `at: 30s`",
             );
             return None;
         }
@@ -129,13 +133,15 @@ fn claim(section: &Section<'_>, names: &Names) -> Option<Condition> {
             }
             Some(Condition::Peak { max: peak.whole("max", 0..=u32::MAX)?, pool: pool? })
         }
-        _ => match section.flag(key)? {
-            true => Some(Condition::NoDuplicateLaunches),
-            false => {
-                section.problem(key, "only `true` can be asserted; leave it out otherwise");
-                None
+        _ => {
+            match section.flag(key)? {
+                true => Some(Condition::NoDuplicateLaunches),
+                false => {
+                    section.problem(key, "this condition accepts only `true`; to skip the check, remove the assertion");
+                    None
+                }
             }
-        },
+        }
     }
 }
 

@@ -72,7 +72,10 @@ pub fn parse(text: &str, file_name: &str) -> Result<Scenario, ConfigError> {
     let report = Report::new(file_name, text);
     let folder = Path::new(file_name).parent().unwrap_or(Path::new(""));
     if text.len() > MAX_FILE {
-        let message = format!("{} bytes, and at most {MAX_FILE} are allowed", text.len());
+        let message = format!(
+            "the scenario file has {} bytes, and at most {MAX_FILE} are allowed",
+            text.len()
+        );
         report.problem("", 0..0, message);
         return Err(report.refuse().into());
     }
@@ -122,7 +125,7 @@ fn duration(file: &Section<'_>) -> Option<u64> {
     }
     let duration_ms = file.duration_ms("duration", Zero::Refused)?;
     if duration_ms > LONGEST_MS {
-        file.problem("duration", "longer than the maximum of 31 days");
+        file.problem("duration", "the scenario is longer than the maximum of 31 days");
         return None;
     }
     Some(duration_ms)
@@ -133,7 +136,10 @@ fn start(file: &Section<'_>) -> Option<u64> {
     let parsed = text.parse::<jiff::Timestamp>().ok();
     let start_ms = parsed.and_then(|time| u64::try_from(time.as_millisecond()).ok());
     if start_ms.is_none() {
-        file.problem("start", format!("not a time; write for example `start: {DEFAULT_START}`"));
+        file.problem(
+            "start",
+            format!("the value is not a time; write for example `start: {DEFAULT_START}`"),
+        );
     }
     start_ms
 }

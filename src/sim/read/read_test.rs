@@ -27,7 +27,7 @@ const INVALID_SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "timeline:\n  - {at: 6m, load: {pool: training, to: 5}}\n",
-        "t.yaml:9:10: timeline[0].at: after the end of the scenario, whose duration is 5m",
+        "t.yaml:9:10: timeline[0].at: this time is after the end of the scenario, whose duration is 5m",
     ),
     (
         "timeline:\n  - {at: 1m, load: {pool: trainig, to: 5}}\n",
@@ -71,7 +71,7 @@ const INVALID_SCENARIOS: &[(&str, &str)] = &[
     ),
     ("assertions:\n  - pool: {name: training}\n", "the pool assertion has no condition"),
     ("assertions:\n  - pool: {name: train, size: 1}\n", "there is no pool `train`"),
-    ("assertions:\n  - nothing_bought_twice: false\n", "only `true` can be asserted"),
+    ("assertions:\n  - nothing_bought_twice: false\n", "this condition accepts only `true`"),
     ("assertions:\n  - lost_node: 0\n", "did you mean `lost_nodes`?"),
     (
         "assertions:\n  - event: {kind: node-cordonned, count: 0}\n",

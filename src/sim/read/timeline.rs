@@ -167,7 +167,7 @@ fn fail(mark: &Section<'_>, names: &Names) -> Option<Step> {
     let how = fail.choice("how", &FAILURES)?;
     for (key, of) in [("xid", "xid"), ("mended_by", "xid"), ("check", "check")] {
         if fail.has(key) && of != how {
-            fail.problem(key, format!("has no effect with `how: {how}`; leave it out"));
+            fail.problem(key, format!("this key has no effect with `how: {how}`; remove the key"));
         }
     }
     let failure = match how.as_str() {
@@ -233,7 +233,8 @@ fn read_choice(section: &Section<'_>, names: &Names) -> Option<Choice> {
     let percent = section.number("percent", 0.1..=100.0);
     let count = match (section.has("nodes"), section.has("percent")) {
         (true, true) => {
-            section.problem("percent", "cannot be combined with `nodes`; keep one of them");
+            section
+                .problem("percent", "`percent` cannot be combined with `nodes`; keep one of them");
             return None;
         }
         (true, false) => Count::Nodes(nodes?),

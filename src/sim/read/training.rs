@@ -21,7 +21,7 @@ pub(super) fn read(file: &Section<'_>, fleet: &mut FleetSpec) -> Option<Training
         {
             file.problem(
                 key,
-                "needs `jobs`; write for example `jobs: [{pool: training, machines: 4}]`",
+                "this key needs `jobs`; write for example `jobs: [{pool: training, machines: 4}]`",
             );
         }
         return None;

@@ -55,7 +55,7 @@ fn summary(run: &Run) -> Markup {
     html! {
         p {
             span class=(class) { (word) }
-            ": " (passed) " of " (run.assertions.len()) " assertions held. "
+            ": " (passed) " of " (run.assertions.len()) " assertions passed. "
             (run.mode) " mode, seed " (run.seed) ", " (format_millis(run.duration_ms)) " long; "
             (run.machines_bought) " machines launched for "
             (format!("{:.2}", run.dollars_spent)) " dollars; " (run.events) " events."

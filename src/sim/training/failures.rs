@@ -57,7 +57,7 @@ mod tests {
 
     /// `--compare` is fair only if every strategy gets the same failures.
     #[test]
-    fn simulated_failures_match_configured_rate_and_do_not_depend_on_spare_count() {
+    fn simulated_failures_match_configured_rate_regardless_of_the_number_of_spare_nodes() {
         let text = include_str!("../../../deploy/scenarios/a-month.yaml");
         let plan = crate::parse(text, "a-month").unwrap().training.unwrap();
         let of = |slots| draw(&plan, slots, 1_000 * 86_400_000, &SharedRng::seeded(1));

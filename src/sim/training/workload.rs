@@ -3,7 +3,7 @@ use std::{
     sync::Arc,
 };
 
-use navarch_fleet::{FleetState, InstanceState, Node, RepairAction};
+use navarch_fleet::{FleetState, InstanceState, Node, RepairAction, Step};
 use navarch_host::SharedRng;
 use navarch_proto::fleet::{UncordonNode, proposal::Kind};
 
@@ -116,7 +116,9 @@ impl Workload {
             unnoticed && now_ms < self.failed_ms + 2 * fleet.settings().heartbeat_timeout_ms;
         let settles =
             self.event_index != fleet.last_event_index() || now_ms < self.changed_ms + SETTLE_MS;
-        if !self.plan.skips_idle_time || settles || awaits_notice {
+        // Verification needs health reports, and the agents send none during skipped time.
+        let verifies = fleet.operations().any(|(_, one)| one.step() == Some(Step::Verify));
+        if !self.plan.skips_idle_time || settles || awaits_notice || verifies {
             return 0;
         }
         let deadline_ms = fleet.next_command_deadline().map_or(u64::MAX, |at| at.as_ms());
@@ -234,6 +236,7 @@ impl Workload {
             if action >= RepairAction::Reboot {
                 self.agents.reboot(&id, now_ms);
             }
+            self.agents.report_now(&id, now_ms);
             proposals.extend(
                 fleet.commands_for_agent(&id).map(|command| acknowledgement(command, helped)),
             );

@@ -154,7 +154,7 @@ fn file_system_errors_suggest_a_fix() {
 /// At feature levels that cannot record backups in the log, a new leader relies on the directory to
 /// avoid an extra backup.
 #[test]
-fn newest_backup_ignores_other_clusters_and_future_files() {
+fn search_for_newest_backup_ignores_other_clusters_and_files_dated_in_the_future() {
     let fixture = Fixture::new(9);
     let owner = Owner::new("r1", "ours");
     assert_eq!(fixture.directory.newest_ms(&owner, START_MS), None);

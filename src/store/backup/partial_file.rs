@@ -52,7 +52,8 @@ impl PartialFile {
     /// Atomically replaces `target`. After a crash, `target` has either its old or its new
     /// contents.
     pub fn rename(mut self, target: &Path) -> Result<(), FileError> {
-        fs::rename(&self.path, target).map_err(FileError::of("rename a file to", target))?;
+        fs::rename(&self.path, target)
+            .map_err(FileError::of("rename the temporary backup file to", target))?;
         self.renamed = true;
         sync_name(target)
     }

@@ -28,7 +28,10 @@ pub(super) fn pass(name: impl FnOnce() -> String) {
     let Some(folder) = &*FOLDER else { return };
     let name = name();
     if fs::remove_file(folder.join(format!("{name}.armed"))).is_ok() {
-        tracing::warn!(point = name, "reached an armed crash point; killing this process");
+        tracing::warn!(
+            point = name,
+            "reached a crash point that a test enabled; killing this process"
+        );
         // Sending SIGKILL to the current process cannot fail and does not return.
         let _ = kill_process(getpid(), Signal::KILL);
     }

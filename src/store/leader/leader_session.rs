@@ -92,7 +92,8 @@ impl LeaderSession {
         let author = Author::controller(self.controller, self.session);
         // The proposal's name is formatted only if crash points are enabled, because formatting can
         // take longer than the proposal itself.
-        let verb = if crash_point::is_enabled() { verb(&kind) } else { String::new() };
+        let verb =
+            if crash_point::is_enabled() { verb(&kind, &self.view()) } else { String::new() };
         self.crash_point(&verb, "before");
         let proposed = self.store.propose(kind, &author, deadline).await;
         self.crash_point(&verb, "after");
@@ -166,8 +167,15 @@ impl LeaderSession {
     }
 }
 
-/// Returns the proposal's variant name, for use in crash point names.
-fn verb(kind: &Kind) -> String {
+/// Returns the proposal's variant name, for use in crash point names. A change of an operation also
+/// names the cause, the step and the change: `AdvanceOperation.fault.drain.start`.
+fn verb(kind: &Kind, view: &View) -> String {
+    if let Kind::AdvanceOperation(advance) = kind
+        && let Some(operation) = view.fleet.node(&advance.node_id).and_then(|node| node.operation())
+    {
+        let change = format!("{:?}", advance.change()).to_lowercase();
+        return format!("AdvanceOperation.{}.{}.{change}", operation.cause, advance.step);
+    }
     let text = format!("{kind:?}");
     text.split('(').next().unwrap_or_default().to_owned()
 }

@@ -113,7 +113,7 @@ async fn passes(
 async fn pass(controller: &mut dyn Controller, leader: &LeaderSession) -> Report {
     let fleet = leader.view().fleet;
     let stopped = match fleet.adoption() {
-        Some(_) => Some("paused: the fleet is in adopt mode".to_owned()),
+        Some(_) => Some("paused: the fleet is in adopt mode after a snapshot restore".to_owned()),
         None => fleet.superseded(),
     };
     if let Some(summary) = stopped.filter(|_| !controller.works_while_adopting()) {
@@ -121,7 +121,9 @@ async fn pass(controller: &mut dyn Controller, leader: &LeaderSession) -> Report
     }
     if let Err(error) = leader.settle().await {
         let mut report = Report::default();
-        report.fail(format!("the outcome of an earlier step is still unknown: {error}"));
+        report.fail(format!(
+            "the outcome of an earlier write by this controller is still unknown: {error}"
+        ));
         return report;
     }
     let reconciled = AssertUnwindSafe(controller.reconcile(leader)).catch_unwind().await;

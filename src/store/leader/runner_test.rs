@@ -155,7 +155,7 @@ async fn controller_panic_is_reported_as_a_failed_reconcile() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn controllers_pause_in_adopt_mode_and_resume_when_it_ends() {
+async fn controllers_pause_during_post_restore_instance_adoption_and_resume_afterward() {
     let fixture = Fixture::new();
     let operator = Author::caller("operator");
     let begin = BeginAdoption { machine_tag: "c".to_owned(), ..BeginAdoption::default() };
@@ -191,7 +191,7 @@ async fn next_reconcile_waits_until_a_proposal_with_unknown_outcome_is_resolved(
     assert!(
         fixture.reports.all()[0]
             .last_error
-            .starts_with("the outcome of an earlier step is still unknown")
+            .starts_with("the outcome of an earlier write by this controller is still unknown")
     );
     fixture.group.advance(1).await;
     assert_eq!(fixture.passes_ms(), [0, 3_000]);
@@ -200,7 +200,7 @@ async fn next_reconcile_waits_until_a_proposal_with_unknown_outcome_is_resolved(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn closing_the_leader_session_cancels_a_running_reconcile() {
+async fn ending_a_leadership_period_cancels_a_running_reconcile() {
     let fixture = Fixture::new();
     let runner =
         fixture.start(Duration::from_secs(1), Action::Take(Duration::from_secs(3_600)), false);

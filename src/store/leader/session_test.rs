@@ -90,7 +90,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn controllers_run_only_during_their_leader_session() {
+async fn controllers_run_only_while_their_replica_is_the_active_leader() {
     let fixture = Fixture::start();
     fixture.group.advance(1).await;
     assert_eq!(
@@ -118,7 +118,7 @@ async fn controllers_run_only_during_their_leader_session() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn session_opens_only_after_quorum_confirms_leader() {
+async fn leader_becomes_active_only_after_a_quorum_confirms_its_leadership() {
     let fixture = Fixture::start();
     fixture.group.group.elect_unconfirmed(ReplicaId(1));
     fixture.group.advance(30).await;
@@ -152,7 +152,7 @@ async fn session_opens_only_after_quorum_confirms_leader() {
 /// A leader that did not notice that it briefly lost leadership would keep proposing under its old
 /// session, and every proposal would be rejected.
 #[tokio::test(flavor = "current_thread")]
-async fn session_is_reopened_after_leadership_is_lost_and_quickly_regained() {
+async fn leader_starts_a_new_leader_session_after_losing_and_quickly_regaining_leadership() {
     let fixture = Fixture::start();
     fixture.group.group.elect(Some(ReplicaId(1)));
     fixture.group.advance(1).await;
@@ -169,7 +169,7 @@ async fn session_is_reopened_after_leadership_is_lost_and_quickly_regained() {
 
 /// One term can have two consecutive leaders, so the term alone does not reveal the newer session.
 #[tokio::test(flavor = "current_thread")]
-async fn superseded_session_is_closed_and_reopened() {
+async fn leader_starts_a_new_leader_session_when_another_replica_supersedes_the_current_session() {
     let fixture = Fixture::start();
     fixture.group.group.elect(Some(ReplicaId(1)));
     fixture.group.advance(1).await;
@@ -185,7 +185,7 @@ async fn superseded_session_is_closed_and_reopened() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn leader_transfers_leadership_if_session_cannot_be_opened() {
+async fn leader_transfers_leadership_if_it_cannot_commit_the_start_of_its_leader_session() {
     let fixture = Fixture::start();
     fixture.group.group.fault([LocalFault::Refuse, LocalFault::Lose, LocalFault::Lose]);
     fixture.group.group.elect(Some(ReplicaId(1)));
@@ -199,7 +199,7 @@ async fn leader_transfers_leadership_if_session_cannot_be_opened() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_open_session_response_is_retried_with_new_session() {
+async fn leader_retries_with_a_new_session_if_the_response_to_its_session_proposal_is_lost() {
     let fixture = Fixture::start();
     fixture.group.group.fault([LocalFault::DropAnswer]);
     fixture.group.group.elect(Some(ReplicaId(1)));
@@ -212,7 +212,7 @@ async fn lost_open_session_response_is_retried_with_new_session() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lease_check_fails_without_quorum_or_after_session_closes() {
+async fn leader_lease_check_fails_without_quorum_or_after_the_leadership_period_ends() {
     let group = TestGroup::new();
     let (store, session) = group.leading(1);
     let leader = LeaderSession::new(session, store, Duration::from_millis(300));

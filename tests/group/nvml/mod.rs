@@ -73,7 +73,7 @@ async fn node(client: &Client, node_id: &str) -> Result<api::NodeInfo, String> {
 }
 
 #[tokio::test]
-async fn agent_reports_gpu_errors_when_another_gpu_is_lost_or_hides_metrics() {
+async fn agent_still_reports_gpu_errors_when_another_gpu_is_lost_or_has_no_metrics() {
     let turn = Turn::take().await;
     let options = group();
     let program = options.program.clone();

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use navarch::client::{Client, ClientOptions};
 use navarch_chaos::proc::{Group, http};
 use serde_json::{Value, json};
 use tokio::{
@@ -10,12 +11,13 @@ use tokio::{
 };
 
 use super::cli::{Cli, text};
-use crate::group::{LIMIT, pools::launches_and_terminations};
+use crate::group::{LIMIT, nodes::report_fatal_xid, pools::launches_and_terminations};
 
 pub(super) async fn run(cli: &Cli<'_>, group: &Group) {
     let adopted = adopt(cli, group).await;
     terminate(cli, group, &adopted).await;
     replace(cli).await;
+    quarantine(cli, group).await;
     pools(cli, group).await;
     reports(cli).await;
     breakers_and_tokens(cli).await;
@@ -66,13 +68,32 @@ async fn terminate(cli: &Cli<'_>, group: &Group, id: &str) {
     cli.causes(&line, &probe, json!({"state": "INSTANCE_STATE_TERMINATED"})).await;
     assert!(launches_and_terminations(cli.host(), group).await[1].contains("own"));
     cli.wait("pool get a", json!({"running": 2, "occupancy": 2})).await;
+    for line in ["instance terminate --orphans --dry-run", "instance terminate --orphans"] {
+        assert_eq!(cli.output(line).await, json!([]), "machines with a record are not orphans");
+    }
 }
 
 async fn replace(cli: &Cli<'_>) {
-    let node = cli.output("list --pool a --status active").await[0].clone();
-    let (id, gpu) = (text(&node, "/node_id"), text(&node, "/gpus/0/uuid"));
+    let id = text(&cli.output("list --pool a --status active").await, "/0/node_id");
     let (line, probe) = (format!("node repair {id} --replace"), format!("instance get {id}"));
     cli.causes(&line, &probe, json!({"state": "INSTANCE_STATE_TERMINATED"})).await;
+    cli.wait("pool get a", json!({"running": 2, "occupancy": 2})).await;
+    cli.shows("gpu list", json!([])).await;
+}
+
+async fn quarantine(cli: &Cli<'_>, group: &Group) {
+    // A fault of the newest machine would count as a failed launch, and delay the replacement.
+    let nodes = cli.output("list --pool a --status active").await;
+    let nodes = nodes.as_array().unwrap().iter();
+    let node = nodes.min_by_key(|node| text(node, "/registered_at")).unwrap();
+    let (id, gpu) = (text(node, "/node_id"), text(node, "/gpus/0/uuid"));
+    let options = ClientOptions::new(cli.host().clock.clone(), cli.host().spawner.clone());
+    let client = Client::new(&group.addresses(), options).unwrap();
+    // The second report confirms the fault.
+    for _ in 0..2 {
+        assert_eq!(report_fatal_xid(&client, &id).await, None);
+    }
+    cli.wait(&format!("instance get {id}"), json!({"state": "INSTANCE_STATE_TERMINATED"})).await;
     cli.wait("pool get a", json!({"running": 2, "occupancy": 2})).await;
     cli.shows("gpu list", json!([{"uuid": gpu, "instance_id": node["instance_id"]}])).await;
     let quarantined = json!([{"kind": "GPU_INCIDENT_KIND_QUARANTINED", "node_id": id}]);

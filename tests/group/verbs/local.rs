@@ -1,4 +1,4 @@
-//! Covers the CLI commands that need no group.
+//! Tests the CLI commands that work without a running control plane.
 
 use std::{fs, net::TcpListener};
 
@@ -43,6 +43,7 @@ async fn scenarios(cli: &Cli<'_>) {
     cli.shows("sim validate scenario.yaml", json!({"valid": true})).await;
     let passed = json!({"scenario": "cordon-and-drain", "assertions": [{"passed": true}]});
     cli.shows("sim run scenario.yaml", passed).await;
+    cli.shows("sim swarm --seeds 1", json!({"runs": 1, "passed": true})).await;
 }
 
 async fn dev(cli: &Cli<'_>) {

@@ -14,7 +14,9 @@ pub(super) async fn run(cli: &Cli<'_>) {
     let marker = cli.folder().join("marker");
     let touch = format!("touch=/bin/touch {}", marker.display());
     let agent = ["agent", "--node-id", "own", "--fake-gpus", "2", "--diagnostic", &touch];
-    let agent = cli.start(&[&agent[..], &["--server", &cli.servers]].concat());
+    let missing = format!("reset-gpu={}", cli.folder().join("missing").display());
+    let agent =
+        cli.start(&[&agent[..], &["--diagnostic", &missing, "--server", &cli.servers]].concat());
     cli.serves("agent", "get own", status("ACTIVE")).await;
     // These commands exist both at the top level and as subcommands of `node`.
     for prefix in ["", "node "] {
@@ -30,6 +32,34 @@ pub(super) async fn run(cli: &Cli<'_>) {
     let sent = cli.shows("command send own run-diagnostic name=touch --wait", succeeded).await;
     fs::remove_file(marker).expect("the agent ran the diagnostic");
     cli.shows("command list own", json!([{"command_id": text(&sent, "/command_id")}])).await;
+    expiring_cordon(cli).await;
+    operations(cli).await;
     cli.stop(agent).await;
     cli.removes("node forget own", "list", json!([{"node_id": "own"}])).await;
+}
+
+async fn expiring_cordon(cli: &Cli<'_>) {
+    cli.output("cordon own --for 1s --reason brief").await;
+    cli.wait("events --subject node/own", json!([{"kind": "node-cordoned", "reason": "brief"}]))
+        .await;
+    cli.wait("get own", status("ACTIVE")).await;
+}
+
+/// The agent's program for a GPU reset does not exist, so that step cannot run.
+async fn operations(cli: &Cli<'_>) {
+    let id = text(&cli.output("node repair own --action reset-gpu").await, "/operation_id");
+    let get = format!("operation get {id}");
+    let own = json!({"id": id, "node_id": "own", "cause": "operator"});
+    cli.shows("operation list --node own", json!([own])).await;
+    cli.shows("get own", json!({"operation": own, "holds": [{"owner": "operation"}]})).await;
+    // After the second attempt, the step waits for 15 seconds.
+    cli.wait(&get, json!({"step": "reset-gpu", "attempts": 2})).await;
+    let retried = json!([{"kind": "operation-retried"}]);
+    cli.causes(&format!("operation retry {id}"), "events --subject node/own", retried).await;
+    cli.wait(&get, json!({"attempts": 3})).await;
+    cli.shows(&get, json!({"steps": [{"name": "drain", "state": "succeeded"}]})).await;
+    let line = format!("operation cancel {id} --reason enough");
+    cli.removes(&line, "operation list", json!([own])).await;
+    cli.shows("operation list --all", json!([{"id": id, "state": "canceled"}])).await;
+    cli.wait("get own", status("ACTIVE")).await;
 }

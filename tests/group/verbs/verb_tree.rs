@@ -66,7 +66,7 @@ impl VerbTree {
 }
 
 #[test]
-fn cli_command_counts_as_uncovered_until_it_or_an_alias_is_run() {
+fn coverage_check_lists_a_cli_command_as_untested_until_the_command_or_an_alias_runs() {
     let verbs = VerbTree::of_binary();
     let is_missing = |verb: &str| verbs.without_a_run().contains(&format!("navarch {verb}"));
     assert!(is_missing("gpu forgive") && is_missing("man-pages") && !is_missing("gpu"));

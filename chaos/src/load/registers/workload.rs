@@ -66,11 +66,14 @@ impl Registers {
             let request = api::PausePoolRequest {
                 name: register.pool(),
                 paused: true,
-                reason: "the pool's target is used as a test register".to_owned(),
+                reason: "paused because the test uses the pool's target as a read/write register"
+                    .to_owned(),
                 duration_ms: 0,
             };
             let paused = clients.all.call::<PausePool>(request, &CallOptions::within(LIMIT)).await;
-            paused.map_err(ChaosError::call("pause a register pool"))?;
+            paused.map_err(ChaosError::call(
+                "pause the pool whose target serves as a test register",
+            ))?;
             let (writes, calls) = (Arc::<AtomicU64>::default(), Arc::<RwLock<()>>::default());
             for number in 0..options.clients {
                 let one = RegisterClient {

@@ -164,7 +164,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(10);
 
     #[tokio::test]
-    async fn stall_rule_blocks_traffic_in_one_direction_until_it_is_removed() {
+    async fn proxy_stall_fault_blocks_traffic_in_one_direction_until_the_fault_is_removed() {
         let host = Host::system();
         let (mut links, mut client, echo) = linked(&host).await;
         assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn network_rules_combine_only_in_their_direction() {
+    fn network_fault_rules_combine_only_when_they_apply_to_the_same_traffic_direction() {
         let [one, two] = [LinkEndpoint::Replica(0), LinkEndpoint::Replica(1)];
         let active = |id, effect| ActiveRule {
             id: RuleId(id),

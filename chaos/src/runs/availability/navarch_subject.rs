@@ -60,21 +60,27 @@ impl NavarchSubject {
     /// since the Unix epoch. The API reports only each controller's latest run, but some
     /// controllers run so rarely that their latest run is still their first.
     async fn first_pass(&self, since_ms: u64) -> Result<u64, ChaosError> {
-        until(&self.host, "a controller's first pass", LIMIT, || async {
-            // The leader is looked up on every poll, because a second election can follow the
-            // first.
-            let leader = self.group.leader(LIMIT).await.map_err(|error| error.to_string())?;
-            let client = self.group.client_of(leader);
-            let options = CallOptions { stale: true, ..CallOptions::within(LIMIT) };
-            let request = api::GetFleetStatusRequest::default();
-            let answer = client.call::<GetFleetStatus>(request, &options).await;
-            let controllers_status = answer.map_err(|error| error.to_string())?.message.controllers;
-            let ended = controllers_status
-                .iter()
-                .filter_map(|report| wall_ms(report.finished_at.as_ref()?));
-            let first = ended.filter(|ended| *ended >= since_ms).min();
-            first.ok_or_else(|| format!("{} reports", controllers_status.len()))
-        })
+        until(
+            &self.host,
+            "the first controller reconciliation on the new leader",
+            LIMIT,
+            || async {
+                // The leader is looked up on every poll, because a second election can follow the
+                // first.
+                let leader = self.group.leader(LIMIT).await.map_err(|error| error.to_string())?;
+                let client = self.group.client_of(leader);
+                let options = CallOptions { stale: true, ..CallOptions::within(LIMIT) };
+                let request = api::GetFleetStatusRequest::default();
+                let answer = client.call::<GetFleetStatus>(request, &options).await;
+                let controllers_status =
+                    answer.map_err(|error| error.to_string())?.message.controllers;
+                let ended = controllers_status
+                    .iter()
+                    .filter_map(|report| wall_ms(report.finished_at.as_ref()?));
+                let first = ended.filter(|ended| *ended >= since_ms).min();
+                first.ok_or_else(|| format!("{} reports", controllers_status.len()))
+            },
+        )
         .await
     }
 }

@@ -82,7 +82,7 @@ async fn fill(host: &Host, group: &Group, nodes: usize) -> Result<u64, ChaosErro
     registered += stream.stop().await.writes.len();
     let snapshots = Snapshots::watch(host, group);
     let updates = Updates::start(host, group, CLIENTS)?;
-    let written = until(host, "a snapshot on every replica", SNAPSHOT_WITHIN, || {
+    let written = until(host, "creation of a snapshot on every replica", SNAPSHOT_WITHIN, || {
         let finished = snapshots.finished();
         let all = finished >= group.len();
         std::future::ready(if all { Ok(()) } else { Err(format!("{finished} were written")) })

@@ -242,7 +242,7 @@ impl Report for CutoffReport {
             "breaker opened after",
             "replaced during",
             "replaced after healing",
-            "launched beyond the target",
+            "instances launched beyond the target",
             "all reconnected after",
         ];
         let row = |share: &Share| {
@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partition_run_reports_excess_replacements_and_breaker_that_fails_to_open_or_close() {
+    fn partition_test_reports_excess_node_replacements_and_a_stuck_circuit_breaker() {
         let cut = Duration::from_secs(30);
         let few = Share {
             percent: 30,

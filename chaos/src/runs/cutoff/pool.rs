@@ -50,7 +50,7 @@ impl Pool<'_> {
         since_ms: u64,
         limit: Duration,
     ) -> Result<(), ChaosError> {
-        until(self.host, "heartbeats from all of the pool's nodes", limit, || async {
+        until(self.host, "arrival of heartbeats from all of the pool's nodes", limit, || async {
             let answer = self.nodes().await.map_err(|error| error.to_string())?;
             let here: Vec<_> = answer.iter().filter(|node| is_live(node)).collect();
             let is_alive =
@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replacements_with_open_breaker_are_counted_separately() {
+    fn node_replacements_made_while_the_circuit_breaker_is_open_are_counted_separately() {
         let event = |index: u64, kind: &str, field: &str| api::FleetEvent {
             index,
             kind: kind.to_owned(),

@@ -49,8 +49,10 @@ impl FaultyNodes {
             for number in (0..nodes).cycle().take_while(|_| !stopped.is_cancelled()) {
                 let node_id = node_id(number);
                 let changed = async {
-                    report_unhealthy(&client, &node_id).await?;
-                    clear(&client, &node_id).await
+                    report(&client, &node_id, HealthStatus::Unhealthy).await?;
+                    clear(&client, &node_id).await?;
+                    // An uncordon overrides the check until it has passed once.
+                    report(&client, &node_id, HealthStatus::Healthy).await
                 };
                 if changed.await.is_err() {
                     failed.fetch_add(1, Ordering::Relaxed);
@@ -73,10 +75,10 @@ fn node_id(number: usize) -> String {
     format!("patient-{number}")
 }
 
-async fn report_unhealthy(client: &Client, node_id: &str) -> Result<(), CallError> {
+async fn report(client: &Client, node_id: &str, status: HealthStatus) -> Result<(), CallError> {
     let result = api::HealthCheckResult {
         check_name: "nvml".to_owned(),
-        status: HealthStatus::Unhealthy.into(),
+        status: status.into(),
         message: "no answer".to_owned(),
         ..Default::default()
     };

@@ -91,11 +91,12 @@ pub async fn observers(
     let failed = patients.stop().await;
     let events = journal(&client, 0).await?;
     let changes: BTreeMap<_, _> = events.iter().filter_map(change).collect();
-    let all_delivered = until(host, "delivery of every health change", LIMIT, || async {
-        let counts = recipient.counts();
-        let missing = changes.keys().filter(|index| !counts.contains_key(index)).count();
-        if missing == 0 { Ok(()) } else { Err(format!("{missing} are missing")) }
-    });
+    let all_delivered =
+        until(host, "delivery of every node health change to the webhook", LIMIT, || async {
+            let counts = recipient.counts();
+            let missing = changes.keys().filter(|index| !counts.contains_key(index)).count();
+            if missing == 0 { Ok(()) } else { Err(format!("{missing} are missing")) }
+        });
     let missing = all_delivered.await.err().map(|late| late.to_string());
     let mut violations = compare(&changes, &recipient.received());
     violations.extend(missing);
@@ -129,7 +130,9 @@ fn compare(changes: &BTreeMap<u64, Notification>, received: &[Notification]) -> 
     for one in received {
         let Notification { event_index: index, node_id, .. } = one;
         if changes.get(index) != Some(one) {
-            violations.push(format!("received {one:?}, which matches no change in the event log"));
+            violations.push(format!(
+                "the webhook received {one:?}, which matches no change in the event log"
+            ));
         }
         if !seen.insert(*index) {
             continue;

@@ -283,12 +283,15 @@ impl Report for SilenceReport {
             row("heartbeats failed", self.failed.to_string()),
             row("declared lost", self.lost.to_string()),
             row("replacements", self.replacements.to_string()),
-            row("leader's memory", format!("{before} MiB before, {after} MiB after")),
+            row(
+                "leader's memory",
+                format!("{before} MiB before the partition, {after} MiB after it"),
+            ),
             row("connections opened", format!("{opened} before, {reopened} after")),
             row("all reconnected after", format!("{:.1} s", self.all_back_s)),
             row("steady heartbeat rate", format!("{:.0}/s", self.steady_per_s)),
             row(
-                "peak second after reconnecting",
+                "peak heartbeats per second after reconnecting",
                 format!(
                     "{} heartbeats, {:.2} times the steady rate",
                     self.peak_per_s,

@@ -84,10 +84,11 @@ pub(super) async fn run_in_child(
     let tool =
         |problem: String| ChaosError::Tool { program: format!("seed {}", options.seed), problem };
     let ended = host.clock.timeout(WALL_CLOCK_LIMIT, child.wait_with_output()).await;
-    let output = ended.map_err(|_| tool(format!("did not finish within {WALL_CLOCK_LIMIT:?}")))?;
-    let output = output.map_err(ChaosError::system("wait for a simulation"))?;
+    let output = ended
+        .map_err(|_| tool(format!("the simulation did not finish within {WALL_CLOCK_LIMIT:?}")))?;
+    let output = output.map_err(ChaosError::system("wait for the simulation process to exit"))?;
     if output.status.signal() == Some(Signal::XCPU.as_raw()) {
-        return Err(tool(format!("did not finish within {LIMIT_S} s of CPU time")));
+        return Err(tool(format!("the simulation did not finish within {LIMIT_S} s of CPU time")));
     }
     serde_json::from_slice(&output.stdout).map_err(|error| {
         let stderr = String::from_utf8_lossy(&output.stderr);

@@ -9,7 +9,11 @@ use rand::{RngExt as _, seq::IndexedRandom as _};
 use tokio_util::sync::CancellationToken;
 
 use super::{foreign_machines::ForeignMachines, planted::PLANTED};
-use crate::{host::Host, proc::http};
+use crate::{
+    host::Host,
+    node_calls::{self, XID_RESET},
+    proc::http,
+};
 
 /// Timeout for each API call. It is short because the group may have no leader.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -162,12 +166,7 @@ impl Churn {
 
     /// Reports an XID that requires a GPU reset on a random node.
     async fn fail_a_gpu(&self) -> Option<()> {
-        let event = api::HealthEvent {
-            event_type: api::HealthEventType::Xid.into(),
-            metrics: [("xid_code".to_owned(), "95".to_owned())].into(),
-            message: "chaos".to_owned(),
-            ..Default::default()
-        };
+        let event = node_calls::xid(XID_RESET);
         let node_id = self.victim().await?.node_id;
         let request =
             api::ReportHealthRequest { node_id, events: vec![event], ..Default::default() };

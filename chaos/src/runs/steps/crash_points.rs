@@ -12,7 +12,7 @@ impl CrashPoints {
     /// Creates the crash point directory.
     pub(super) fn new(folder: PathBuf) -> Result<Self, ChaosError> {
         fs::create_dir_all(&folder)
-            .map_err(ChaosError::system("create the crash point directory"))?;
+            .map_err(ChaosError::system("create the directory for crash injection points"))?;
         Ok(Self { folder })
     }
 
@@ -23,7 +23,7 @@ impl CrashPoints {
 
     /// Returns all crash points that any replica has reached.
     pub(super) fn seen(&self) -> Result<BTreeSet<String>, ChaosError> {
-        let failed = ChaosError::system("list the crash points");
+        let failed = ChaosError::system("list the crash injection points");
         let listed = fs::read_dir(&self.folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         let names = listed.map_err(failed)?;
         let seen = |entry: &fs::DirEntry| {

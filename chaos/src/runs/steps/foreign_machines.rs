@@ -24,12 +24,15 @@ impl ForeignMachines {
         Ok(Self { cloud: Arc::new(cloud) })
     }
 
-    /// Launches an instance tagged with `cluster_id` and returns its cloud ID.
+    /// Launches an instance tagged with `cluster_id` and returns its cloud ID. Its GPUs are idle,
+    /// because Navarch keeps a busy orphan that no workload system can drain.
     pub(super) async fn launch(&self, name: &str, cluster_id: &str) -> Result<String, ChaosError> {
         let spec = OrderSpec {
             name: name.to_owned(),
             instance_type: "h100-8x".to_owned(),
-            labels: [(labels::CLUSTER.to_owned(), cluster_id.to_owned())].into(),
+            labels: [(labels::CLUSTER, cluster_id), ("fake-cloud.idle", "true")]
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .into(),
             ..OrderSpec::default()
         };
         let order = Order { instance_id: name.to_owned(), request_body: spec.request_body() };

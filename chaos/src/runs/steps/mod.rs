@@ -4,14 +4,18 @@
 //! |---|---|
 //! | `crash_points` | the directory that configures where replicas crash |
 //! | `foreign_machines`, `planted` | instances launched outside Navarch, and their names |
-//! | `churn` | generates work for the controllers |
-//! | `settle` | waits for recovery and checks the invariants |
+//! | `operations` | runs each kind of operation once, with a crash at each of its steps |
+//! | `fleet_file`, `churn` | configure two pools, and generate random work for the controllers |
+//! | `settle`, `steps_once` | wait for recovery and check the invariants |
 
 mod churn;
 mod crash_points;
+mod fleet_file;
 mod foreign_machines;
+mod operations;
 mod planted;
 mod settle;
+mod steps_once;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -21,13 +25,14 @@ use rand::RngExt as _;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
+pub use self::operations::{OperationResult, OperationsReport, operation_names, operation_steps};
 use self::{churn::Churn, crash_points::CrashPoints, foreign_machines::ForeignMachines};
 use super::progress;
 use crate::{
     error::ChaosError,
     host::Host,
     invariants,
-    proc::{CloudApi, FleetFile, Group, GroupOptions, http},
+    proc::{CloudApi, Group, GroupOptions, http},
     record::InvariantRecord,
     report::{Report, millis_of},
     wait::until,
@@ -78,6 +83,8 @@ pub struct CrashPointResult {
 /// The results of `navarch-chaos steps`.
 #[derive(Clone, Debug, Serialize)]
 pub struct StepsReport {
+    /// The result for each kind of operation. Only [`all_steps`] sets it.
+    pub operations: Vec<OperationResult>,
     /// The result for each crash point.
     pub points: Vec<CrashPointResult>,
     /// The number of leaders killed at random.
@@ -99,6 +106,22 @@ pub struct StepsReport {
     pub violations: Vec<String>,
 }
 
+/// Runs [`operation_steps`] for every kind of operation, and then [`steps`].
+///
+/// # Errors
+/// Fails if either run cannot be completed.
+pub async fn all_steps(
+    host: &Host,
+    group: GroupOptions,
+    options: StepsOptions,
+) -> Result<StepsReport, ChaosError> {
+    let OperationsReport { operations, mut violations } =
+        operation_steps(host, &group, &operation_names()).await?;
+    let mut report = steps(host, group, options).await?;
+    violations.append(&mut report.violations);
+    Ok(StepsReport { operations, violations, ..report })
+}
+
 /// Crashes the leader at each controller step and then at random, under fleet churn and cloud
 /// faults. After recovery, compares the ledger, records and event log.
 ///
@@ -113,7 +136,7 @@ pub async fn steps(
     let points = CrashPoints::new(folder.path().join("crash-points"))?;
     let first =
         CloudApi::sections(folder.path()).map_err(ChaosError::system("write the join key"))?;
-    let group = prepared(group, &points, options.cloud, &first);
+    let group = fleet_file::prepared(group, &points, options.cloud, &first);
     let mut group = Group::start(host, group).await?;
     let client = group.client()?;
     let mut run = Run {
@@ -153,6 +176,7 @@ pub async fn steps(
     let violations = violations.unwrap_or_default();
     let settle::Settled { launched, ended, settled_ms, invariants } = settled?;
     Ok(StepsReport {
+        operations: Vec::new(),
         points,
         random_kills,
         freezes,
@@ -268,7 +292,7 @@ impl Run<'_> {
         self.group.kill(leader).await?;
         self.group.restart_and_wait(leader, LIMIT).await?;
         self.random_kills += 1;
-        progress::print_progress(self.random_kills, 0, "leaders killed at random");
+        progress::print_progress(self.random_kills, 0, "leaders killed at random times");
         Ok(())
     }
 
@@ -289,7 +313,7 @@ impl Run<'_> {
     /// Enables cloud faults once the pools reach their minimum size. The wait is needed because, on
     /// a cloud without idempotency keys, no launch completes while leaders keep crashing.
     async fn begin_faults(&self, churn: &Churn) -> Result<(), ChaosError> {
-        until(self.host, "launch of three instances", LIMIT * 2, || async {
+        until(self.host, "launch of the pool's first three instances", LIMIT * 2, || async {
             let running = churn.running().await.len();
             if running >= 3 { Ok(()) } else { Err(format!("{running} are running")) }
         })
@@ -299,7 +323,7 @@ impl Run<'_> {
 
     async fn set_faults(&self, plan: &str) -> Result<(), ChaosError> {
         let cloud = self.group.cloud_address();
-        until(self.host, "configuration of cloud faults", LIMIT, || async {
+        until(self.host, "configuration of the fake cloud's faults", LIMIT, || async {
             let answer = http::put(self.host, &cloud, "/v1/faults", plan, LIMIT).await?;
             if answer.status == 200 { Ok(()) } else { Err(answer.body) }
         })
@@ -316,69 +340,27 @@ impl Run<'_> {
     }
 }
 
-/// Configures two pools with short timeouts, so that every deadline expires during the run.
-fn prepared(group: GroupOptions, points: &CrashPoints, api: CloudApi, first: &str) -> GroupOptions {
-    let server =
-        // The breaker is disabled, because dead instances in such small pools would keep it open.
-        ["heartbeat_interval: 500ms", "heartbeat_timeout: 2s", "autoscale_interval: 500ms",
-         "breaker: {open_above_percent: 100, window: 60s}"];
-    let sections = "
-instance_manager: {registration_timeout: 10s, launch_timeout: 10s, stale_check_interval: 1s, retain_terminated: 20s, orphan_sweep_interval: 5s, orphan_min_age: 10s, min_ready_time: 1s, launch_backoff: 100ms}
-providers:
-  cloud: {API, launches_per_minute: 60000}
-pools:
-  by-hand:
-    provider: cloud
-    instance_type: h100-8x
-    labels: {repairs: \"reset-gpu,reboot\"}
-    min_nodes: 2
-    max_nodes: 8
-    max_repurchases_per_hour: 100000
-    health: {unhealthy_after: 2, auto_replace: true, replace_at_once_percent: 100, replace_per_hour_percent: 10000}
-  busy:
-    provider: cloud
-    instance_type: h100-8x
-    labels: {repairs: \"reset-gpu,reboot\"}
-    min_nodes: 1
-    max_nodes: 5
-    max_repurchases_per_hour: 100000
-    cooldown: 1s
-    autoscaling: {type: reactive, scale_up_at: 40, scale_down_at: 10}
-    health: {unhealthy_after: 2, auto_replace: true, replace_at_once_percent: 100, replace_per_hour_percent: 10000}
-";
-    let cloud = ["--boot-delay", "200ms", "--shutdown-delay", "200ms"].map(str::to_owned);
-    let environment = group.environment.into_iter().chain(api.environment());
-    GroupOptions {
-        fleet: FleetFile {
-            server: server.map(str::to_owned).into(),
-            sections: format!("{first}{}", sections.replace("API", api.provider())),
-        },
-        cloud: Some(cloud.into_iter().chain(api.arguments()).collect()),
-        environment: environment.chain([points.environment()]).collect(),
-        ..group
-    }
-}
-
 impl Report for StepsReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let point = |struck: &CrashPointResult| {
-            let after = struck.after_ms.map_or("not reached in time".to_owned(), |ms| {
+            let after = struck.after_ms.map_or("crash point was not reached".to_owned(), |ms| {
                 format!("leader crashed after {ms} ms")
             });
             vec![struck.point.clone(), after]
         };
-        let mut rows: Vec<_> = self.points.iter().map(point).collect();
+        let operations = self.operations.iter().map(OperationResult::row);
+        let mut rows: Vec<_> = operations.chain(self.points.iter().map(point)).collect();
         let dead = self.points.iter().filter(|struck| struck.after_ms.is_some()).count();
         rows.extend(
             [
                 ("crash points", format!("{dead} of {} triggered", self.points.len())),
-                ("leaders killed at random", self.random_kills.to_string()),
+                ("leaders killed at random times", self.random_kills.to_string()),
                 ("leaders paused", self.freezes.to_string()),
-                ("changes to the fleet", self.deeds.to_string()),
+                ("changes that the test made to the fleet", self.deeds.to_string()),
                 ("instances launched", format!("{}, one per launch request", self.launched)),
                 (
                     "instances terminated",
-                    format!("{}, each with a reason in the event log", self.ended),
+                    format!("{}, each with a termination reason in the event log", self.ended),
                 ),
                 ("time to converge", format!("{} ms", self.settled_ms)),
             ]

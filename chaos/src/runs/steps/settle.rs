@@ -2,13 +2,13 @@ use std::time::Duration;
 
 use navarch_client::{
     CallOptions, Client,
-    rpc::{ListCommands, ListNodes, ListReplicas},
+    rpc::{ListCommands, ListNodes, ListReplicas, TerminateOrphans},
 };
 use navarch_fake_cloud::audit_log::Effect;
 use navarch_fleet::RepairAction;
 use navarch_proto::api;
 
-use super::planted::PLANTED;
+use super::{planted::PLANTED, steps_once::StepsOnce};
 use crate::{
     error::ChaosError,
     evidence::{Evidence, cloud, group},
@@ -30,7 +30,8 @@ const LIMIT: Duration = Duration::from_secs(10);
 const MAXIMA: [(&str, u32); 2] = [("by-hand", 8), ("busy", 5)];
 
 /// The invariants checked at the end of the run.
-const INVARIANTS: [&dyn Invariant; 12] = [
+const INVARIANTS: [&dyn Invariant; 13] = [
+    &StepsOnce,
     &invariants::LaunchedOnce,
     &invariants::IntentFirst,
     &invariants::NothingLeaks,
@@ -63,13 +64,13 @@ pub(super) async fn cluster_id(host: &Host, client: &Client) -> Result<String, C
     .await
 }
 
-/// Restarts agents that were killed during a reboot, because the group's 30-minute reboot timeout
-/// is longer than any run.
-async fn finish_reboots(host: &Host, client: &Client, cloud: &str) -> Result<(), String> {
+/// Starts the agents of lost nodes that have an open reboot or restart, because the deadlines of
+/// those commands are longer than any run. Returns an error while any node has an operation.
+async fn finish_operations(host: &Host, client: &Client, cloud: &str) -> Result<(), String> {
     let options = CallOptions::within(LIMIT);
     let listed = client.call::<ListNodes>(api::ListNodesRequest::default(), &options).await;
     let nodes = listed.map_err(|error| error.to_string())?.message.nodes;
-    for node in nodes.iter().filter(|node| node.drained && node.lost) {
+    for node in nodes.iter().filter(|node| node.lost) {
         let request = api::ListCommandsRequest { node_id: node.node_id.clone() };
         let listed = client.call::<ListCommands>(request, &options).await;
         if listed.map_err(|error| error.to_string())?.message.commands.iter().any(is_open_reboot) {
@@ -77,7 +78,15 @@ async fn finish_reboots(host: &Host, client: &Client, cloud: &str) -> Result<(),
             http::post(host, cloud, &path, "{}", LIMIT).await?;
         }
     }
-    Ok(())
+    let open = nodes.iter().find_map(|node| node.operation.as_ref());
+    open.map_or(Ok(()), |operation| Err(format!("{operation:?}")))
+}
+
+/// Allows the termination of the orphans that are on hold because the run planted so many.
+async fn release_orphans(client: &Client) -> Result<(), String> {
+    let request = api::TerminateOrphansRequest::default();
+    let answer = client.call::<TerminateOrphans>(request, &CallOptions::within(LIMIT)).await;
+    answer.map(drop).map_err(|error| error.to_string())
 }
 
 fn is_open_reboot(command: &api::CommandInfo) -> bool {
@@ -99,7 +108,8 @@ pub(super) async fn settle(
     let converged = until(host, "fleet convergence", CONVERGENCE_TIMEOUT, || async {
         host.clock.sleep(Duration::from_millis(500)).await;
         operator.uncordon_recovered_nodes().await;
-        finish_reboots(host, client, &cloud).await?;
+        release_orphans(client).await?;
+        finish_operations(host, client, &cloud).await?;
         let evidence = fleet_evidence(host, client, &cloud, foreign_id).await?;
         let leaks = invariants::NothingLeaks.check(&evidence);
         if leaks.verdict() == Verdict::Held { Ok(evidence) } else { Err(format!("{leaks:?}")) }

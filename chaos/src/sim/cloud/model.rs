@@ -235,7 +235,7 @@ impl CloudModel {
     pub(in crate::sim) fn silence(&self, id: &str) -> bool {
         let silenced = self.lock().agents.remove(id).is_some();
         if silenced {
-            self.trace.log(format_args!("the agent of {id} stops"));
+            self.trace.log(format_args!("the simulated agent of machine {id} stops"));
         }
         silenced
     }
@@ -259,7 +259,10 @@ impl CloudModel {
                 && ordered.created
             {
                 inner.record_launch(&ordered.machine, Requester { replica: "delayed", session: 0 });
-                self.trace.log(format_args!("a delayed request launches {}", ordered.machine.id));
+                self.trace.log(format_args!(
+                    "a delayed launch request creates machine {}",
+                    ordered.machine.id
+                ));
             }
         }
         for id in due(&inner.booting, |at| *at <= now_ms) {

@@ -33,7 +33,7 @@ impl Machine {
         self.directory.path().join(name)
     }
 
-    /// Sets the link states of GPU 0, and the messages of its two failing systems.
+    /// Sets the NVLink states of GPU 0, and two error messages that DCGM reports for it.
     fn set(&self, states: &str, links: &[&str], xid: &str) {
         fs::write(self.path("nvlink"), format!("GPUs:\n    gpuId 0:\n        {states}\n")).unwrap();
         let systems = json!({
@@ -71,12 +71,14 @@ fn messages(state: &State) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn lost_nvlink_is_reported_after_restart_and_repair_but_xid_only_once() {
+async fn nvlink_failure_is_reported_again_after_restart_and_repair_but_an_xid_is_not() {
     let (script, machine) = (Script::new(), Machine::new());
     let mock = MockReplica::start(&script);
     let events = |count| script.until("the events", move |state| messages(state).len() >= count);
     machine.set("D U", &[LINK_0], XID_94);
     machine.run(&mock, events(1)).await;
+    // Periodic checks must not be reported between the repair and the next poll of DCGM.
+    script.lock().check_interval = 1;
     machine.set("D D", &[LINK_0, LINK_1], XID_94);
     let repair = async {
         events(2).await;
@@ -88,9 +90,13 @@ async fn lost_nvlink_is_reported_after_restart_and_repair_but_xid_only_once() {
         });
         script.queued.notify_waiters();
         script.until("the repair", |state| !state.acknowledged.is_empty()).await;
+        let before = script.lock().reports.len();
         // The agent polls again 30 s after the repair.
         Clock::system().sleep(Duration::from_secs(28)).await;
-        events(3).await;
+        script.until("the checks", |state| state.reports.len() >= before + 2).await;
+        let state = script.lock();
+        let (events, checks) = (&state.reports[before], &state.reports[before + 1]);
+        assert_eq!((events.events.len(), checks.results.len()), (1, 3), "events must come first");
     };
     machine.run(&mock, repair).await;
     let state = script.lock();

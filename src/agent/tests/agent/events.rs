@@ -104,7 +104,7 @@ async fn gpu_events_are_reported_before_the_next_check_interval() {
 }
 
 #[tokio::test]
-async fn retried_report_keeps_its_events_and_request_id() {
+async fn retried_health_report_keeps_its_events_and_request_id() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
     let mock = MockReplica::start(&script);
@@ -123,8 +123,10 @@ async fn retried_report_keeps_its_events_and_request_id() {
     agent.end().await;
     let state = script.lock();
     let reports = state.calls.iter().filter(|call| call.method == "ReportHealth").skip(before);
-    let ids: Vec<_> = reports.map(|call| call.text("navarch-request-id")).collect();
-    assert!(ids.len() > 2 && ids[0].starts_with("health-"), "{ids:?}");
+    // The checks that follow the registration have a request ID of another form.
+    let ids = reports.map(|call| call.text("navarch-request-id"));
+    let ids: Vec<_> = ids.filter(|id| id.starts_with("health-")).collect();
+    assert!(ids.len() > 2, "{ids:?}");
     let distinct: BTreeSet<_> = ids.iter().collect();
     // The first batch is retried until it is acknowledged, and only then is the second event sent.
     assert_eq!(distinct.len(), 2, "{ids:?}");

@@ -10,24 +10,34 @@ use navarch_proto::api::{
 };
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::fake_replica::{MockReplica, Script};
 
-struct Running {
+pub(crate) struct Running {
     stop: CancellationToken,
     task: JoinHandle<Result<(), AgentError>>,
 }
 
 impl Running {
-    async fn end(self) {
+    pub(crate) async fn end(self) {
         self.stop.cancel();
         let ended = Clock::system().timeout(Duration::from_secs(2), self.task).await;
         ended.expect("the agent did not stop within 2 s").unwrap().unwrap();
     }
 }
 
-fn start(mocks: &[&MockReplica], config: AgentConfig, clock: Clock) -> Running {
+pub(crate) fn start(mocks: &[&MockReplica], config: AgentConfig, clock: Clock) -> Running {
+    start_with(mocks, config, clock, |agent| agent)
+}
+
+pub(crate) fn start_with(
+    mocks: &[&MockReplica],
+    config: AgentConfig,
+    clock: Clock,
+    configure: impl FnOnce(Agent) -> Agent,
+) -> Running {
     let endpoints: Vec<_> = mocks.iter().map(|mock| mock.address.clone()).collect();
     let spawner = SystemSpawner::current();
     // The client uses the system clock, so that advancing the fake clock does not time out real
@@ -35,7 +45,7 @@ fn start(mocks: &[&MockReplica], config: AgentConfig, clock: Clock) -> Running {
     let options = client_options(Clock::system(), Arc::clone(&spawner));
     let client = Client::new(&endpoints, options).unwrap();
     let stop = CancellationToken::new();
-    let agent = Agent::new(config, client, clock, spawner);
+    let agent = configure(Agent::new(config, client, clock, spawner));
     let task = tokio::spawn(agent.run(stop.clone()));
     Running { stop, task }
 }
@@ -142,12 +152,13 @@ async fn agent_uses_heartbeat_interval_from_control_plane() {
 }
 
 #[tokio::test]
-async fn agent_registers_again_exactly_once_after_node_is_forgotten() {
+async fn agent_registers_again_exactly_once_when_control_plane_no_longer_knows_its_node() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
     let mock = MockReplica::start(&script);
     let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
     script.until("a heartbeat", |state| !state.heartbeats.is_empty()).await;
+    script.until("the checks", |state| !state.reports.is_empty()).await;
     script.lock().nodes.clear();
     let heartbeats_seen = script.lock().heartbeats.len();
     script
@@ -155,6 +166,7 @@ async fn agent_registers_again_exactly_once_after_node_is_forgotten() {
             state.heartbeats.len() > heartbeats_seen
         })
         .await;
+    script.until("checks after each registration", |state| state.reports.len() == 2).await;
     Clock::system().sleep(Duration::from_millis(1_200)).await;
     agent.end().await;
     assert_eq!(script.lock().registrations.len(), 2);
@@ -176,6 +188,19 @@ async fn agent_exits_on_auth_error_and_retries_other_registration_errors() {
     agent.end().await;
     let nameless = start(&[&mock], AgentConfig::new(""), Clock::system());
     assert!(matches!(nameless.task.await.unwrap(), Err(AgentError::NoNodeId)));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn refused_agent_registers_again_as_soon_as_the_group_would_admit_it() {
+    let script = Script::new();
+    let mock = MockReplica::start(&script);
+    let details = ErrorDetails::with_retry_info(Some(Duration::ZERO));
+    let refused = Status::with_error_details(Code::AlreadyExists, "unknown secret", details);
+    script.lock().errors.push_back((mock.address.clone(), refused));
+    // The clock stands still, so a backoff would never end.
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::fake(FakeClock::new(0)));
+    script.until("a registration", |state| !state.registrations.is_empty()).await;
+    agent.end().await;
 }
 
 #[tokio::test]
@@ -203,7 +228,7 @@ async fn redelivered_command_runs_once() {
 }
 
 #[tokio::test]
-async fn restarted_agent_acknowledges_stored_result_without_rerunning() {
+async fn restarted_agent_sends_the_saved_command_result_without_rerunning_the_command() {
     let directory = tempfile::tempdir().unwrap();
     let script = Script::new();
     let mock = MockReplica::start(&script);
@@ -246,6 +271,7 @@ async fn agent_rejects_diagnostics_that_are_not_configured() {
     let state = script.lock();
     assert!(state.acknowledged[0].3.contains("--diagnostic"));
     assert!(state.acknowledged[1].3.contains("other"));
+    assert_eq!(state.could_not_run, ["c1", "c2"]);
 }
 
 #[tokio::test]

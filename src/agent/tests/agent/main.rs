@@ -7,3 +7,5 @@ mod events;
 #[path = "../../../client/tests/client/fake_replica/mod.rs"]
 mod fake_replica;
 mod lifecycle;
+mod notices;
+mod repairs;

@@ -3,7 +3,7 @@ use navarch_proto::api::ExplainResponse;
 use navarch_provider::set_up::set_up_of;
 use tonic::Status;
 
-use super::{finding, when};
+use super::{finding, operation::outlook, when};
 
 /// Explains an instance's state and what it is waiting for.
 pub(super) fn explain(
@@ -13,7 +13,7 @@ pub(super) fn explain(
 ) -> Result<ExplainResponse, Status> {
     let instance = fleet.find_instance(id).ok_or_else(|| {
         Status::not_found(format!(
-            "there is no instance {id:?}; `navarch instance list` shows them"
+            "there is no instance {id:?}; `navarch instance list` shows all instances"
         ))
     })?;
     let since = when(instance.state_since, now);
@@ -75,18 +75,35 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
                 .to_owned()
         }
         InstanceState::PendingRegistration => registration(fleet, instance, now),
-        InstanceState::Running => "nothing".to_owned(),
+        InstanceState::Running => {
+            let node = fleet.node_of_instance(instance.id.as_str());
+            node.and_then(|node| node.operation()).map_or("nothing".to_owned(), |operation| {
+                let info = fleet.operation_info(operation, &mut fleet.gate(now));
+                format!("operation {} ({}): {}", info.id, info.cause, outlook(&info))
+            })
+        }
+        InstanceState::Terminating | InstanceState::Failed
+            if fleet.has_operations()
+                && instance.may_have_machine()
+                && fleet.is_observed(instance) =>
+        {
+            format!(
+                "provider {} to leave observe mode, in which nothing is terminated",
+                instance.provider
+            )
+        }
         InstanceState::Terminating => {
-            "the provider to confirm the termination; the request is repeated until it does"
+            "the provider to confirm the termination; the request is repeated until the provider \
+             confirms"
                 .to_owned()
         }
         InstanceState::Failed if instance.may_have_machine() => {
-            "its machine to be terminated".to_owned()
+            "the provider to terminate the instance's machine".to_owned()
         }
         InstanceState::Failed | InstanceState::Terminated => {
             let retain_ms = fleet.settings().retain_terminated_ms;
             let dropped = instance.state_since.plus_ms(retain_ms);
-            format!("nothing; the record is deleted {}", when(dropped, now))
+            format!("nothing; the instance record is deleted {}", when(dropped, now))
         }
     }
 }

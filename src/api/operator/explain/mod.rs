@@ -1,19 +1,32 @@
 //! Explains the state of a pool, node or instance. Uses only replicated state, so any replica can
 //! respond.
 
+mod conditions;
 mod instance;
 mod node;
+mod operation;
 mod pool;
+mod pool_operations;
 mod repair;
 
 use navarch_fleet::{BreakerKey, FleetState, LogTime, Scope};
-use navarch_proto::api::{ExplainRequest, ExplainResponse, Finding, FleetEvent};
+use navarch_proto::{
+    api::{ExplainRequest, ExplainResponse, Finding, FleetEvent},
+    timestamp::to_unix_ms,
+};
+use prost_types::Timestamp;
 use tonic::Status;
 
-pub(super) use repair::next as next_repair;
+pub(crate) use self::{
+    conditions::findings as condition_findings, operation::findings as operation_findings,
+};
+pub(super) use self::{operation::outlook, repair::next as next_repair};
 
 use super::list_events::concerns;
-use crate::call::{Answer, Call};
+use crate::{
+    call::{Answer, Call},
+    durations::relative,
+};
 
 /// The maximum number of events in an explanation.
 const MAX_EVENTS: usize = 20;
@@ -66,7 +79,7 @@ fn breakers(
         let breaker = fleet.breaker(&key)?;
         let forced = breaker.force(now);
         let word = match (breaker.is_open(now), forced.is_some()) {
-            (true, false) => "stopped by the breaker of",
+            (true, false) => "stopped by the circuit breaker of",
             (true, true) => "stopped, because an operator manually opened the circuit breaker of",
             (false, true) => "allowed, because an operator manually closed the circuit breaker of",
             (false, false) => return None,
@@ -87,6 +100,15 @@ fn breakers(
     findings.collect()
 }
 
+fn log_time(at: &Timestamp) -> LogTime {
+    LogTime::from_ms(to_unix_ms(at))
+}
+
+/// Formats a time of an API message relative to `now` and rounded, if the time is set.
+fn relative_to(at: Option<&Timestamp>, now: LogTime) -> Option<String> {
+    at.map(|at| relative(log_time(at), now))
+}
+
 /// Formats a time relative to `now`, such as `40 s ago` or `in 40 s`.
 fn when(at: LogTime, now: LogTime) -> String {
     let (at, now) = (at.as_ms(), now.as_ms());
@@ -95,3 +117,7 @@ fn when(at: LogTime, now: LogTime) -> String {
         false => format!("{} s ago", (now - at) / 1_000),
     }
 }
+
+#[cfg(test)]
+#[path = "lifecycle_test.rs"]
+mod tests;

@@ -1,8 +1,10 @@
 use navarch_fleet::{BreakerKey, FleetState, Liveness, LogTime, Node, SchedulingState};
-use navarch_proto::api::{DecidingEvent, ExplainResponse, Finding, HealthEventType, HealthStatus};
+use navarch_proto::api::{
+    DecidingEvent, ExplainResponse, Finding, HealthEventType, HealthStatus, NodeStatus,
+};
 use tonic::Status;
 
-use super::{breakers, finding, repair, when};
+use super::{breakers, conditions, finding, operation, repair, when};
 use crate::{agent::gpu_driver, call::unknown_node};
 
 /// Explains a node's status.
@@ -13,10 +15,7 @@ pub(super) fn explain(
 ) -> Result<ExplainResponse, Status> {
     let node = fleet.node(id).ok_or_else(|| unknown_node(id))?;
     let status = word(node.status().as_str_name(), "NODE_STATUS_");
-    let why = match node.reason() {
-        "" => "nothing is wrong with the node",
-        reason => reason,
-    };
+    let why = why(fleet, node, now);
     let mut findings = vec![
         finding("administrative", administrative(node, now)),
         finding("health", health(fleet, node, now)),
@@ -40,11 +39,17 @@ pub(super) fn explain(
     // An event that an operator requested is skipped, because the health finding already shows it.
     let event = node.health.event.as_deref().filter(|event| event.requested_by.is_empty());
     findings.extend(event.map(|event| finding("event", describe_event(event))));
-    findings.extend(node.health.also.iter().map(|also| {
-        let at = when(also.at, now);
-        finding("also unhealthy", format!("according to {} {at}: {}", also.rule, also.reason))
-    }));
-    findings.extend(repair::findings(fleet, node, now));
+    if fleet.has_operations() {
+        findings.extend(conditions::findings(fleet, node, now));
+        findings.extend(operation::findings(fleet, node, now));
+        findings.extend(repair::waits(fleet, node));
+    } else {
+        findings.extend(node.health.also.iter().map(|also| {
+            let at = when(also.at, now);
+            finding("also unhealthy", format!("according to {} {at}: {}", also.rule, also.reason))
+        }));
+        findings.extend(repair::findings(fleet, node, now));
+    }
     findings.extend(history(fleet, node, now));
     let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
     let keys = [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&node.zone_key())];
@@ -52,6 +57,29 @@ pub(super) fn explain(
     findings.extend(instance(fleet, node));
     let summary = format!("{status}: {why}");
     Ok(ExplainResponse { summary, findings, ..ExplainResponse::default() })
+}
+
+/// Returns the main reason for a node's status. An active node may still have something to report.
+fn why(fleet: &FleetState, node: &Node, now: LogTime) -> String {
+    let is_active = node.status() == NodeStatus::Active;
+    let remark = || {
+        let operation = node.operation().map(|one| format!("operation {}: {}", one.id, one.reason));
+        let hold = fleet.holds_info(node, now).into_iter().next();
+        let hold = hold.map(|one| format!("held by the {}: {}", one.owner, one.reason));
+        let condition = fleet.conditions_info(node, now).into_iter().next().map(|one| {
+            let overridden = if one.overridden { "overridden " } else { "" };
+            format!("{overridden}{}: {}", one.class, one.message)
+        });
+        operation.or(condition).or(hold)
+    };
+    is_active.then(remark).flatten().unwrap_or_else(|| {
+        match node.reason() {
+            "" if is_active || !fleet.has_operations() => "nothing is wrong with the node",
+            "" => "no reason was given",
+            reason => reason,
+        }
+        .to_owned()
+    })
 }
 
 fn word(name: &str, prefix: &str) -> String {
@@ -95,7 +123,8 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     if !names_rule && !health.reason.is_empty() {
         text += &format!(": {}", health.reason);
     }
-    if !health.latched {
+    // From feature level 2, each condition's finding says what clears it.
+    if !health.latched || fleet.has_operations() {
         return text;
     }
     text += &match gpu_driver::grace_ends(node) {
@@ -179,11 +208,11 @@ fn unjoined(fleet: &FleetState, node: &Node) -> String {
     };
     let owners: Vec<_> = providers.map(|spec| spec.name.as_str()).filter(has_machine).collect();
     if owners.is_empty() {
-        return "none: it is a standalone node, which matches no instance record".to_owned();
+        return "none: the node is standalone and matches no instance record".to_owned();
     }
     format!(
         "none, although a machine with this id was launched at {}: the agent reports the \
-         provider {:?}; start it with --provider",
+         provider {:?}; start the agent with --provider",
         owners.join(" and "),
         &*node.provider
     )
@@ -197,10 +226,13 @@ fn instance(fleet: &FleetState, node: &Node) -> Vec<Finding> {
     let text = format!("{id} of pool {}, {}", instance.pool, instance.state);
     let mut findings = vec![finding("instance", text)];
     if let Some(by) = instance.replaced_by.as_ref().filter(|_| instance.is_being_replaced()) {
-        findings.push(finding(
-            "replacement",
-            format!("instance {by} will replace this node once that instance is running"),
-        ));
+        let text = match node.operation() {
+            Some(operation) if operation.goal != navarch_fleet::Step::Terminate => {
+                format!("instance {by} is a substitute while this node is repaired")
+            }
+            _ => format!("instance {by} will replace this node once that instance is running"),
+        };
+        findings.push(finding("replacement", text));
     }
     findings
 }
@@ -219,7 +251,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "current_thread")]
-    async fn explain_still_shows_unhealthy_verdict_after_a_healthy_report() {
+    async fn node_explanation_still_shows_unhealthy_status_after_a_healthy_report() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();

@@ -7,7 +7,7 @@ use navarch_provider::drift::drifted;
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use tonic::Status;
 
-use super::{breakers, finding, when};
+use super::{breakers, finding, pool_operations, when};
 use crate::operator::get_pool::pool_info;
 
 /// The maximum number of draining nodes that are listed.
@@ -36,14 +36,17 @@ pub(super) fn explain(
     );
     if !spec.spares_from.is_empty() {
         let ready = fleet.ready_spares(&spec.spares_from).count();
-        findings
-            .push(finding("shared spares", format!("{ready} ready in pool {}", spec.spares_from)));
+        findings.push(finding(
+            "shared spares",
+            format!("{ready} spare nodes are ready in pool {}", spec.spares_from),
+        ));
     }
     findings.extend(drift(fleet, spec));
     findings.extend(launches(fleet, pool, now));
     findings.extend(backoffs(fleet, spec, now));
     findings.extend(breakers(fleet, breakers_of(fleet, name), now));
     findings.extend(drains(fleet, spec));
+    findings.extend(pool_operations::findings(fleet, pool, now));
     if !pool.scale_down_held.is_empty() {
         findings.push(finding("scale-down", &*pool.scale_down_held));
     }
@@ -79,7 +82,9 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     let why = if spec.retiring {
         removal(fleet, pool, counts)
     } else if fleet.adoption().is_some() {
-        "the fleet is in adopt mode: no instances are launched or terminated".to_owned()
+        "the fleet is in adopt mode after a snapshot restore: no instances are launched or \
+         terminated"
+            .to_owned()
     } else if pool.paused {
         "an operator paused the pool".to_owned()
     } else if size < target && !pool.held_reason.is_empty() {
@@ -87,7 +92,7 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     } else if size < target {
         format!("launching {} more", target - size)
     } else if size > target {
-        format!("{} will be terminated", size - target)
+        pool_operations::surplus(fleet, pool, size - target, now)
     } else if held.is_some() {
         format!("set manually; {}", pool.reason)
     } else {
@@ -104,11 +109,11 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
 fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     let left = counts.occupancy();
     let waits = if fleet.adoption().is_some() {
-        "nothing is terminated while the fleet is in adopt mode"
+        "nothing is terminated while the fleet is in adopt mode after a snapshot restore"
     } else if pool.paused {
         "an operator paused the pool"
     } else if left == 0 {
-        "the removal is about to complete"
+        "the removal of the pool is about to complete"
     } else {
         "the machines must be drained and terminated first"
     };
@@ -247,7 +252,7 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
         let next = if *until > now {
             format!("the next launch is {}", when(*until, now))
         } else {
-            "trying a single instance now".to_owned()
+            "launching a single trial instance now".to_owned()
         };
         let text = format!(
             "{machines} never became ready ({place}); {next}. The most recent failure was \

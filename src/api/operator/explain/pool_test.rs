@@ -69,7 +69,7 @@ fn scale(target: u32) -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_lists_each_reason_that_blocks_scaling() {
+async fn pool_explanation_lists_each_reason_that_blocks_scaling() {
     let pool = || "a".to_owned();
     let steps: [(&str, Vec<Kind>, &str); 7] = [
         (
@@ -129,7 +129,7 @@ async fn explanation_lists_each_reason_that_blocks_scaling() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_shows_open_breaker_with_its_reason() {
+async fn pool_explanation_shows_an_open_circuit_breaker_and_why_it_opened() {
     let store = fleet();
     accept(
         &store,
@@ -144,7 +144,7 @@ async fn explanation_shows_open_breaker_with_its_reason() {
     let now = LogTime::from_ms(store.log_time_ms());
     let explained = explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap();
     let reported = explained.findings.iter().find(|one| one.topic == "breaker").unwrap();
-    let expected = "node replacement and lost-node detection are stopped by the breaker of pool a, 0 s ago: 6 \
+    let expected = "node replacement and lost-node detection are stopped by the circuit breaker of pool a, 0 s ago: 6 \
          of 9";
     assert_eq!(reported.text, expected);
 }
@@ -179,7 +179,7 @@ async fn explanation_shows_what_a_pool_removal_waits_for() {
 }
 
 #[test]
-fn explanation_shows_the_end_of_each_active_cooldown() {
+fn pool_explanation_shows_when_each_active_scaling_cooldown_ends() {
     let (now, at) = (LogTime::from_ms(1_000_000), |ms| LogTime::optional(ms));
     for (up, down, expected) in [
         (
@@ -213,7 +213,7 @@ fn explanation_shows_the_end_of_each_active_cooldown() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn last_scaling_decision_is_reproduced_from_its_inputs() {
+async fn pool_explanation_recomputes_the_last_scaling_decision_from_its_recorded_inputs() {
     for (cause, expected) in [("steady", true), ("demand", false)] {
         let store = fleet();
         accept(&store, decision(cause, "because", false));
@@ -228,7 +228,7 @@ async fn last_scaling_decision_is_reproduced_from_its_inputs() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explain_reproduces_custom_autoscaler_decision_only_if_replica_has_that_autoscaler() {
+async fn pool_explanation_recomputes_a_custom_autoscaler_decision_only_if_it_is_registered() {
     use std::{collections::BTreeMap, sync::Arc};
 
     use navarch_scaling::{Autoscaler, Decision, Needs, PoolView};

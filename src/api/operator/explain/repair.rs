@@ -21,7 +21,7 @@ pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
 
 /// Explains a repair that is waiting because the agent cannot determine whether the GPUs are in
 /// use.
-fn waits(fleet: &FleetState, node: &Node) -> Option<Finding> {
+pub(super) fn waits(fleet: &FleetState, node: &Node) -> Option<Finding> {
     let action = fleet.open_commands_of(node.id.as_str()).find_map(|command| command.repair())?;
     let text = format!(
         "{} waits until the drain's deadline, because it is unknown whether the GPUs are in use: \
@@ -63,14 +63,14 @@ pub(in crate::operator) fn next(fleet: &FleetState, node: &Node) -> Option<Strin
             }
         },
         RepairStep::Due if repair.action == RepairAction::Replace => {
-            "the instance is replaced as soon as the disruption budget, cost budget and breakers \
-             allow it"
+            "the instance is replaced as soon as the disruption budget, cost budget and circuit \
+             breakers allow"
                 .to_owned()
         }
         RepairStep::Due => {
             format!(
-                "{name}: the node is drained first, as soon as the disruption budget and \
-                 breakers allow it"
+                "{name}: the node is drained first, as soon as the disruption budget and circuit \
+                 breakers allow"
             )
         }
         RepairStep::Draining => format!("{name} will start once the node is drained"),

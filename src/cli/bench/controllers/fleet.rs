@@ -184,7 +184,9 @@ pub(in crate::bench) fn propose(
     let deadline = store.clock().now() + PROPOSE_TIMEOUT;
     let answered = store.propose(kind, author, deadline).now_or_never();
     let committed = answered
-        .ok_or("a proposal did not complete immediately")?
+        .ok_or(
+            "a proposed state change was not committed immediately, which the benchmark requires",
+        )?
         .map_err(|error| error.to_string())?;
     Ok(committed.accepted.session)
 }

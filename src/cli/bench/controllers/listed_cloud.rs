@@ -25,13 +25,16 @@ impl ListedCloud {
 }
 
 fn refused<T>(what: &str) -> Result<T, ProviderError> {
-    Err(ProviderError::Unreachable(format!("unexpected {what} in a steady-state fleet")))
+    Err(ProviderError::Unreachable(format!(
+        "the benchmark's fleet should be in a steady state, but the provider received an \
+         unexpected {what}"
+    )))
 }
 
 #[async_trait]
 impl Provider for ListedCloud {
     async fn order(&self, _: &Order, _: u64) -> Result<Machine, ProviderError> {
-        refused("order")
+        refused("launch request")
     }
 
     async fn get(&self, _: &str) -> Result<Option<Machine>, ProviderError> {

@@ -1,5 +1,5 @@
 //! `navarch bench controllers`: measures the cost of the leader's controllers on a fleet of any
-//! size, without a group.
+//! size, without a control plane.
 //!
 //! | file | contents |
 //! |---|---|
@@ -39,7 +39,7 @@ pub(crate) struct ControllersArguments {
 }
 
 impl ControllersArguments {
-    /// Runs the benchmark on an in-process fleet, without a group.
+    /// Runs the benchmark on an in-process fleet, without a control plane.
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let refused = |why: String| Failure::refused(format!("cannot build the fleet: {why}"));
         let begun = invocation.clock.now();

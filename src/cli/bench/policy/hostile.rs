@@ -6,27 +6,37 @@ use navarch_proto::api::{HealthEvent, HealthEventType};
 pub(super) struct Attack {
     /// The value of the JSON field `policy`. It must not change, because scripts may match on it.
     pub(super) name: &'static str,
+    /// What the policy's rules do, for the progress output.
+    pub(super) description: &'static str,
     /// Builds a condition that repeats the expensive operation the given number of times.
     condition: fn(usize) -> String,
 }
 
 /// Conditions that are expensive while staying within the length and depth limits.
 pub(super) const ATTACKS: [Attack; 12] = [
-    Attack { name: "many comparisons", condition: |times| any("event.gpu_index == 77", times) },
+    Attack {
+        name: "many comparisons",
+        description: "each rule compares an integer field many times",
+        condition: |times| any("event.gpu_index == 77", times),
+    },
     Attack {
         name: "texts doubled",
+        description: "each rule concatenates the event's message with itself many times",
         condition: |times| format!("({}) == 'x'", sum("event.message", times)),
     },
     Attack {
         name: "texts doubled in a loop",
+        description: "each rule concatenates the event's message with itself inside a loop",
         condition: |times| format!("[event.message].exists(m, ({}) == 'x')", sum("m", times)),
     },
     Attack {
         name: "texts searched",
+        description: "each rule searches the event's message for a substring many times",
         condition: |times| any("event.message.contains('xxxxxxxxxxxxxxxxy')", times),
     },
     Attack {
         name: "texts searched in a loop",
+        description: "each rule searches the event's message once for each metric",
         condition: |times| {
             let search = any("event.message.contains('xxxxxxxxxy')", times);
             format!("event.metrics.exists(m, {search})")
@@ -34,14 +44,17 @@ pub(super) const ATTACKS: [Attack; 12] = [
     },
     Attack {
         name: "regular expressions",
+        description: "each rule matches the event's message against regular expressions",
         condition: |times| any("event.message.matches('(x|xx|xxx)*(y|z)[a-c]{9}$')", times),
     },
     Attack {
         name: "comparisons in a loop",
+        description: "each rule compares each metric's name many times",
         condition: |times| format!("event.metrics.exists(m, {})", any("m == '7'", times)),
     },
     Attack {
         name: "a list made and searched",
+        description: "each rule builds a list of long strings and searches each of them",
         condition: |times| {
             let search = any("x.contains('zz')", times);
             format!("event.metrics.map(m, event.message + m).exists(x, {search})")
@@ -49,17 +62,24 @@ pub(super) const ATTACKS: [Attack; 12] = [
     },
     Attack {
         name: "maps copied into errors",
+        description: "each rule causes type errors that each copy the event's metrics",
         condition: |times| any("event.metrics + 1 == 2", times),
     },
     Attack {
         name: "maps copied into lists",
+        description: "each rule builds a list of copies of the event's metrics",
         condition: |times| format!("[{}] == []", vec!["event.metrics"; times].join(", ")),
     },
     Attack {
         name: "times read",
+        description: "each rule parses the event's timestamp many times",
         condition: |times| any("timestamp(event.timestamp).getHours() == 77", times),
     },
-    Attack { name: "looks at a full history", condition: history_queries },
+    Attack {
+        name: "looks at a full history",
+        description: "each rule queries a node's full health event history many times",
+        condition: history_queries,
+    },
 ];
 
 impl Attack {

@@ -1,4 +1,4 @@
-//! `navarch bench policy`: measures the cost of health policy evaluation, without a group.
+//! `navarch bench policy`: measures the cost of health policy evaluation, without a control plane.
 //!
 //! | file | contents |
 //! |---|---|
@@ -38,7 +38,7 @@ pub(crate) struct PolicyArguments {
 }
 
 impl PolicyArguments {
-    /// Runs the benchmark in process, without a group.
+    /// Runs the benchmark in process, without a control plane.
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (policy, name) = self.policy.load()?;
         let clock = invocation.clock.clone();
@@ -68,7 +68,8 @@ impl PolicyArguments {
                 ));
                 continue;
             };
-            message(&format!("{}: {} rules", attack.name, policy.rule_names().count()));
+            let rules = policy.rule_names().count();
+            message(&format!("{}: {rules} rules; {}", attack.name, attack.description));
             timings.push(Timing::of(
                 attack.name,
                 &policy,

@@ -65,7 +65,7 @@ async fn event_watch_yields_events_then_reports_broken_stream() {
 }
 
 #[tokio::test]
-async fn concurrent_calls_get_matching_responses_and_are_balanced() {
+async fn concurrent_calls_get_their_own_responses_and_are_balanced_across_replicas() {
     let script = Script::new();
     let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
     let options = ClientOptions { connections_per_replica: 2, ..options() };

@@ -158,7 +158,7 @@ async fn error_warns_when_a_write_may_have_taken_effect() {
 }
 
 #[tokio::test]
-async fn rejected_call_is_not_retried_and_keeps_its_failure_kind() {
+async fn client_does_not_retry_a_rejected_call_and_preserves_the_error_kind() {
     let script = Script::new();
     let mock = MockReplica::start(&script);
     let client = client(&[&mock], options());
@@ -212,7 +212,7 @@ async fn unresponsive_replica_is_skipped_after_about_one_second() {
 }
 
 #[tokio::test]
-async fn unreachable_group_fails_early_and_error_lists_all_addresses() {
+async fn client_fails_early_and_lists_all_addresses_if_no_replica_is_reachable() {
     let endpoints = ["127.0.0.1:1", "127.0.0.1:2"].map(str::to_owned);
     let options =
         ClientOptions { unreachable_after: Some(Duration::from_millis(300)), ..options() };

@@ -216,7 +216,7 @@ fn tls_load_error_describes_the_problem() {
         (&missing, &mine[1], "missing.pem"),
         (&mine[1], &mine[1], "no certificate"),
         (&mine[0], &mine[0], "private key"),
-        (&mine[0], &other[1], "belongs"),
+        (&mine[0], &other[1], "matches the certificate"),
     ];
     for (certificate, key, part) in cases {
         let text = load_tls(certificate, key).unwrap_err().to_string();

@@ -330,6 +330,7 @@ no_toy! {
     list_given_up_gpus: ListGivenUpGpusRequest -> ListGivenUpGpusResponse;
     forgive_gpu: ForgiveGpuRequest -> ForgiveGpuResponse;
     list_breakers: ListBreakersRequest -> ListBreakersResponse;
+    terminate_orphans: TerminateOrphansRequest -> TerminateOrphansResponse;
     adopt_instance: AdoptInstanceRequest -> AdoptInstanceResponse;
     list_instance_types: ListInstanceTypesRequest -> ListInstanceTypesResponse;
     check_provider: CheckProviderRequest -> CheckProviderResponse;

@@ -76,7 +76,7 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
 }
 
 #[test]
-fn all_deadlines_are_met_to_the_second_over_a_simulated_day() {
+fn controllers_meet_every_deadline_to_the_second_over_a_simulated_day() {
     // The runtime has no timer or I/O driver, which proves that the controllers use only the fake
     // clock.
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -200,7 +200,7 @@ impl Deadlines {
     }
 
     /// Asserts that the silent node is lost one timeout after its last heartbeat or the failover,
-    /// and is then replaced immediately.
+    /// and is terminated at its drain deadline, because the webhook never reports it as drained.
     fn check_loss(&self, scene: &Scene, opened_ms: Option<u64>) {
         let seen_ms = opened_ms.unwrap_or(self.last_heartbeat_ms);
         let silent = format!("node/{}", self.silent);
@@ -209,7 +209,11 @@ impl Deadlines {
         let due_ms = seen_ms + HEARTBEAT_TIMEOUT * 1_000;
         assert_second("node-lost", lost.first().copied(), due_ms);
         let gone = self.since_start(scene, "node-terminated", |subject| subject == silent);
-        assert!(gone[0] <= lost[0] + 10_000, "the machine must be terminated");
+        let began_ms = self.since_start(scene, "node-draining", |subject| subject == silent)[0];
+        assert!(began_ms <= lost[0] + 10_000, "lost at {lost:?}, draining at {began_ms}");
+        let drained = self.since_start(scene, "node-drained", |subject| subject == silent);
+        assert_second("node-drained", drained.first().copied(), began_ms + HOUR * 1_000);
+        assert!(gone[0] <= drained[0] + 10_000, "the machine must be terminated");
         let nodes = scene.nodes("silent");
         assert!(nodes.len() == 3 && !nodes.contains(&self.silent), "the machine must be replaced");
     }
@@ -247,9 +251,11 @@ impl Deadlines {
     /// one-hour drain deadline.
     fn check_illness(&self, scene: &Scene) {
         let ill = format!("node/{}", self.ill);
-        self.after(scene, "node-draining", |subject| subject == ill, 10 * MINUTE);
-        // The drain deadline is measured from the start of the drain.
         let began_ms = self.since_start(scene, "node-draining", |subject| subject == ill)[0];
+        // While no node has an operation, the operations controller runs every five seconds.
+        let due_ms = self.start_ms + 10 * MINUTE * 1_000;
+        assert!((due_ms..=due_ms + 5_000).contains(&began_ms), "due {due_ms}, began {began_ms}");
+        // The drain deadline is measured from the start of the drain.
         let drained = self.since_start(scene, "node-drained", |subject| subject == ill);
         assert_second("node-drained", drained.first().copied(), began_ms + HOUR * 1_000);
         assert!(!scene.nodes("ill").contains(&self.ill));

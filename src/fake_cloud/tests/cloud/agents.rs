@@ -204,7 +204,7 @@ async fn simulated_agents_register_and_send_heartbeats_and_reports() {
 }
 
 #[tokio::test]
-async fn simulated_agent_registers_again_after_node_is_forgotten() {
+async fn simulated_agent_registers_again_when_control_plane_no_longer_knows_its_node() {
     let (cloud, received, _replica) = start().await;
     cloud.order("i-1", &body("p", "l4-1x")).await;
     let has_heartbeat = async || !received.lock().unwrap().heartbeats.is_empty();
@@ -214,7 +214,7 @@ async fn simulated_agent_registers_again_after_node_is_forgotten() {
 }
 
 #[tokio::test]
-async fn redelivered_command_is_executed_once_and_has_a_receipt() {
+async fn simulated_agent_executes_a_redelivered_command_once_and_records_receiving_it() {
     let (cloud, received, _replica) = start().await;
     let id = cloud.order("i-1", &body("p", "l4-1x")).await.id();
     let command = api::NodeCommand {
@@ -238,7 +238,7 @@ async fn redelivered_command_is_executed_once_and_has_a_receipt() {
 }
 
 #[tokio::test]
-async fn heartbeats_stop_on_kill_or_termination_and_resume_on_revive() {
+async fn simulated_agent_stops_heartbeats_when_killed_or_terminated_and_resumes_when_revived() {
     let (cloud, received, _replica) = start().await;
     let mut ids = Vec::new();
     for key in ["killed", "ended", "kept"] {
@@ -266,7 +266,7 @@ async fn heartbeats_stop_on_kill_or_termination_and_resume_on_revive() {
 }
 
 #[tokio::test]
-async fn fake_cloud_restart_resumes_agents_except_killed_ones() {
+async fn restarting_the_fake_cloud_restarts_all_simulated_agents_that_were_not_killed() {
     let (cloud, received, _replica) = start().await;
     let kept = cloud.order("kept", &body("p", "l4-1x")).await.id();
     let killed = cloud.order("killed", &body("p", "l4-1x")).await.id();

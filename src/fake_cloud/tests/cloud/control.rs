@@ -53,7 +53,7 @@ async fn audit_log_records_every_request_and_effect_in_order() {
 }
 
 #[tokio::test]
-async fn kill_endpoint_stops_agent_or_terminates_or_removes_machine() {
+async fn fake_cloud_kill_endpoint_can_stop_an_agent_terminate_a_machine_or_remove_a_machine() {
     let cloud = Cloud::start().await;
     let kill = async |id: &str, body: &'static str| {
         let path = format!("/v1/admin/instances/{id}/kill");

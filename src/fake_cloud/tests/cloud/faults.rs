@@ -24,7 +24,7 @@ async fn unanswered(cloud: &Cloud, method: Method, path: &str, key: &str) -> boo
 }
 
 #[tokio::test]
-async fn success_then_timeout_takes_effect_and_drops_the_connection() {
+async fn injected_timeout_after_success_applies_the_request_but_sends_no_response() {
     let cloud = Cloud::start().await;
     assert_eq!(cloud.faults(plan("success_then_timeout", 3_000)).await.status, 200);
     let began = cloud.clock.now();
@@ -38,7 +38,7 @@ async fn success_then_timeout_takes_effect_and_drops_the_connection() {
 }
 
 #[tokio::test]
-async fn delayed_commit_takes_effect_after_delay_or_on_retry() {
+async fn launch_delayed_by_injected_fault_completes_after_the_delay_or_when_retried() {
     let cloud = Cloud::start().await;
     cloud.faults(plan("delayed_commit", 10_000)).await;
     for key in ["waits", "asked"] {
@@ -96,7 +96,7 @@ async fn injected_error_after_commit_launches_the_machine_but_returns_500() {
 }
 
 #[tokio::test]
-async fn stale_list_fault_returns_earlier_state() {
+async fn injected_stale_list_fault_makes_fake_cloud_return_an_outdated_machine_list() {
     let cloud = Cloud::start().await;
     let old = cloud.order("old", &body("p", "l4-1x")).await.id();
     cloud.time.advance(Duration::from_secs(30)).await;
@@ -134,7 +134,7 @@ async fn spurious_404_fault_hides_existing_machine() {
 }
 
 #[tokio::test]
-async fn slow_fault_adds_latency_and_combines_with_other_faults() {
+async fn injected_latency_delays_responses_and_combines_with_other_injected_faults() {
     let cloud = Cloud::start().await;
     let faults = json!({"seed": 1, "faults": [
         {"kind": "slow", "rate": 1, "delay_ms": 4_000},
@@ -168,7 +168,7 @@ async fn faults_endpoint_rejects_invalid_plans_and_returns_active_plan() {
 }
 
 #[tokio::test]
-async fn same_seed_injects_faults_into_the_same_requests() {
+async fn fake_cloud_runs_with_equal_seeds_inject_faults_into_identical_requests() {
     let mut runs = Vec::new();
     for seed in [1, 1, 2] {
         let cloud = Cloud::start().await;

@@ -24,7 +24,7 @@ impl Watcher for ChangeLog {
 }
 
 #[tokio::test]
-async fn in_process_controls_inject_faults_and_watcher_sees_changes() {
+async fn fake_cloud_in_process_api_injects_faults_and_notifies_watchers_of_changes() {
     let changes = Arc::new(ChangeLog::default());
     let watcher = Arc::clone(&changes);
     let cloud = Cloud::start_with(|options| options.watcher = Some(watcher)).await;

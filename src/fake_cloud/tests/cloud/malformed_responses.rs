@@ -48,7 +48,7 @@ fn malformed_responses() -> Vec<(Vec<u8>, &'static str)> {
 
 /// A malformed response must not be taken as proof that no machine was launched.
 #[tokio::test]
-async fn malformed_launch_response_is_an_ambiguous_error() {
+async fn malformed_launch_response_is_reported_as_unknown_launch_outcome() {
     for (answer, expected) in malformed_responses() {
         let shown = String::from_utf8_lossy(&answer[..answer.len().min(80)]).into_owned();
         let server = Canned::start(answer).await;
@@ -100,7 +100,7 @@ async fn provider_reads_reject_or_skip_malformed_responses() {
 }
 
 #[tokio::test]
-async fn launch_timeout_is_ambiguous_and_refused_connection_is_unreachable() {
+async fn launch_timeout_means_unknown_outcome_and_refused_connection_means_unreachable_provider() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let time = FakeClock::new(0);

@@ -194,7 +194,7 @@ async fn address_in_use_error_includes_the_address() {
 }
 
 #[tokio::test]
-async fn concurrent_launches_with_same_key_create_one_machine() {
+async fn concurrent_launches_with_one_idempotency_key_create_one_machine() {
     let cloud = Cloud::start().await;
     let order = json!(spec("p", "l4-1x"));
     let answers = futures::future::join_all((0..32).map(|_| cloud.order("i", &order))).await;

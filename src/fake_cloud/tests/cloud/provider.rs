@@ -84,7 +84,7 @@ async fn settle(provider: &dyn Provider, order: &Order) -> Result<Machine, Provi
 }
 
 #[tokio::test]
-async fn retrying_ambiguous_launches_creates_one_machine_per_key() {
+async fn retrying_launches_with_unknown_outcome_creates_one_machine_per_idempotency_key() {
     for seed in 0..6 {
         let cloud = Cloud::start().await;
         let provider = cloud.provider();
@@ -134,7 +134,7 @@ async fn retrying_ambiguous_launches_creates_one_machine_per_key() {
 }
 
 #[tokio::test]
-async fn retrying_an_ambiguous_termination_confirms_machine_is_gone() {
+async fn retrying_a_termination_with_unknown_outcome_confirms_that_the_machine_is_gone() {
     let cloud = Cloud::start().await;
     let provider = cloud.provider();
     let machine = provider.order(&order("i", "p"), 1).await.unwrap();

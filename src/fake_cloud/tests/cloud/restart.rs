@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::support::{Cloud, START_MS, body, ledger_path, passing};
 
 #[tokio::test]
-async fn restart_preserves_machines_keys_and_delayed_launches() {
+async fn fake_cloud_restart_preserves_machines_idempotency_keys_and_delayed_launches() {
     let cloud = Cloud::start().await;
     let kept = cloud.order("kept", &body("p", "l4-1x")).await.id();
     let ended = cloud.order("ended", &body("p", "l4-1x")).await.id();
@@ -51,7 +51,7 @@ async fn restart_preserves_machines_keys_and_delayed_launches() {
 }
 
 #[tokio::test]
-async fn torn_last_audit_log_line_is_truncated_and_corruption_is_rejected() {
+async fn audit_log_drops_a_partially_written_last_line_but_rejects_other_corruption() {
     let cloud = Cloud::start().await;
     for key in ["a", "b", "c"] {
         cloud.order(key, &body("p", "l4-1x")).await;

@@ -24,11 +24,14 @@ texts! {
     mislabeled_machine(provider_ref, instance, id) =>
         "machine {provider_ref} belongs to instance {instance}, but is labeled as instance {id}";
 
-    adopted_after_restore => "adopted: the machine was not in the snapshot";
+    adopted_after_restore =>
+        "the machine was adopted into the fleet because it was missing from the restored snapshot";
 
     adopt_mode_ended(count) => "{count} machines were adopted";
 
-    not_superseded => "the other group was not restored later than this group";
+    not_superseded =>
+        "the other replica group was not restored from a snapshot later than this group, so \
+         it does not supersede this group";
 
     level_is_not_next(current, next, level) =>
         "the group is at feature level {current}; it can be raised only to level {next}, not to \

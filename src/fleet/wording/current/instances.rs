@@ -12,7 +12,7 @@ texts! {
         "provider {provider} is being removed; to launch instances there, apply a configuration \
          that includes it";
 
-    replacement_terminating => "its replacement is being terminated";
+    replacement_terminating => "the instance's replacement is being terminated";
 
     relaunch_limit_reached(pool, limit) =>
         "pool {pool} has reached its limit of {limit} relaunches per hour \
@@ -33,16 +33,16 @@ texts! {
 
     instance_launched => "launched";
 
-    instance_terminating => "it is being terminated";
+    instance_terminating => "the instance is being terminated";
 
-    awaiting_termination => "it is being terminated; wait for the provider to confirm";
+    awaiting_termination => "the instance is being terminated; wait for the provider to confirm";
 
     launch_pending => "the provider has not responded to its launch request";
 
     launch_pending_keeps_slot =>
         "the provider has not responded to its launch request, so it keeps its slot in the pool";
 
-    already_launched => "it has already been launched";
+    already_launched => "the instance has already been launched";
 
     invalid_failure_kind(kind) =>
         "{kind} is not a valid failure kind; specify why the instance failed";
@@ -58,13 +58,14 @@ texts! {
     machine_of_other_instance(provider_ref, instance) =>
         "machine {provider_ref} belongs to instance {instance}";
 
-    machine_launched_late => "its machine was launched after the instance had failed or terminated";
+    machine_launched_late =>
+        "the instance's machine was launched after the instance had failed or terminated";
 
     node_is_not_the_machine => "the provider reported a different machine for the instance";
 
     termination_verb => "be recorded as terminated";
 
-    termination_confirmed => "the provider confirmed that its machine is terminated";
+    termination_confirmed => "the provider confirmed that the instance's machine is terminated";
 
     instance_not_found(id) => "instance {id} does not exist";
 
@@ -75,7 +76,7 @@ texts! {
     replaced_in_other_pool(instance, actual, pool) =>
         "instance {instance} belongs to pool {actual}, not to pool {pool}";
 
-    retention_expired => "its retention period expired";
+    retention_expired => "the instance record's retention period expired";
 
-    machine_terminated => "its machine is terminated";
+    machine_terminated => "the instance's machine is terminated";
 }

@@ -3,14 +3,14 @@
 use crate::limits::MAX_OPEN_COMMANDS;
 
 texts! {
-    heartbeats_resumed => "its node is sending heartbeats again";
+    heartbeats_resumed => "the instance's node is sending heartbeats again";
 
     uncordon_of_spare(node) =>
         "node {node} is a spare and is activated automatically when it is needed; to use it now, \
          raise the target with `navarch pool scale`";
 
     spare_activated(pool, in_service, target) =>
-        "spare activated: pool {pool} had {in_service} of {target} nodes in service";
+        "spare node activated: pool {pool} had {in_service} of {target} nodes in service";
 
     invalid_command_result(result) =>
         "{result} is not a valid command result; use succeeded or failed";
@@ -25,7 +25,8 @@ texts! {
         "node {node} runs on instance {instance}; terminate the instance instead of forgetting \
          the node";
 
-    delivered_without_acknowledgement => "delivered to an agent that does not acknowledge commands";
+    delivered_without_acknowledgement =>
+        "the command was delivered to an agent that does not acknowledge commands";
 
     command_deadline_passed(id, deadline, now) =>
         "the deadline of command {id} ({deadline}) is not after the current time ({now}); set a \
@@ -42,16 +43,16 @@ texts! {
          its agent is running";
 
     digest_lengths_differ(count, ages, utilizations) =>
-        "the digest has {count} nodes, {ages} ages and {utilizations} utilization values; send \
-         one of each per node";
+        "the heartbeat digest has {count} nodes, {ages} heartbeat ages and {utilizations} \
+         utilization values; send one of each per node";
 
-    repair_cancelled => "cancelled because the node returned to service";
+    repair_cancelled => "the command was cancelled because the node returned to service";
 
     awaiting_preflight(name) => "waiting for preflight check {name} to pass";
 
     lost_node_expired => "the node was lost for longer than the retention period";
 
-    instance_record_deleted => "the record of its instance was deleted";
+    instance_record_deleted => "the record of the node's instance was deleted";
 
     duplicate_command_id(id) => "command {id} exists already; use a new id for each command";
 

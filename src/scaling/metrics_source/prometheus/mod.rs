@@ -160,13 +160,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 fn latest_value(cached: Option<&CachedQuery>, fleet: &FleetState, now_ms: u64) -> MetricValue<f64> {
     let Some(cached) = cached else { return MetricValue::NotTold };
     match cached.latest() {
-        None => MetricValue::missing("no response yet"),
+        None => MetricValue::missing("no response from Prometheus yet"),
         Some(Outcome { requested_ms, answer }) => {
             let stale_ms = 3 * fleet.settings().autoscale_interval_ms;
             match answer {
                 Err(reason) => MetricValue::Missing(reason),
                 Ok(_) if requested_ms.saturating_add(stale_ms) < now_ms => {
-                    MetricValue::missing("no recent response")
+                    MetricValue::missing("Prometheus has not responded recently")
                 }
                 Ok(number) => MetricValue::known(number, requested_ms),
             }

@@ -54,25 +54,31 @@ pub(super) fn read(status: u16, body: &[u8]) -> Result<f64, String> {
     }
     let reply = reply.map_err(|_| "the response is not in Prometheus format")?;
     if reply.status != "success" {
-        return Err("the query was not successful".to_owned());
+        return Err("the Prometheus query was not successful".to_owned());
     }
     // An aggregate over partial data would misrepresent the pool.
     if let Some(warning) = reply.warnings.unwrap_or_default().first() {
-        return Err(format!("the result is partial: {}", quote(warning)));
+        return Err(format!("the query result is partial: {}", quote(warning)));
     }
     if reply.is_partial == Some(true) {
-        return Err("the result is partial".to_owned());
+        return Err("the query result is partial".to_owned());
     }
     match reply.data {
         Some(Data::Scalar(point)) => number(&point),
         Some(Data::Vector(series)) => match series.as_slice() {
-            [] => Err("the result is empty".to_owned()),
+            [] => Err("the query result is empty".to_owned()),
             [Series { value: Some(point) }] => number(point),
-            [Series { value: None }] => Err("the result is a histogram".to_owned()),
-            [_, _, ..] => Err("the result has several series; aggregate them".to_owned()),
+            [Series { value: None }] => {
+                Err("the query result is a histogram, but a single number is required".to_owned())
+            }
+            [_, _, ..] => Err("the query result has several series; aggregate them".to_owned()),
         },
-        Some(Data::Matrix(_)) => Err("the result is a range; use an instant vector".to_owned()),
-        Some(Data::String(_)) => Err("the result is a string".to_owned()),
+        Some(Data::Matrix(_)) => {
+            Err("the query result is a range; use an instant vector".to_owned())
+        }
+        Some(Data::String(_)) => {
+            Err("the query result is a string, but a single number is required".to_owned())
+        }
         None => Err("the response contains no data".to_owned()),
     }
 }
@@ -97,10 +103,10 @@ fn quote(text: &str) -> String {
 /// rounded up.
 pub(super) fn count(number: f64) -> Result<u32, String> {
     if number < 0.0 {
-        return Err("the value is negative".to_owned());
+        return Err("the metric's value is negative".to_owned());
     }
     if number > f64::from(u32::MAX) {
-        return Err("the value is too large".to_owned());
+        return Err("the metric's value is too large".to_owned());
     }
     #[allow(
         clippy::cast_possible_truncation,
@@ -142,7 +148,7 @@ mod tests {
 
     /// An empty or invalid response must not count as zero, which would scale down a busy pool.
     #[test]
-    fn only_a_complete_response_with_one_finite_number_is_accepted() {
+    fn prometheus_response_is_accepted_only_if_complete_and_containing_one_finite_number() {
         let twice = r#"{"metric":{"a":"1"},"value":[1,"2"]},{"metric":{"a":"2"},"value":[1,"3"]}"#;
         let with = |kind: &str, result: &str| {
             format!(r#"{{"status":"success","data":{{"resultType":"{kind}","result":{result}}}}}"#)
@@ -160,7 +166,7 @@ mod tests {
             (200, value(""), Err("is not a number")),
             (200, vector(r#"{"metric":{},"value":[1,70]}"#), Err("not in Prometheus format")),
             (200, vector(r#"{"metric":{},"histogram":[1,{}]}"#), Err("a histogram")),
-            (200, vector(""), Err("the result is empty")),
+            (200, vector(""), Err("the query result is empty")),
             (200, vector(twice), Err("several series")),
             (200, with("string", r#"[1,"70"]"#), Err("is a string")),
             (200, with("matrix", "[]"), Err("is a range")),

@@ -72,7 +72,7 @@ impl Server {
     }
 
     async fn exchange(&self, query: &str, limit: Duration) -> Result<f64, String> {
-        let _turn = self.permits.acquire().await.map_err(|_| "the client is closed")?;
+        let _turn = self.permits.acquire().await.map_err(|_| "the Prometheus client is closed")?;
         let timeout = format!("{}ms", limit.as_millis());
         let request = self.client.get(self.endpoint.clone());
         let request = request.query(&[("query", query), ("timeout", timeout.as_str())]);

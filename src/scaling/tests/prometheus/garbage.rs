@@ -113,10 +113,10 @@ async fn hanging_prometheus_delays_autoscaler_briefly_and_gets_one_request_at_a_
     fixture.spec().timeout_ms = 3_000;
     let clock = Clock::system();
     let begun = clock.now();
-    assert_eq!(reason(fixture.queue_depth(START_MS).await), "no response yet");
+    assert_eq!(reason(fixture.queue_depth(START_MS).await), "no response from Prometheus yet");
     assert!(clock.now().since(begun) < Duration::from_millis(2_500));
     let later = START_MS + 10 * INTERVAL_MS;
-    assert_eq!(reason(fixture.queue_depth(later).await), "no response yet");
+    assert_eq!(reason(fixture.queue_depth(later).await), "no response from Prometheus yet");
     assert_eq!(server.requests().len(), 1, "only one request may be in flight");
     // The first request times out after three seconds, by the third poll at the latest, and a new
     // one starts.

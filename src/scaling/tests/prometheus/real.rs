@@ -52,15 +52,15 @@ async fn queries_to_real_prometheus_yield_a_value_or_a_reason_for_missing_data()
     assert_eq!(values.utilization, MetricValue::known(50.5, now_ms));
 
     for (query, expected) in [
-        ("sum(absent_of_all)", "the result is empty"),
-        ("jobs", "the result has several series; aggregate them"),
+        ("sum(absent_of_all)", "the query result is empty"),
+        ("jobs", "the query result has several series; aggregate them"),
         ("broken", "the value is not a finite number"),
         ("scalar(sum(jobs))", ""),
-        ("'70'", "the result is a string"),
-        ("jobs[1m]", "the result is a range; use an instant vector"),
+        ("'70'", "the query result is a string"),
+        ("jobs[1m]", "the query result is a range; use an instant vector"),
         ("sum(jobs", "the server returned 400: invalid parameter"),
-        ("jobs > 1000", "the result is empty"),
-        ("-sum(jobs)", "the value is negative"),
+        ("jobs > 1000", "the query result is empty"),
+        ("-sum(jobs)", "the metric's value is negative"),
     ] {
         fixture.spec().queue_depth_query = query.to_owned();
         match fixture.queue_depth(now_ms).await {

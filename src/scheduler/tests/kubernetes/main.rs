@@ -19,7 +19,7 @@ const PODS: &str = "/api/v1/namespaces/default/pods";
 const BUDGETS: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";
 
 #[tokio::test]
-async fn client_works_against_real_api_server_with_shipped_rbac_rules() {
+async fn kubernetes_client_works_against_a_real_api_server_with_the_bundled_rbac_rules() {
     let binaries = match Binaries::find() {
         Ok(binaries) => binaries,
         Err(why) => {
@@ -218,7 +218,7 @@ async fn evictions_respect_budgets(cluster: &Cluster, scheduler: &Kubernetes) {
     assert_eq!(ending.map(|work| work.id.as_str()).collect::<Vec<_>>(), ["Pod default/serving"]);
 
     let why = scheduler.evict("busy", Eviction::Everything).await.unwrap_err().to_string();
-    assert_eq!(why, "still terminating: Pod default/kept");
+    assert_eq!(why, "these Pods are still terminating: Pod default/kept");
     let snapshot = scheduler.snapshot().await.unwrap();
     let work_left = &node(&snapshot, "busy").work;
     assert!(work_left.len() == 5 && work_left.iter().all(|work| work.ends_by_ms.is_some()));
@@ -239,7 +239,7 @@ async fn eviction_waits_for_small_pods(cluster: &Cluster, scheduler: &Kubernetes
     assert!(work(scheduler, "busy").await.is_empty());
     for _ in 0..2 {
         let why = scheduler.evict("busy", Eviction::Graceful).await.unwrap_err().to_string();
-        assert_eq!(why, "still terminating: Pod default/small");
+        assert_eq!(why, "these Pods are still terminating: Pod default/small");
         assert_eq!(work(scheduler, "busy").await, ["Pod default/small"]);
     }
     // The terminating Pod also keeps the node busy if only an operator has cordoned the node.
@@ -262,7 +262,7 @@ async fn terminating_namespace_is_not_an_error(cluster: &Cluster, scheduler: &Ku
     cluster.admin_request("POST", &format!("{namespaces}/old/pods"), pod).await;
     cluster.admin_request("DELETE", &format!("{namespaces}/old"), Value::Null).await;
     let why = scheduler.evict("busy", Eviction::Graceful).await.unwrap_err().to_string();
-    assert_eq!(why, "still terminating: Pod old/last");
+    assert_eq!(why, "these Pods are still terminating: Pod old/last");
     let path = format!("{namespaces}/old/pods/last?gracePeriodSeconds=0");
     cluster.admin_request("DELETE", &path, Value::Null).await;
 }

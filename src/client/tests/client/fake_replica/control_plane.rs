@@ -182,6 +182,9 @@ impl ControlPlaneService for Service {
             if state.commands.len() == known {
                 return Err(Status::not_found("no such command"));
             }
+            if request.could_not_run {
+                state.could_not_run.push(request.command_id.clone());
+            }
             let entry = (request.command_id, request.result, request.output, request.error);
             state.acknowledged.push(entry);
         }

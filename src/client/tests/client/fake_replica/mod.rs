@@ -61,6 +61,8 @@ pub struct State {
     pub commands: Vec<NodeCommand>,
     /// Received acknowledgments as (command ID, result, output, error).
     pub acknowledged: Vec<(String, i32, String, String)>,
+    /// IDs of the acknowledged commands that could not run.
+    pub could_not_run: Vec<String>,
     /// Number of upcoming acknowledgments that fail without taking effect.
     pub lose_acknowledgements: usize,
     /// The interval returned in heartbeat responses.

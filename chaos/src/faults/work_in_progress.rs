@@ -1,0 +1,178 @@
+use std::time::Duration;
+
+use async_trait::async_trait;
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{GetLevel, IssueCommand, ListCommands},
+};
+use navarch_proto::api::{self, CommandState, NodeCommandType, NodeStatus};
+
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
+use crate::{
+    error::ChaosError,
+    host::Host,
+    node_calls::{self, XID_RESET, call},
+    stand_in::StandIn,
+    wait::until,
+};
+
+/// Timeout for each stage of the work.
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// Starts a GPU reset, cordons a node and reports a cloud notice, and leaves all three unfinished
+/// while the group is upgraded. Healing checks that the new feature level took them over.
+#[derive(Default)]
+pub(crate) struct WorkInProgress {
+    cordoned: Option<String>,
+    noticed: Option<String>,
+    repair: Option<OpenRepair>,
+}
+
+/// A GPU reset that was delivered to the harness, which stands in for the node's agent.
+struct OpenRepair {
+    agent: StandIn,
+    command_id: String,
+}
+
+impl WorkInProgress {
+    pub(crate) const NAME: &str = "work-in-progress";
+
+    /// The pools that the fault needs, in keys that every release knows. Without `auto_replace`, a
+    /// machine outlasts its notice.
+    pub(crate) const POOLS: &str = "  repaired:
+    provider: cloud
+    instance_type: h100-8x
+    labels: {repairs: reset-gpu}
+    min_nodes: 1
+    max_nodes: 1
+    health: {unhealthy_after: 2, auto_replace: true}
+  kept:
+    provider: cloud
+    instance_type: h100-8x
+    min_nodes: 2
+    max_nodes: 2
+    health: {unhealthy_after: 2, auto_replace: false}
+";
+}
+
+#[async_trait(?Send)]
+impl Fault for WorkInProgress {
+    fn name(&self) -> String {
+        Self::NAME.to_owned()
+    }
+
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        if cluster.other_program.is_none() || !cluster.has_cloud {
+            let why = "no fleet is being upgraded; use `navarch-chaos upgrade` with two builds";
+            return Ok(InjectOutcome::Skipped(why.to_owned()));
+        }
+        let (host, client) = (&cluster.host, cluster.group.client()?);
+        let [cordoned, noticed] = node_calls::running_nodes(host, &client, "kept").await?;
+        issue(&client, &cordoned, NodeCommandType::Cordon).await?;
+        let mut targets = vec![self.cordoned.insert(cordoned).clone()];
+        let options = CallOptions::within(LIMIT);
+        match client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await {
+            // The first release has no feature levels, repairs or notices.
+            Err(error) if error.code() == tonic::Code::Unimplemented => {
+                return Ok(InjectOutcome::Injected(targets));
+            }
+            level => drop(level.map_err(ChaosError::call("read the feature level"))?),
+        }
+        let repair = OpenRepair::start(cluster, &client).await?;
+        targets.push(self.repair.insert(repair).agent.node_id.clone());
+        node_calls::report_health(&client, &noticed, Some(node_calls::near_notice(host))).await?;
+        let is_unhealthy = |node: &api::NodeInfo| node.status() == NodeStatus::Unhealthy;
+        wait_for_node(host, &client, &noticed, "the notice's verdict", is_unhealthy).await?;
+        targets.push(self.noticed.insert(noticed).clone());
+        Ok(InjectOutcome::Injected(targets))
+    }
+
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        let (host, client) = (cluster.host.clone(), cluster.group.client()?);
+        let mut checks = Vec::new();
+        if let Some(repair) = self.repair.take() {
+            let node_id = repair.agent.node_id.clone();
+            checks.push(repair.finish(cluster, &client).await);
+            let cloud = cluster.group.cloud_address();
+            node_calls::set_agent_running(&host, &cloud, &node_id, true).await?;
+        }
+        if let Some(id) = &self.cordoned {
+            let is_held = |node: &api::NodeInfo| {
+                node.status() == NodeStatus::Cordoned
+                    && node.holds.iter().any(|hold| hold.owner == "operator")
+            };
+            checks.push(wait_for_node(&host, &client, id, "the operator's hold", is_held).await);
+        }
+        if let Some(id) = &self.noticed {
+            let is_drained = |node: &api::NodeInfo| {
+                node.drained && node.operation.as_ref().is_some_and(|it| it.cause == "interruption")
+            };
+            checks.push(wait_for_node(&host, &client, id, "the notice's drain", is_drained).await);
+        }
+        let failed = checks.into_iter().filter_map(Result::err);
+        cluster.violations.extend(failed.map(|error| format!("after the upgrade: {error}")));
+        // The final check expects every node to be in service.
+        for node_id in [self.cordoned.take(), self.noticed.take()].into_iter().flatten() {
+            issue(&client, &node_id, NodeCommandType::Uncordon).await?;
+        }
+        // `inject` has observed the work that it started.
+        Ok(EffectCheck::Yes)
+    }
+}
+
+impl OpenRepair {
+    /// Takes over from a node's agent, reports an XID, and receives the reset command.
+    async fn start(cluster: &TestCluster, client: &Client) -> Result<Self, ChaosError> {
+        let (host, cloud) = (&cluster.host, cluster.group.cloud_address());
+        let [node_id] = node_calls::running_nodes(host, client, "repaired").await?;
+        let agent = StandIn::start(host, client, &cloud, &node_id).await?;
+        node_calls::report_health(client, &node_id, Some(node_calls::xid(XID_RESET))).await?;
+        let command_id = agent.receive("reset-gpu").await?;
+        Ok(Self { agent, command_id })
+    }
+
+    /// Checks that an operation continues the repair, acknowledges the command, and checks that the
+    /// node returns to service without another repair.
+    async fn finish(self, cluster: &mut TestCluster, client: &Client) -> Result<(), ChaosError> {
+        let (host, id) = (&cluster.host, self.agent.node_id.as_str());
+        let is_resetting = |node: &api::NodeInfo| {
+            node.operation.as_ref().is_some_and(|it| it.cause == "fault" && it.step == "reset-gpu")
+        };
+        wait_for_node(host, client, id, "the repair's operation", is_resetting).await?;
+        self.agent.acknowledge(&self.command_id).await?;
+        node_calls::report_health(client, id, None).await?;
+        let is_active = |node: &api::NodeInfo| node.status() == NodeStatus::Active;
+        wait_for_node(host, client, id, "the end of the repair", is_active).await?;
+        let request = api::ListCommandsRequest { node_id: id.to_owned() };
+        let commands = call::<ListCommands>(client, "list the commands", request).await?.commands;
+        let repairs = commands.iter().filter(|one| one.parameters.contains_key("name"));
+        let repairs: Vec<_> = repairs.map(|one| (&one.command_id, one.state())).collect();
+        if repairs != [(&self.command_id, CommandState::Succeeded)] {
+            let what = format!("expected only {} on node {id}, but found", self.command_id);
+            cluster.violations.push(format!("after the upgrade: {what} {repairs:?}"));
+        }
+        Ok(())
+    }
+}
+
+async fn issue(client: &Client, node_id: &str, kind: NodeCommandType) -> Result<(), ChaosError> {
+    let (node_id, command_type) = (node_id.to_owned(), kind.into());
+    let request = api::IssueCommandRequest { node_id, command_type, ..Default::default() };
+    call::<IssueCommand>(client, "cordon or uncordon a node", request).await.map(drop)
+}
+
+async fn wait_for_node(
+    host: &Host,
+    client: &Client,
+    node_id: &str,
+    what: &str,
+    wanted: impl Fn(&api::NodeInfo) -> bool,
+) -> Result<(), ChaosError> {
+    until(host, &format!("{what} on node {node_id}"), LIMIT, || async {
+        let node = node_calls::node(client, node_id).await.map_err(|error| error.to_string())?;
+        let (status, api::NodeInfo { reason, holds, operation, .. }) = (node.status(), &node);
+        let state = || format!("{status:?} ({reason}), holds {holds:?}, operation {operation:?}");
+        wanted(&node).then_some(()).ok_or_else(state)
+    })
+    .await
+}

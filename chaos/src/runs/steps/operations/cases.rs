@@ -1,0 +1,205 @@
+use crate::node_calls::{XID_REBOOT, XID_RESET};
+
+/// What starts the operation of a case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trigger {
+    Xid(u32),
+    /// The node's agent stops.
+    Silence,
+    /// The node's agent stops, and starts again after the last crash.
+    SilenceUntilLastCrash,
+    /// The cloud announces that it takes the machine soon.
+    Notice,
+    /// An operator requests this repair.
+    Repair(&'static str),
+    /// A machine is launched in a pool with a preflight check.
+    Preflight,
+    ScaleToZero,
+    /// A machine with the group's label is launched outside Navarch.
+    Orphan,
+}
+
+/// What the fake cloud and its agents must have recorded at the end of a case.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Effects {
+    /// The number of machines launched, including the first.
+    pub(super) launches: usize,
+    /// Whether the operation's machine was terminated. Otherwise its node must be active.
+    pub(super) is_terminated: bool,
+    /// The number of commands that the fake cloud's agents executed.
+    pub(super) commands: u32,
+    /// The number of restarts and host repairs that the provider was asked for. Requests with the
+    /// same idempotency key count as one.
+    pub(super) provider_repairs: usize,
+}
+
+/// One kind of operation, with the points at which the leader must crash during it.
+#[derive(Clone, Debug)]
+pub(super) struct Case {
+    pub(super) name: &'static str,
+    pub(super) trigger: Trigger,
+    /// The pool's `health.repair` setting.
+    pub(super) repair: &'static str,
+    /// Whether the harness stands in for the agent, and runs that repair.
+    pub(super) has_stand_in: bool,
+    /// The crash points. A name without `.before` or `.after` stands for both.
+    points: Vec<String>,
+    /// The operation as the event log must show it.
+    pub(super) expected: String,
+    pub(super) effects: Effects,
+}
+
+/// The points of a replacement's launch.
+const LAUNCH: [&str; 2] = ["operations.RequestInstance", "provisioner.order"];
+/// The points of a termination that the log has recorded.
+const TERMINATION: [&str; 2] = ["terminator.terminate", "terminator.RecordTermination"];
+
+impl Case {
+    fn builder(name: &'static str, cause: &'static str, trigger: Trigger) -> Builder {
+        let (points, expected) = (Vec::new(), String::new());
+        let effects = Effects { launches: 1, ..Effects::default() };
+        let case = Self {
+            name,
+            trigger,
+            repair: "replace",
+            has_stand_in: false,
+            points,
+            expected,
+            effects,
+        };
+        Builder { case, cause, log: Vec::new() }
+    }
+
+    /// Returns the full names of the crash points.
+    pub(super) fn points(&self) -> Vec<String> {
+        let expand = |point: &String| match point.rsplit('.').next() {
+            Some("before" | "after") => vec![point.clone()],
+            _ => vec![format!("{point}.before"), format!("{point}.after")],
+        };
+        self.points.iter().flat_map(expand).collect()
+    }
+
+    /// Returns the points that a leader must reach. An applied proposal wakes the next controller,
+    /// whose crash can come before the proposer passes its own `.after`, and has the same effect.
+    pub(super) fn required_points(&self) -> Vec<String> {
+        let mut points = self.points();
+        points.retain(|point| !point.ends_with(".after") || self.points.contains(point));
+        points
+    }
+}
+
+/// Describes a case step by step.
+struct Builder {
+    case: Case,
+    cause: &'static str,
+    log: Vec<String>,
+}
+
+impl Builder {
+    fn crashing_at(mut self, points: &[&str]) -> Self {
+        self.case.points.extend(points.iter().map(|point| (*point).to_owned()));
+        self
+    }
+
+    /// Adds a step that the controller `operations` starts, and that succeeds.
+    fn step(mut self, step: &str) -> Self {
+        self.log.extend([format!("{step} started"), format!("{step} succeeded")]);
+        let point = format!("operations.AdvanceOperation.{}.{step}.start", self.cause);
+        self.crashing_at(&[&point])
+    }
+
+    fn drain(self) -> Self {
+        self.step("drain").crashing_at(&["drainer.FinishDrain"])
+    }
+
+    fn command(mut self, step: &str) -> Self {
+        self.case.effects.commands += 1;
+        self.step(step)
+    }
+
+    /// Adds a repair and its verification. `setting` is the action that the pool must allow.
+    fn repair(mut self, setting: &'static str, add: impl FnOnce(Self) -> Self) -> Self {
+        self.case.repair = setting;
+        self = add(self);
+        self.log.push("verify succeeded".to_owned());
+        self
+    }
+
+    fn by_agent(mut self, action: &'static str) -> Self {
+        self.case.has_stand_in = true;
+        self.repair(action, |case| case.step(action))
+    }
+
+    fn by_provider(mut self, setting: &'static str, step: &str, requests: usize) -> Self {
+        self.case.effects.provider_repairs = requests;
+        self.repair(setting, |case| case.step(step))
+    }
+
+    fn launch(mut self, result: &str) -> Self {
+        self.case.effects.launches += 1;
+        self.log.push(format!("launch-replacement {result}"));
+        self.crashing_at(&LAUNCH)
+    }
+
+    fn terminate(mut self) -> Self {
+        self.case.effects.is_terminated = true;
+        self.step("terminate").crashing_at(&TERMINATION)
+    }
+
+    /// Adds a termination that the controller `orphans` starts.
+    fn dispose(mut self) -> Self {
+        self.case.effects.is_terminated = true;
+        self.log.push("terminate succeeded".to_owned());
+        self.crashing_at(&["orphans.RecordOrphan"]).crashing_at(&TERMINATION)
+    }
+
+    fn build(self) -> Case {
+        let expected = format!("{}: {}; succeeded", self.cause, self.log.join(", "));
+        Case { expected, ..self.case }
+    }
+}
+
+/// Returns all cases.
+pub(super) fn all() -> Vec<Case> {
+    let fault = |name, xid| Case::builder(name, "fault", Trigger::Xid(xid));
+    let lost = |name, trigger| Case::builder(name, "unreachable", trigger);
+    let operator = |name, action| Case::builder(name, "operator", Trigger::Repair(action));
+    let cases = [
+        fault("fault-reset-gpu", XID_RESET).drain().by_agent("reset-gpu"),
+        fault("fault-reboot", XID_REBOOT).drain().by_agent("reboot"),
+        fault("fault-repair-host", XID_REBOOT)
+            .drain()
+            .by_provider("repair-host", "repair-host", 1)
+            .crashing_at(&["host-repairs.repair-host", "host-repairs.MarkDelivered"])
+            .crashing_at(&["host-repairs.AcknowledgeCommand"]),
+        fault("fault-replace", XID_REBOOT).launch("succeeded").drain().terminate(),
+        lost("unreachable-restart", Trigger::Silence)
+            .by_provider("reboot", "restart", 1)
+            .crashing_at(&["restarter.MarkDelivered.before", "restarter.restart.after"]),
+        // The next leader does not know whether the restart was sent, so it must not send another
+        // before the command's deadline. That is 15 minutes away, so the machine returns by itself.
+        lost("unreachable-restart-unsent", Trigger::SilenceUntilLastCrash)
+            .by_provider("reboot", "restart", 0)
+            .crashing_at(&["restarter.restart.before"]),
+        lost("unreachable-replace", Trigger::Silence)
+            .crashing_at(&["lost-nodes.DeclareLost"])
+            .launch("succeeded")
+            .terminate(),
+        Case::builder("interruption", "interruption", Trigger::Notice)
+            .launch("skipped")
+            .drain()
+            .terminate(),
+        operator("operator-reboot", "reboot").drain().by_agent("reboot"),
+        operator("operator-replace", "replace").launch("succeeded").drain().terminate(),
+        Case::builder("preflight", "preflight", Trigger::Preflight).command("preflight"),
+        Case::builder("scale-down", "scale-down", Trigger::ScaleToZero)
+            .crashing_at(&["scale-down.CreateOperation"])
+            .drain()
+            .terminate(),
+        Case::builder("orphan", "orphan", Trigger::Orphan)
+            .crashing_at(&["orphans.CreateOperation"])
+            .drain()
+            .dispose(),
+    ];
+    cases.into_iter().map(Builder::build).collect()
+}

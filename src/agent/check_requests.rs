@@ -1,0 +1,78 @@
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
+
+/// Lets other loops request a report of the health checks, and delay it after a repair.
+///
+/// The group verifies a repair with the first check results after its acknowledgment. They must
+/// therefore follow the events that show whether the fault is still there.
+#[derive(Default)]
+pub(super) struct CheckRequests {
+    state: Mutex<State>,
+    changed: Notify,
+    /// Locked while check results are being sent.
+    sending: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+struct State {
+    is_requested: bool,
+    /// The number of the latest repair, counted from 1.
+    repair: u64,
+    /// The number of the latest repair after which the event sources have been polled.
+    polled: u64,
+}
+
+impl CheckRequests {
+    /// Requests a report without waiting for the interval.
+    pub(super) fn request(&self) {
+        self.lock().is_requested = true;
+        self.changed.notify_one();
+    }
+
+    /// Returns whether a report was requested since the last call.
+    pub(super) fn take_request(&self) -> bool {
+        std::mem::take(&mut self.lock().is_requested)
+    }
+
+    /// Delays check results until [`Self::polled_after`] is called for this repair, and waits for
+    /// those that are being sent.
+    pub(super) async fn hold_for_repair(&self) {
+        self.lock().repair += 1;
+        drop(self.sending.lock().await);
+    }
+
+    /// Sends check results, unless a repair after number `repair` has made them outdated.
+    pub(super) async fn send_unless_held(&self, repair: u64, send: impl Future) {
+        let _sending = self.sending.lock().await;
+        if self.repair() == repair {
+            send.await;
+        }
+    }
+
+    /// Returns the number of the latest repair.
+    pub(super) fn repair(&self) -> u64 {
+        self.lock().repair
+    }
+
+    /// Records that the event sources were polled after `repair`, and requests a report.
+    pub(super) fn polled_after(&self, repair: u64) {
+        self.lock().polled = repair;
+        self.request();
+    }
+
+    /// Returns the number of the latest repair, or `None` while check results are delayed.
+    pub(super) fn released_repair(&self) -> Option<u64> {
+        let state = self.lock();
+        (state.polled == state.repair).then_some(state.repair)
+    }
+
+    /// Waits until a report may have been requested.
+    pub(super) async fn changed(&self) {
+        self.changed.notified().await;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

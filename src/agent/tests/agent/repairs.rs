@@ -1,0 +1,122 @@
+//! Tests of repairs and preflight checks against mock replicas.
+
+use std::{fs, io::Write as _, process::Stdio};
+
+use navarch_agent::{AgentConfig, Diagnostic};
+use navarch_host::Clock;
+use navarch_proto::api::{CommandResult, NodeCommand, NodeCommandType};
+use tempfile::TempDir;
+
+use crate::{
+    fake_replica::{MockReplica, Script},
+    lifecycle::start,
+};
+
+/// Returns the configuration of an agent whose diagnostics only append their name to `ran`.
+fn config(directory: &TempDir) -> AgentConfig {
+    let path = |name: &str| directory.path().join(name);
+    fs::create_dir_all(path("state")).unwrap();
+    fs::write(path("log.sh"), format!("echo $1 >> {}", path("ran").display())).unwrap();
+    let diagnostic = |name| {
+        Diagnostic::parse(&format!("{name}=/bin/sh {} {name}", path("log.sh").display())).unwrap()
+    };
+    AgentConfig {
+        diagnostics: ["reset-gpu", "reboot", "burn"].map(diagnostic).into(),
+        state_dir: Some(path("state")),
+        proc_dir: path("proc"),
+        ..AgentConfig::new("n1")
+    }
+}
+
+fn command(id: &str, parameters: &[(&str, &str)]) -> NodeCommand {
+    NodeCommand {
+        command_id: id.to_owned(),
+        r#type: NodeCommandType::RunDiagnostic.into(),
+        parameters: parameters
+            .iter()
+            .map(|(key, value)| ((*key).into(), (*value).into()))
+            .collect(),
+        issued_at: None,
+    }
+}
+
+/// Runs the commands, and returns the diagnostics that ran and the commands that could not.
+async fn execute(directory: &TempDir, commands: Vec<NodeCommand>) -> (String, Vec<String>) {
+    let script = Script::new();
+    let mock = MockReplica::start(&script);
+    script.lock().commands = commands;
+    let agent = start(&[&mock], config(directory), Clock::system());
+    script.until("the acknowledgments", |state| state.commands.is_empty()).await;
+    agent.end().await;
+    let state = script.lock();
+    for (id, result, _, error) in &state.acknowledged {
+        let has_failed = *result == i32::from(CommandResult::Failed);
+        assert_eq!(has_failed, state.could_not_run.contains(id), "{id}: {error}");
+    }
+    let ran = fs::read_to_string(directory.path().join("ran")).unwrap_or_default();
+    (ran, state.could_not_run.clone())
+}
+
+#[tokio::test]
+async fn unwritable_command_history_stops_other_commands_but_not_a_repair() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::create_dir_all(directory.path().join("state/commands.json.new")).unwrap();
+    let commands =
+        vec![command("c1", &[("name", "burn")]), command("c2", &[("name", "reset-gpu")])];
+    assert_eq!(execute(&directory, commands).await, ("reset-gpu\n".into(), vec!["c1".into()]));
+}
+
+#[tokio::test]
+async fn unrecorded_reboot_does_not_repeat_if_the_boot_id_is_unreadable_or_has_changed() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::create_dir_all(directory.path().join("state/commands.json.new")).unwrap();
+    let reboot = || vec![command("c1", &[("name", "reboot"), ("boot_id", "boot-1")])];
+    assert_eq!(execute(&directory, reboot()).await, (String::new(), vec!["c1".into()]));
+    let random = directory.path().join("proc/sys/kernel/random");
+    fs::create_dir_all(&random).unwrap();
+    fs::write(random.join("boot_id"), "boot-2").unwrap();
+    assert_eq!(execute(&directory, reboot()).await, (String::new(), Vec::new()));
+}
+
+#[tokio::test]
+async fn interrupted_command_is_reported_as_not_run_unless_it_is_a_preflight_check() {
+    let directory = tempfile::tempdir().unwrap();
+    let history = r#"[{"command_id":"c1","outcome":null},{"command_id":"c2","outcome":null}]"#;
+    fs::write(config(&directory).state_dir.unwrap().join("commands.json"), history).unwrap();
+    let preflight = command("c2", &[("name", "burn"), ("for", "preflight")]);
+    let commands = vec![command("c1", &[("name", "burn")]), preflight];
+    assert_eq!(execute(&directory, commands).await, ("burn\n".into(), vec!["c1".into()]));
+}
+
+#[tokio::test]
+async fn checks_are_reported_immediately_after_a_repair_is_acknowledged() {
+    let (directory, script) = (tempfile::tempdir().unwrap(), Script::new());
+    script.lock().check_interval = 3_600;
+    let mock = MockReplica::start(&script);
+    let agent = start(&[&mock], config(&directory), Clock::system());
+    script.until("the first checks", |state| state.reports.len() == 1).await;
+    script.lock().commands = vec![command("c1", &[("name", "reset-gpu")])];
+    script.queued.notify_waiters();
+    script.until("the next checks", |state| state.reports.len() == 2).await;
+    agent.end().await;
+    let state = script.lock();
+    let last = |method| state.calls.iter().rposition(|call| call.method == method).unwrap();
+    assert!(last("AckCommand") < last("ReportHealth"));
+}
+
+#[test]
+fn repair_script_stops_the_fabric_manager_during_a_reset() {
+    // The shell functions replace the programs, and the empty PATH keeps the real ones out of reach.
+    let stubs = "PATH=/nonexistent; systemctl() { [ $1 = --quiet ] || echo \"$@\"; }; \
+                 nvidia-smi() { echo reset; }; . \"$0\"";
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/systemd/navarch-repair");
+    let mut shell = std::process::Command::new("bash");
+    shell.args(["-c", stubs, script]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut shell = shell.spawn().unwrap();
+    shell.stdin.take().unwrap().write_all(b"reset-gpu\n").unwrap();
+    let output = String::from_utf8(shell.wait_with_output().unwrap().stdout).unwrap();
+    let expected = "stop dcgm-exporter, stop nvidia-dcgm, stop nvidia-fabricmanager, \
+                    stop nvidia-persistenced, reset, start nvidia-persistenced, \
+                    start nvidia-fabricmanager, start nvidia-dcgm, start dcgm-exporter, exit 0";
+    assert_eq!(output.lines().collect::<Vec<_>>().join(", "), expected);
+}

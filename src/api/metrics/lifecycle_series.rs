@@ -1,0 +1,79 @@
+//! Metrics for conditions, holds and operations. Only the leader exports them.
+
+use navarch_fleet::{FleetState, LogTime};
+use prometheus_client::{
+    encoding::EncodeLabelSet,
+    metrics::{family::Family, gauge::Gauge},
+    registry::Registry,
+};
+
+const STATES: [&str; 3] = ["waiting", "running", "blocked"];
+const CLASSES: [&str; 4] = ["fault", "advisory", "interruption", "unreachable"];
+const OWNERS: [&str; 5] = ["operator", "scheduler", "operation", "condition", "spare"];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct OperationLabels {
+    pool: String,
+    cause: String,
+    step: String,
+    state: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ConditionLabels {
+    pool: String,
+    class: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct HoldLabels {
+    pool: String,
+    owner: String,
+}
+
+/// Registers the counts of current operations, conditions and holds.
+pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime) {
+    if !fleet.has_operations() {
+        return;
+    }
+    let operations = Family::<OperationLabels, Gauge>::default();
+    let conditions = Family::<ConditionLabels, Gauge>::default();
+    let holds = Family::<HoldLabels, Gauge>::default();
+    // These zeros give a sum over a pool without findings a value, rather than no data.
+    for name in fleet.pools().map(|pool| pool.name.as_str()).chain([""]) {
+        let pool = || name.to_owned();
+        for state in STATES.map(str::to_owned) {
+            let labels = OperationLabels { pool: pool(), state, ..OperationLabels::default() };
+            operations.get_or_create(&labels).set(0);
+        }
+        for class in CLASSES.map(str::to_owned) {
+            conditions.get_or_create(&ConditionLabels { pool: pool(), class }).set(0);
+        }
+        for owner in OWNERS.map(str::to_owned) {
+            holds.get_or_create(&HoldLabels { pool: pool(), owner }).set(0);
+        }
+    }
+    let mut gate = fleet.gate(now);
+    // The index of tracked nodes lacks advisories, spares and the scheduler's holds.
+    for node in fleet.nodes() {
+        // An agent may name any pool, so only configured pools become labels.
+        let pool = || {
+            let pool = node.pool.as_ref().filter(|pool| fleet.pool_spec(pool.as_str()).is_some());
+            pool.map(ToString::to_string).unwrap_or_default()
+        };
+        for one in fleet.conditions_info(node, now) {
+            conditions.get_or_create(&ConditionLabels { pool: pool(), class: one.class }).inc();
+        }
+        for one in fleet.holds_info(node, now) {
+            holds.get_or_create(&HoldLabels { pool: pool(), owner: one.owner }).inc();
+        }
+        if let Some(operation) = node.operation() {
+            let info = fleet.operation_info(operation, &mut gate);
+            let (cause, step, state) = (info.cause, info.step, info.state);
+            operations.get_or_create(&OperationLabels { pool: pool(), cause, step, state }).inc();
+        }
+    }
+    registry.register("operations", "Current operations, by cause, step and state", operations);
+    registry.register("node_conditions", "Conditions of nodes, by class", conditions);
+    registry.register("node_holds", "Holds that keep work away from nodes, by owner", holds);
+}

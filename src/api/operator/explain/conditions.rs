@@ -1,0 +1,133 @@
+//! Describes a node's conditions and holds, from feature level 2 on.
+
+use navarch_fleet::{Condition, ConditionClass, ConditionSource, FleetState, LogTime, Node};
+use navarch_proto::api::{Finding, NodeHold};
+
+use super::{finding, relative_to};
+use crate::durations::relative;
+
+/// Returns one finding for each of the node's conditions and holds.
+pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
+    let infos = fleet.conditions_info(node, now);
+    // The stored conditions come first. The others are derived from the scheduler and heartbeats.
+    let texts = infos.iter().enumerate().map(|(index, info)| match node.conditions().get(index) {
+        Some(stored) => condition(fleet, node, stored, now),
+        None if info.class == "unreachable" => format!(
+            "unreachable, declared {}: {}; it clears with the next heartbeat",
+            relative_to(info.first_seen.as_ref(), now).unwrap_or_default(),
+            info.message
+        ),
+        None => format!(
+            "fault from the scheduler: {}; it starts no repair, and clears when the scheduler no \
+             longer reports it",
+            info.message
+        ),
+    });
+    let mut findings: Vec<_> = texts.map(|text| finding("condition", text)).collect();
+    let holds = fleet.holds_info(node, now);
+    findings.extend(holds.iter().map(|one| finding("hold", hold(fleet, node, one, now))));
+    findings
+}
+
+fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> String {
+    let reports = match one.count {
+        // Repeats of an advisory are not recorded.
+        _ if one.class == ConditionClass::Advisory => String::new(),
+        0 => ", not reported since the maintenance ended".to_owned(),
+        1 => ", reported once".to_owned(),
+        count => format!(", reported {count} times"),
+    };
+    let mut parts = vec![format!(
+        "{} from {} {}, first seen {}{reports}: {}",
+        one.class,
+        one.source,
+        one.rule,
+        relative(one.first_seen, now),
+        one.message.trim_end_matches('.')
+    )];
+    if let Some(at) = one.interrupts_at() {
+        let what = if one.is_reboot { "reboots" } else { "interrupts" };
+        parts.push(format!(
+            "a notice announces that the cloud {what} the machine at {} ({})",
+            at.to_timestamp(),
+            relative(at, now)
+        ));
+    }
+    if one.is_unknown {
+        parts
+            .push("the condition's state is unknown at present, so it starts no repair".to_owned());
+    }
+    if let Some(at) = one.overridden_at.filter(|_| one.is_overridden(now)) {
+        let lapses = one.near_at().filter(|near| now < *near);
+        let until = lapses.map(|near| format!(", until the drain starts {}", relative(near, now)));
+        let until = until.unwrap_or_default();
+        parts.push(format!("an operator overrode it {}{until}", relative(at, now)));
+    }
+    parts.extend(one.is_fault().then(|| confirmation(fleet, node, one, now)));
+    parts.extend(one.tried.map(|tried| format!("{} was already tried", tried.name())));
+    parts.push(format!("it clears {}", clears(node, one)));
+    parts.join("; ")
+}
+
+fn confirmation(fleet: &FleetState, node: &Node, fault: &Condition, now: LogTime) -> String {
+    let needed = fleet.reports_to_confirm(node);
+    match fault.source {
+        _ if fleet.is_confirmed(node, fault, now) => "confirmed".to_owned(),
+        ConditionSource::Check if fault.count >= needed => {
+            "not confirmed yet, because a GPU driver gets 10 minutes to start".to_owned()
+        }
+        ConditionSource::Check => format!("not confirmed yet: {} of {needed} reports", fault.count),
+        ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => format!(
+            "not confirmed yet: {} of {needed} reports, or 10 minutes",
+            node.health.unhealthy_reports
+        ),
+    }
+}
+
+fn clears(node: &Node, one: &Condition) -> String {
+    match (one.source, one.class) {
+        (ConditionSource::Check, _) => "when the check passes".to_owned(),
+        (ConditionSource::Inventory, _) => {
+            "when the node registers without this problem".to_owned()
+        }
+        (ConditionSource::Notice, _) => "when the notice is withdrawn or expires".to_owned(),
+        (ConditionSource::Event, ConditionClass::Advisory) => {
+            "with a health report that no longer has this event".to_owned()
+        }
+        (ConditionSource::Event, ConditionClass::Interruption) => {
+            format!("when the notice expires, or with `navarch uncordon {}`", node.id)
+        }
+        (ConditionSource::Event, ConditionClass::Fault) => {
+            format!("with a repair that covers this fault, or with `navarch uncordon {}`", node.id)
+        }
+    }
+}
+
+fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String {
+    let (name, id) = (&one.name, &node.id);
+    let (owner, end) = match one.owner.as_str() {
+        "operator" => {
+            (format!("maintenance by {name}"), format!("`navarch uncordon {id}` ends it"))
+        }
+        "scheduler" => (
+            "maintenance by the scheduler's administrator".to_owned(),
+            "it ends when the node is resumed in the scheduler".to_owned(),
+        ),
+        "operation" => return format!("by operation {name}, until it ends"),
+        "condition" => return format!("by condition {name}, until it clears"),
+        _ => return "kept idle as a spare, until a pool needs the node".to_owned(),
+    };
+    let since = relative_to(one.since.as_ref(), now).map(|at| format!(", placed {at}"));
+    let until = relative_to(one.until.as_ref(), now).map(|at| format!(", expires {at}"));
+    let reason = if one.reason.is_empty() { "no reason was given" } else { &one.reason };
+    let protection = match fleet.protection_ends(node) {
+        None => "Navarch starts no repair on its own".to_owned(),
+        Some(at) => format!(
+            "the protection of the broken machine from automatic repairs {} {}",
+            if now < at { "ends" } else { "ended" },
+            relative(at, now)
+        ),
+    };
+    let (since, until) = (since.unwrap_or_default(), until.unwrap_or_default());
+    format!("{owner}{since}{until}: {reason}; {protection}; {end}")
+}

@@ -1,0 +1,97 @@
+use navarch_fleet::OperationId;
+use navarch_proto::{
+    api::{HealthStatus, RegisterNodeRequest},
+    fleet::{
+        CordonNode, CreateOperation, RecordVerdict, RegisterNode, SetLevel, UncordonNode,
+        proposal::Kind,
+    },
+};
+use navarch_store::{
+    Author, FleetStore,
+    testing::{TestGroup, propose},
+};
+
+use super::*;
+
+/// Returns a fleet at feature level 2 with the standalone node `n`.
+fn fleet() -> FleetStore {
+    let (store, _) = TestGroup::new().leading(1);
+    for level in [1, 2] {
+        accept(&store, Kind::SetLevel(SetLevel { level }));
+    }
+    let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+    accept(
+        &store,
+        Kind::RegisterNode(RegisterNode { request: Some(request), ..Default::default() }),
+    );
+    store
+}
+
+fn accept(store: &FleetStore, kind: Kind) -> u64 {
+    propose(store, kind, &Author::caller("ada")).unwrap().accepted.operation_id
+}
+
+fn fail_check(store: &FleetStore) {
+    let verdict = RecordVerdict {
+        node_id: "n".to_owned(),
+        verdict: HealthStatus::Unhealthy.into(),
+        checks: HealthStatus::Unhealthy.into(),
+        rule: "nvlink".to_owned(),
+        reason: "link 3 is down".to_owned(),
+        node_incarnation: 1,
+        ..RecordVerdict::default()
+    };
+    accept(store, Kind::RecordVerdict(verdict));
+}
+
+#[track_caller]
+fn assert_explains(store: &FleetStore, parts: &[&str]) {
+    let now = LogTime::from_ms(store.log_time_ms());
+    let explained = node::explain(&store.view().fleet, "n", now).unwrap();
+    let lines = explained.findings.iter().map(|one| format!("{}: {}", one.topic, one.text));
+    let text = [explained.summary].into_iter().chain(lines).collect::<Vec<_>>().join("\n");
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing in\n{text}");
+    }
+    assert!(!text.contains("nothing is wrong") && !text.contains("until an operator"), "{text}");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn explanation_follows_a_failed_check_from_its_first_report_to_its_override() {
+    let store = fleet();
+    fail_check(&store);
+    let first = ["fault from check nvlink", "1 of 2 reports", "none: the fault is not confirmed"];
+    assert_explains(&store, &first);
+    fail_check(&store);
+    assert_explains(&store, &["; confirmed;", "when the check passes", "the node is standalone"]);
+    accept(
+        &store,
+        Kind::UncordonNode(UncordonNode { node_id: "n".to_owned(), ..Default::default() }),
+    );
+    assert_explains(&store, &["active: overridden fault: link 3", "an operator overrode it"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn explanation_shows_when_a_hold_and_the_protection_of_a_broken_node_end() {
+    let store = fleet();
+    let until_ms = store.log_time_ms() + 4 * 3_600_000;
+    let cordon = CordonNode { node_id: "n".to_owned(), until_ms, ..Default::default() };
+    accept(&store, Kind::CordonNode(cordon));
+    assert_explains(&store, &["hold: maintenance by ada", "expires in 4 h"]);
+    fail_check(&store);
+    assert_explains(&store, &["from automatic repairs ends in 3 days"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn explanation_shows_the_current_and_next_steps_of_a_requested_repair() {
+    let store = fleet();
+    let create = CreateOperation {
+        node_id: "n".to_owned(),
+        cause: "operator".to_owned(),
+        action: "reboot".to_owned(),
+        reason: "new firmware".to_owned(),
+    };
+    let id = OperationId(accept(&store, Kind::CreateOperation(create)));
+    let headline = format!("operation: {id} (operator) is waiting");
+    assert_explains(&store, &[&headline, "current step: drain", "next steps: reboot, verify"]);
+}

@@ -1,0 +1,101 @@
+//! Describes operations, and why a broken node has none, from feature level 2 on.
+
+use navarch_fleet::{FleetState, LogTime, Node, Step};
+use navarch_proto::api::{Finding, OperationInfo, OperationStep};
+
+use super::{finding, log_time, relative_to, when};
+
+/// Returns the findings for the node's operation, or else for its last one and for the lack of one.
+pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
+    let mut gate = fleet.gate(now);
+    let Some(operation) = node.operation() else {
+        let last = fleet.finished_operations().rfind(|one| one.node_id == node.id).map(|one| {
+            let info = fleet.operation_info(one, &mut gate);
+            let at = relative_to(info.finished_at.as_ref(), now).unwrap_or_default();
+            let OperationInfo { id, cause, state, message, .. } = info;
+            finding("last operation", format!("{id} ({cause}) ended as {state} {at}: {message}"))
+        });
+        let none =
+            why_none(fleet, node, now).map(|why| finding("operation", format!("none: {why}")));
+        return none.into_iter().chain(last).collect();
+    };
+    let info = fleet.operation_info(operation, &mut gate);
+    let created = relative_to(info.created_at.as_ref(), now).unwrap_or_default();
+    let OperationInfo { id, cause, state, reason, .. } = &info;
+    let headline = format!("{id} ({cause}) is {state}, created {created}: {reason}");
+    let mut findings = vec![finding("operation", headline)];
+    let done = info.steps.iter().take(operation.done.len());
+    findings.extend(done.map(|step| finding("finished step", finished(step, now))));
+    findings.extend(operation.step().map(|_| finding("current step", current(&info, now))));
+    findings.extend(later_steps(&info).map(|steps| finding("next steps", steps)));
+    findings
+}
+
+fn finished(step: &OperationStep, now: LogTime) -> String {
+    let at = relative_to(step.at.as_ref(), now).unwrap_or_default();
+    let separator = if step.message.is_empty() { "" } else { ": " };
+    let state = if step.state == "skipped" { "was skipped" } else { &step.state };
+    format!("{} {state} {at}{separator}{}", step.name, step.message)
+}
+
+/// Describes what the current step does or waits for, and until when.
+fn current(info: &OperationInfo, now: LogTime) -> String {
+    let mut parts = vec![format!("{}: {}", info.step, info.message)];
+    parts.extend(
+        (info.attempts > 0).then(|| format!("attempts that could not run: {}", info.attempts)),
+    );
+    parts.extend(relative_to(info.next_at.as_ref(), now).map(|at| format!("this wait ends {at}")));
+    parts.extend(
+        info.deadline.as_ref().map(|at| format!("the deadline is {}", when(log_time(at), now))),
+    );
+    if info.attempts > 0 && info.next_at.is_some() {
+        parts.push(format!("`navarch operation retry {}` skips the retry delay", info.id));
+    }
+    parts.join("; ")
+}
+
+/// Lists the planned steps after the current one, if there are any.
+fn later_steps(info: &OperationInfo) -> Option<String> {
+    let open =
+        info.steps.iter().filter(|step| matches!(step.state.as_str(), "running" | "pending"));
+    let names: Vec<_> = open.skip(1).map(|step| step.name.as_str()).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+/// Describes in one line what an operation is doing and what follows, or how it ended.
+pub(crate) fn outlook(info: &OperationInfo) -> String {
+    match later_steps(info) {
+        Some(steps) => format!("{}; then {steps}", info.message),
+        None => info.message.clone(),
+    }
+}
+
+/// Returns why a faulty or lost node has no operation. Returns `None` for any other node.
+fn why_none(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+    if node.is_gone() || (node.faults().next().is_none() && !node.is_lost()) {
+        return None;
+    }
+    let instance = fleet.instance_of(node);
+    if instance.is_some_and(|one| !one.is_live()) {
+        return Some("the machine is being terminated".to_owned());
+    }
+    let limit = match instance.map(|one| one.pool.as_str()) {
+        _ if fleet.offers(node, Step::Terminate) => None,
+        None => Some("the node is standalone, so it is not replaced".to_owned()),
+        Some(pool) if fleet.is_retiring(pool) => Some(format!("pool {pool} is being removed")),
+        Some(pool) if fleet.pool_spec(pool).is_some_and(|spec| !spec.auto_replace) => {
+            Some(format!("auto_replace is off in pool {pool}"))
+        }
+        Some(pool) => Some(format!("its instance is not running in pool {pool}")),
+    };
+    let is_confirmed =
+        node.is_lost() || node.faults().any(|one| fleet.is_confirmed(node, one, now));
+    Some(match (is_confirmed, limit) {
+        (false, None) => "the fault is not confirmed yet".to_owned(),
+        (false, Some(limit)) => format!("the fault is not confirmed yet, and {limit}"),
+        (true, Some(limit)) if !fleet.needs_refresh(node, now) => format!(
+            "no repair that is left to try is both configured and possible on this node, and {limit}"
+        ),
+        (true, _) => "the leader is about to evaluate the node again".to_owned(),
+    })
+}

@@ -1,0 +1,78 @@
+//! The cards of a node's page that show its conditions, its holds and its operation.
+
+use maud::{Markup, html};
+use navarch_fleet::{Cause, Node, Operation, OperationState};
+use navarch_proto::api::Finding;
+
+use super::{
+    form::action_form,
+    format::{node_url, untrusted},
+    page::PageContext,
+};
+use crate::operator::{condition_findings, operation_findings};
+
+/// Renders the cards. They show the findings of `navarch explain node`.
+pub(super) fn cards(ctx: &PageContext, node: &Node) -> Markup {
+    if !ctx.fleet.has_operations() {
+        return Markup::default();
+    }
+    let conditions = condition_findings(&ctx.fleet, node, ctx.now);
+    let operation = operation_findings(&ctx.fleet, node, ctx.now);
+    html! {
+        section class="card" id="conditions" data-live {
+            header { h2 { "Conditions and holds" } }
+            (list(&conditions))
+        }
+        section class="card" id="operation" data-live {
+            header { h2 { "Operation" } }
+            // The script does not refresh a part whose form is in use, so the steps are their own.
+            div id="steps" data-live { (list(&operation)) }
+            (actions(ctx, node))
+        }
+    }
+}
+
+fn list(findings: &[Finding]) -> Markup {
+    html! {
+        @if findings.is_empty() { p class="more soft" { "None." } } @else {
+            dl class="facts" { @for one in findings { dt { (one.topic) } dd { (untrusted(&one.text)) } } }
+        }
+    }
+}
+
+/// Renders the buttons for the node's operation, or else for its last one.
+fn actions(ctx: &PageContext, node: &Node) -> Markup {
+    let last = || ctx.fleet.finished_operations().rfind(|one| one.node_id == node.id);
+    let operation = node.operation().or_else(|| last().map(|one| &**one));
+    let is_leaving =
+        node.is_gone() || ctx.fleet.instance_of(node).is_some_and(|one| !one.is_live());
+    let Some(operation) = operation.filter(|_| !is_leaving) else { return Markup::default() };
+    let can_cancel = operation.finished_at.is_none() && operation.cause != Cause::Interruption;
+    let url = node_url(node.id.as_str());
+    let id = html! { input type="hidden" name="operation" value=(operation.id); };
+    html! {
+        @if can_retry(operation) {
+            div class="more" { (action_form(ctx, "retry", &url, &html! {
+                (id) button name="do" value="retry" { "Retry " (operation.id) " now" }
+            })) }
+        }
+        @if can_cancel {
+            div class="more" { (action_form(ctx, "cancel", &url, &html! {
+                (id)
+                label { "Reason for canceling" input name="reason" required maxlength="500" autocomplete="off"; }
+                @if operation.cause != Cause::Operator { p { "Canceling puts the node into maintenance." } }
+                button name="do" value="cancel" { "Cancel " (operation.id) }
+            })) }
+        }
+    }
+}
+
+fn can_retry(operation: &Operation) -> bool {
+    match operation.state {
+        OperationState::Failed => true,
+        OperationState::Succeeded | OperationState::Canceled => false,
+        OperationState::Running | OperationState::Blocked => {
+            operation.attempts > 0 && operation.started_at.is_none()
+        }
+    }
+}

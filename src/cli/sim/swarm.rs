@@ -1,0 +1,119 @@
+use std::{fs, path::PathBuf};
+
+use clap::{Args, value_parser};
+use navarch_fleet::HIGHEST_LEVEL;
+use navarch_swarm::{Coverage, Scenario, Swarm, SwarmError, Violation};
+use serde_json::{Map, json};
+
+use crate::{failure::Failure, invocation::Invocation, output::message};
+
+/// The number of seeds from which a run must reach every cell of the gate's table.
+const SEEDS_FOR_COVERAGE: u32 = 2_000;
+
+/// `navarch sim swarm`
+#[derive(Clone, Debug, Args)]
+pub(crate) struct SwarmArguments {
+    /// Number of seeds to run; with 2000 or more, every cell of the gate's table must be reached
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(1..))]
+    seeds: u32,
+    /// First seed
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    first: u32,
+    /// Feature level; level 1 runs the planner of release 0.2.0, which has known violations
+    #[arg(
+        long,
+        value_name = "LEVEL",
+        default_value_t = HIGHEST_LEVEL,
+        value_parser = value_parser!(u32).range(1..=i64::from(HIGHEST_LEVEL))
+    )]
+    level: u32,
+    /// Run the scenario that a failed run printed, and show its event log
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "first", "level"])]
+    replay: Option<PathBuf>,
+}
+
+#[derive(Default)]
+struct Summary {
+    violations: Vec<(u64, Violation)>,
+    /// The first scenario that failed, shrunk.
+    scenario: Option<String>,
+    coverage: Coverage,
+}
+
+impl SwarmArguments {
+    pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        if let Some(file) = &self.replay {
+            let named = |error: String| Failure::usage(format!("{}: {error}", file.display()));
+            let text = fs::read_to_string(file).map_err(|error| named(error.to_string()))?;
+            let scenario = Scenario::from_yaml(&text).map_err(|error| named(error.to_string()))?;
+            return replay(scenario, invocation).await;
+        }
+        let (seeds, has_gate) = (self.seeds, self.level > 1);
+        let Summary { violations, scenario, coverage } =
+            compute(invocation, move || self.run_seeds()).await?;
+        let cells: Vec<_> = coverage.cells().filter(|_| has_gate).collect();
+        let unreached: Vec<_> =
+            cells.iter().filter(|(_, runs)| *runs == 0).map(|(name, _)| name.as_str()).collect();
+        let failed = violations.len();
+        let mut text = format!("# {failed} of {seeds} seeds failed");
+        if has_gate {
+            let (reached, all) = (cells.len() - unreached.len(), cells.len());
+            text += &format!("; {reached} of {all} cells of the gate's table were reached");
+        }
+        text.extend(scenario.iter().map(|scenario| format!("\n{}", scenario.trim_end())));
+        let lacks_coverage = seeds >= SEEDS_FOR_COVERAGE && !unreached.is_empty();
+        let passed = failed == 0 && !lacks_coverage;
+        let violations =
+            violations.iter().map(|(seed, one)| json!({"seed": seed, "violation": one}));
+        let value = json!({
+            "runs": seeds,
+            "passed": passed,
+            "violations": violations.collect::<Vec<_>>(),
+            "scenario": scenario,
+            "cells": cells.iter().map(|(name, runs)| (name.clone(), json!(runs))).collect::<Map<_, _>>(),
+        });
+        invocation.printer.result(&text, if passed { "passed" } else { "failed" }, &value)?;
+        match failed {
+            0 if passed => Ok(()),
+            0 => Err(Failure::refused(format!("no seed reached: {}", unreached.join(", ")))),
+            _ => Err(Failure::refused(format!("{failed} of {seeds} seeds violated an invariant"))
+                .help("save the output to a file, and run `navarch sim swarm --replay FILE`")),
+        }
+    }
+
+    fn run_seeds(&self) -> Result<Summary, SwarmError> {
+        let (swarm, mut summary) = (Swarm::default(), Summary::default());
+        for seed in (0..self.seeds).map(|offset| u64::from(self.first) + u64::from(offset)) {
+            let scenario = Scenario::generate(seed, self.level);
+            let outcome = swarm.run(&scenario)?;
+            summary.coverage.add(&outcome.coverage);
+            let Some(violation) = outcome.violation else { continue };
+            message(&format!("seed {seed}: {violation}"));
+            let shrink = || swarm.shrink(scenario, violation.invariant).to_yaml();
+            summary.scenario.get_or_insert_with(shrink);
+            summary.violations.push((seed, violation));
+        }
+        Ok(summary)
+    }
+}
+
+async fn replay(scenario: Scenario, invocation: &mut Invocation) -> Result<(), Failure> {
+    let outcome = compute(invocation, move || Swarm::default().run(&scenario)).await?;
+    let passed = outcome.violation.is_none();
+    let value = json!({"passed": passed, "violation": outcome.violation, "log": outcome.log});
+    let name = if passed { "passed" } else { "failed" };
+    invocation.printer.result(&outcome.log.join("\n"), name, &value)?;
+    outcome.violation.map_or(Ok(()), |violation| Err(Failure::refused(violation.to_string())))
+}
+
+/// Runs a simulation on a thread of its own, because it never yields to the runtime.
+async fn compute<T: Send + 'static>(
+    invocation: &Invocation,
+    work: impl FnOnce() -> Result<T, SwarmError> + Send + 'static,
+) -> Result<T, Failure> {
+    let started = invocation.spawner.on_thread("swarm", work);
+    let result =
+        started.map_err(|error| Failure::refused(format!("cannot start a thread: {error}")))?;
+    let result = result.await.map_err(|_| Failure::refused("the simulation panicked"))?;
+    result.map_err(|error| Failure::refused(error.to_string()))
+}

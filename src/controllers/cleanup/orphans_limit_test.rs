@@ -1,0 +1,113 @@
+//! Tests what happens when many machines look like orphans.
+
+use navarch_proto::fleet::DeclareLost;
+
+use super::{
+    tests::{MINE, finish_drain, listed, orphans, run_operations, sweep, terminating},
+    *,
+};
+use crate::{
+    cleanup::orphans_limit::{OrphanAlerts, are_too_many},
+    notify::alerts::Alerts,
+    testing::{TestFleet, pool},
+};
+
+/// Lists the orphans `o0`, `o1` and so on.
+fn list(world: &TestFleet, count: usize) {
+    let machine = |number| listed(world, &format!("o{number}"), &[(labels::CLUSTER, MINE)]);
+    world.cloud().list_from_now((0..count).map(machine).collect());
+}
+
+/// Returns a fleet with `count` orphans, of which the first `with_node` have an idle node.
+fn with_orphans(level: u32, count: usize, with_node: usize) -> TestFleet {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    world.raise_level_to(level);
+    for id in (0..with_node).map(|number| format!("o{number}")) {
+        world.register(&id, "z1", Some("a"));
+        world.heartbeat(&id, 0.0);
+    }
+    list(&world, count);
+    world
+}
+
+fn is_alerting(world: &TestFleet) -> bool {
+    let source = Box::new(OrphanAlerts(Arc::clone(&world.liveness)));
+    world.reconcile(&mut Alerts::default().with_source(source));
+    world.fleet().alerts().any(|one| one.over.is_none() && &*one.key == "orphans/cloud/held")
+}
+
+fn draining(world: &TestFleet) -> usize {
+    run_operations(world);
+    world.fleet().nodes().filter(|node| node.administrative.to_string() == "draining").count()
+}
+
+#[test]
+fn orphan_count_is_excessive_above_three_machines_and_ten_percent() {
+    let cases = [(3, 3), (4, 4), (4, 39), (4, 40)];
+    assert_eq!(
+        cases.map(|(orphans, listed)| are_too_many(orphans, listed)),
+        [false, true, true, false]
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn three_of_many_silent_orphans_are_terminated_per_hour_across_leaders() {
+    for level in [1, 2] {
+        let mut world = with_orphans(level, 12, 0);
+        sweep(&world, &mut orphans(&world), 5).await;
+        assert_eq!((terminating(&world).len(), is_alerting(&world)), (3, true));
+        world.new_session();
+        assert!(is_alerting(&world), "the alert must last until the new leader has a listing");
+        let mut controller = orphans(&world);
+        sweep(&world, &mut controller, 45).await;
+        assert_eq!(terminating(&world).len(), 3);
+        sweep(&world, &mut controller, 5).await;
+        assert_eq!(terminating(&world).len(), 6);
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drains_of_lost_orphans_count_toward_the_hourly_limit() {
+    let world = with_orphans(2, 8, 8);
+    for node in world.fleet().nodes() {
+        let (node_id, node_revision) = (node.id.to_string(), node.revision.0);
+        world.accept(Kind::DeclareLost(DeclareLost {
+            node_id,
+            node_revision,
+            ..DeclareLost::default()
+        }));
+    }
+    sweep(&world, &mut orphans(&world), 5).await;
+    assert_eq!(world.fleet().operations().count(), 3);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn many_orphans_with_heartbeats_wait_for_an_operator_and_are_then_drained() {
+    for level in [1, 2] {
+        let world = with_orphans(level, 5, 5);
+        let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
+        sweep(&world, &mut controller, 5).await;
+        assert_eq!((draining(&world), held.all().len(), is_alerting(&world)), (0, 5, true));
+        assert_eq!(held.release("released by ada").len(), 5);
+        world.reconcile(&mut controller);
+        assert_eq!(
+            (draining(&world), terminating(&world).len(), is_alerting(&world)),
+            (5, 0, false)
+        );
+        assert!(world.node("o0").administrative_reason.ends_with("; released by ada"));
+        (0..5).for_each(|number| finish_drain(&world, &format!("o{number}")));
+        world.reconcile(&mut controller);
+        assert_eq!(terminating(&world).len(), 5);
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn approval_to_terminate_orphans_excludes_orphans_that_appear_later() {
+    let world = with_orphans(2, 8, 0);
+    let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
+    sweep(&world, &mut controller, 2).await;
+    assert_eq!(held.release("released by ada").len(), 5);
+    list(&world, 14);
+    sweep(&world, &mut controller, 5).await;
+    assert_eq!((terminating(&world).len(), held.all().len()), (8, 6));
+}

@@ -1,0 +1,78 @@
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_fleet::{EventKind, FleetState, LogTime};
+use navarch_proto::fleet::proposal::Kind;
+use navarch_store::{
+    leader::{Controller, LeaderSession, Report},
+    liveness::Liveness,
+};
+
+use super::planner::Planner;
+use crate::{
+    Providers,
+    breaker::{breaker_check::BreakerCheck, missing_instances::MissingInstances},
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    provisioning::shortage::{self, LaunchPlanner},
+    scheduling::schedulers::Schedulers,
+};
+
+/// The controller that starts the steps of operations, from feature level 2 on.
+pub(crate) struct Operations {
+    pub(crate) providers: Arc<Providers>,
+    pub(crate) liveness: Arc<Liveness>,
+    pub(crate) missing_instances: MissingInstances,
+    pub(crate) schedulers: Schedulers,
+}
+
+impl Operations {
+    fn plan(&self, fleet: &FleetState, now_ms: u64, new_id: impl FnMut() -> String) -> Vec<Kind> {
+        if !fleet.has_operations() {
+            return Vec::new();
+        }
+        let launches = LaunchPlanner::new(fleet, &self.providers, LogTime::from_ms(now_ms));
+        let breakers = BreakerCheck::new(fleet, &self.liveness, &self.missing_instances, now_ms);
+        Planner::new(&launches, &breakers, &self.schedulers, new_id).plan()
+    }
+}
+
+#[async_trait]
+impl Controller for Operations {
+    fn name(&self) -> &'static str {
+        "operations"
+    }
+
+    fn period(&self, fleet: &FleetState, _: u64) -> Duration {
+        if fleet.operations().next().is_some() { BUSY_PERIOD } else { IDLE_PERIOD }
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[
+            EventKind::OperationCreated,
+            EventKind::OperationReplanned,
+            EventKind::OperationStepFinished,
+            EventKind::OperationRetried,
+            EventKind::OperationFinished,
+            EventKind::BreakerClosed,
+            EventKind::BreakerOverridden,
+            EventKind::BreakerReset,
+            EventKind::PoolResumed,
+            EventKind::InstanceTerminated,
+            EventKind::InstanceRunning,
+        ]
+    }
+
+    /// An interruption does not wait for an operator. The gate denies every other step.
+    fn works_while_adopting(&self) -> bool {
+        true
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        let clock = leader.store().clock();
+        let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.rng());
+        let steps = self.plan(&leader.view().fleet, leader.now_ms(), new_id);
+        let _ = leader.apply_steps(steps, &mut report).await;
+        report
+    }
+}

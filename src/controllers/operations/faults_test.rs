@@ -1,0 +1,202 @@
+//! Tests of the operations that faults cause.
+
+use navarch_fleet::{InstanceState, OperationState};
+use navarch_proto::{
+    api::{HealthStatus::*, NodeStatus},
+    fleet::{CreateOperation, FailureKind, proposal::Kind},
+};
+
+use super::fixture::{Fixture, HOUR, NODE, check, xid};
+
+const GPU: &str = "m-i1-gpu0";
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_returns_to_service_only_after_a_fresh_report_verifies_its_reset() {
+    let mut fleet = Fixture::new().await;
+    fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
+    assert_eq!(fleet.progress(NODE), "fault drain running");
+    assert_eq!((fleet.deadline(NODE), fleet.command(NODE)), (Some(HOUR), None));
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reset-gpu", "").await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.status(NODE)),
+        ("fault verify running".to_owned(), NodeStatus::Draining)
+    );
+    fleet.report(NODE, vec![]).await;
+    assert_eq!((fleet.progress(NODE), fleet.status(NODE)), ("none".to_owned(), NodeStatus::Active));
+    let ends: Vec<_> = fleet.world.fleet().finished_operations().map(|one| one.state).collect();
+    assert_eq!(ends, [OperationState::Succeeded]);
+}
+
+#[rstest::rstest]
+#[tokio::test(flavor = "current_thread")]
+async fn worse_finding_of_the_same_rule_gets_its_stronger_repair(
+    #[values(false, true)] is_during_reset: bool,
+) {
+    let mut fleet = Fixture::new().await;
+    fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
+    if is_during_reset {
+        fleet.finish_drain(NODE).await;
+    }
+    fleet.event(NODE, xid(154, "reboot", GPU)).await;
+    if is_during_reset {
+        fleet.answer(NODE, "reset-gpu", "").await;
+        fleet.report(NODE, vec![]).await;
+    } else {
+        fleet.finish_drain(NODE).await;
+    }
+    assert_eq!(fleet.status(NODE), NodeStatus::Draining);
+    fleet.answer(NODE, "reboot", "").await;
+    fleet.report(NODE, vec![]).await;
+    assert_eq!(fleet.status(NODE), NodeStatus::Active);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn check_that_fails_once_keeps_work_away_until_it_passes_and_starts_no_repair() {
+    let mut fleet = Fixture::new().await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.status(NODE)),
+        ("none".to_owned(), NodeStatus::Unhealthy)
+    );
+    for _ in 0..3 {
+        fleet.report(NODE, vec![check(Unknown)]).await;
+        fleet.run(HOUR).await;
+    }
+    assert_eq!(
+        (fleet.progress(NODE), fleet.status(NODE)),
+        ("none".to_owned(), NodeStatus::Unhealthy)
+    );
+    fleet.report(NODE, vec![]).await;
+    assert_eq!(fleet.status(NODE), NodeStatus::Active);
+    assert_eq!(fleet.world.events("operation"), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drain_is_undone_if_the_failing_check_passes_before_the_node_is_drained() {
+    let mut fleet = Fixture::new().await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    assert_eq!(fleet.progress(NODE), "fault drain running");
+    fleet.report(NODE, vec![]).await;
+    assert_eq!((fleet.progress(NODE), fleet.status(NODE)), ("none".to_owned(), NodeStatus::Active));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn check_that_still_fails_after_the_reboot_gets_the_machine_replaced() {
+    let mut fleet = Fixture::new().await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reboot", "").await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    assert_eq!(fleet.progress(NODE), "fault launch-replacement running");
+    fleet.boot_requested().await;
+    assert_eq!(fleet.world.instance("i1").failure, FailureKind::NodeUnhealthy);
+    assert_eq!(fleet.quarantined(), [GPU, "m-i1-gpu1"], "the check names no GPU");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn recurring_fault_starts_at_the_next_repair_and_quarantines_only_its_gpu() {
+    let mut fleet = Fixture::new().await;
+    for repair in ["reset-gpu", "reboot"] {
+        fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
+        fleet.finish_drain(NODE).await;
+        fleet.answer(NODE, repair, "").await;
+        fleet.report(NODE, vec![]).await;
+    }
+    fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
+    fleet.boot_requested().await;
+    fleet.finish_drain(NODE).await;
+    assert_eq!(
+        (fleet.instance_state(NODE), fleet.quarantined()),
+        (InstanceState::Failed, vec![GPU.to_owned()])
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn replacement_that_outlives_its_fault_ends_no_job_and_quarantines_nothing() {
+    let mut fleet = Fixture::with(|pool| pool.repair = vec!["replace".to_owned()]).await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    fleet.report(NODE, vec![]).await;
+    fleet.boot_requested().await;
+    assert_eq!(fleet.deadline(NODE), None);
+    fleet.finish_drain(NODE).await;
+    assert_eq!(
+        (fleet.instance_state(NODE), fleet.quarantined()),
+        (InstanceState::Terminating, vec![])
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn disruption_budget_admits_one_repair_of_five_nodes_at_a_time() {
+    let mut fleet = Fixture::new().await;
+    fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
+    fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
+    assert_eq!(fleet.progress("m-i2"), "fault drain waiting");
+    assert!(fleet.world.fleet().pool("a").unwrap().replacement_held.contains("disruption budget"));
+    fleet.uncordon(NODE);
+    fleet.run(1).await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.progress("m-i2")),
+        ("none".to_owned(), "fault drain running".to_owned())
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn standalone_node_is_repaired_but_never_replaced() {
+    let mut fleet = Fixture::new().await;
+    fleet.register("own", "boot-1");
+    fleet.event("own", xid(48, "reset-gpu", "own-gpu0")).await;
+    fleet.finish_drain("own").await;
+    fleet.answer("own", "reset-gpu", "the GPU does not respond").await;
+    fleet.answer("own", "reboot", "1 of 2 GPUs respond").await;
+    fleet.run(HOUR).await;
+    assert_eq!(
+        (fleet.progress("own"), fleet.status("own")),
+        ("none".to_owned(), NodeStatus::Unhealthy)
+    );
+    assert_eq!(fleet.requested(), [""; 0]);
+    assert_eq!(
+        fleet.world.fleet().finished_operations().last().unwrap().state,
+        OperationState::Failed
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn requested_replacements_open_no_circuit_breaker_and_quarantine_nothing() {
+    let mut fleet = Fixture::new().await;
+    let nodes = ["m-i1", "m-i2", "m-i3", "m-i4"];
+    for node in nodes {
+        let (node_id, cause, action) =
+            (node.to_owned(), "operator".to_owned(), "replace".to_owned());
+        fleet.world.accept(Kind::CreateOperation(CreateOperation {
+            node_id,
+            cause,
+            action,
+            ..Default::default()
+        }));
+        assert_eq!(fleet.status(node), NodeStatus::Cordoned);
+    }
+    fleet.run(1).await;
+    fleet.boot_requested().await;
+    for node in nodes {
+        fleet.finish_drain(node).await;
+        assert_eq!(fleet.instance_state(node), InstanceState::Terminating);
+    }
+    assert_eq!((fleet.world.events("breaker"), fleet.quarantined()), (vec![], vec![]));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn pool_whose_faults_opened_the_circuit_breaker_can_still_be_scaled_down() {
+    let mut fleet = Fixture::with(|pool| pool.min_nodes = 0).await;
+    for number in 1..=5 {
+        fleet.event(&format!("m-i{number}"), xid(119, "reset-gpu", "")).await;
+    }
+    assert!(fleet.info("m-i5").message.contains("circuit breaker"), "{:?}", fleet.info("m-i5"));
+    fleet.scale(0);
+    fleet.run(1).await;
+    fleet.finish_drain("m-i5").await;
+    assert_eq!(fleet.instance_state("m-i5"), InstanceState::Terminating);
+}

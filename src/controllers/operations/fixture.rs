@@ -1,0 +1,345 @@
+//! A fleet with the controllers that take part in operations. Tests play the agents, the cloud and
+//! the workload system.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use navarch_fleet::{
+    InstanceState, LogTime, NodeCommand, Operation, REPAIR_LABEL, SchedulingState,
+};
+use navarch_proto::{
+    api::{
+        CommandResult, DecidingEvent, GpuInfo, HealthStatus, NodeMetadata, NodeStatus,
+        OperationInfo, RegisterNodeRequest,
+    },
+    fleet::{
+        AcknowledgeCommand, ApplyFleetSpec, CordonNode, DeclareLost, FinishDrain, FleetSpec,
+        MarkDelivered, Observation, PoolSpec, RecordPurchase, RecordVerdict, RegisterNode,
+        ScalePool, UncordonNode, proposal::Kind,
+    },
+    timestamp::from_unix_ms,
+};
+use navarch_store::leader::Controller;
+
+use super::{controller::Operations, host_repairs::HostRepairs, restarter::Restarter};
+use crate::{
+    breaker::{breaker_controller::Breaker, missing_instances::MissingInstances},
+    cleanup::retention::Retention,
+    notify::alerts::Alerts,
+    replacement::replacer::Replacer,
+    scaling::scale_down::ScaleDown,
+    scheduling::schedulers::Schedulers,
+    testing::{TestFleet, pool, spec},
+};
+
+pub(super) const NODE: &str = "m-i1";
+pub(super) const HOUR: u64 = 3_600;
+
+pub(super) struct Fixture {
+    pub(super) world: TestFleet,
+    controllers: Vec<Box<dyn Controller>>,
+    silent: BTreeSet<String>,
+}
+
+pub(super) fn xid(code: u32, action: &str, gpu: &str) -> Observation {
+    let (action, gpu_uuid) = (action.to_owned(), gpu.to_owned());
+    Observation {
+        rule: "fatal-xid".to_owned(),
+        message: format!("XID {code}"),
+        status: HealthStatus::Unhealthy.into(),
+        event: Some(DecidingEvent { code, action, gpu_uuid, gpu_index: -1, ..Default::default() }),
+        ..Observation::default()
+    }
+}
+
+pub(super) fn check(status: HealthStatus) -> Observation {
+    let (rule, message) = ("nvml".to_owned(), "GPU 0 does not respond".to_owned());
+    Observation { rule, message, status: status.into(), ..Observation::default() }
+}
+
+impl Fixture {
+    /// Creates five nodes in a pool with room for five more.
+    pub(super) async fn new() -> Self {
+        Self::with(|_| {}).await
+    }
+
+    pub(super) async fn with(change: impl FnOnce(&mut PoolSpec)) -> Self {
+        Self::at_level(2, change).await
+    }
+
+    pub(super) async fn at_level(level: u32, change: impl FnOnce(&mut PoolSpec)) -> Self {
+        let mut pool = pool("a", 1, 10);
+        change(&mut pool);
+        let mut spec = spec(vec![pool]);
+        spec.settings.as_mut().unwrap().enabled_health_checks = vec!["nvml".to_owned()];
+        let world = TestFleet::with_spec(spec);
+        world.raise_level_to(level);
+        let (providers, liveness) =
+            (|| Arc::clone(&world.providers), || Arc::clone(&world.liveness));
+        let controllers: Vec<Box<dyn Controller>> = vec![
+            Box::new(Breaker::new(liveness(), MissingInstances::default())),
+            Box::new(ScaleDown::new(liveness())),
+            Box::new(Replacer::new(providers(), liveness())),
+            Box::new(Operations {
+                providers: providers(),
+                liveness: liveness(),
+                missing_instances: MissingInstances::default(),
+                schedulers: Schedulers::default(),
+            }),
+            Box::new(Restarter::new(providers())),
+            Box::new(HostRepairs::new(providers())),
+            Box::new(Retention),
+            Box::new(Alerts::default()),
+        ];
+        let mut fixture = Self { world, controllers, silent: BTreeSet::new() };
+        fixture.scale(5);
+        for number in 1..=5 {
+            fixture.world.launched(&format!("i{number}"), "a");
+            fixture.register(&format!("m-i{number}"), "boot-1");
+        }
+        fixture.run(600).await;
+        fixture
+    }
+
+    /// Lets `seconds` pass, and then runs the controllers until they have nothing left to do.
+    pub(super) async fn run(&mut self, seconds: u64) {
+        self.world.advance(seconds).await;
+        for node in self.world.fleet().nodes().filter(|one| !self.silent.contains(one.id.as_str()))
+        {
+            self.world.heartbeat(node.id.as_str(), 50.0);
+        }
+        for _ in 0..20 {
+            let before = self.world.fleet().last_event_index();
+            self.controllers.iter_mut().for_each(|one| drop(self.world.reconcile(&mut **one)));
+            if self.world.fleet().last_event_index() == before {
+                return;
+            }
+        }
+        panic!("the controllers do not come to rest: {:?}", self.world.events(""));
+    }
+
+    pub(super) fn register(&self, node: &str, boot_id: &str) {
+        let gpu =
+            |index| GpuInfo { index, uuid: format!("{node}-gpu{index}"), ..Default::default() };
+        let labels = [(REPAIR_LABEL, "reset-gpu,reboot"), ("pool", "a")];
+        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let request = Some(RegisterNodeRequest {
+            node_id: node.to_owned(),
+            provider: "cloud".to_owned(),
+            gpus: vec![gpu(0), gpu(1)],
+            metadata: Some(NodeMetadata {
+                labels,
+                boot_id: boot_id.to_owned(),
+                ..Default::default()
+            }),
+            ..RegisterNodeRequest::default()
+        });
+        self.world.accept(Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+    }
+
+    pub(super) fn configure(&self, change: impl FnOnce(&mut FleetSpec)) {
+        let mut spec = FleetSpec::clone(self.world.fleet().spec().unwrap());
+        change(&mut spec);
+        self.world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec {
+            spec: Some(spec),
+            ..Default::default()
+        }));
+    }
+
+    pub(super) fn scale(&self, target: u32) {
+        self.world.accept(Kind::ScalePool(ScalePool {
+            pool: "a".to_owned(),
+            target,
+            ..Default::default()
+        }));
+    }
+
+    /// Sends a report with check results and all current notices.
+    pub(super) async fn report(&mut self, node: &str, observations: Vec<Observation>) {
+        self.send(
+            node,
+            RecordVerdict {
+                checks: HealthStatus::Healthy.into(),
+                lists_notices: true,
+                observations,
+                ..Default::default()
+            },
+        )
+        .await;
+    }
+
+    /// Sends a report with one event and no check results.
+    pub(super) async fn event(&mut self, node: &str, event: Observation) {
+        let (rule, reason, status) = (event.rule, event.message, event.status);
+        self.send(
+            node,
+            RecordVerdict {
+                verdict: status,
+                events: status,
+                rule,
+                reason,
+                deciding_event: event.event,
+                ..Default::default()
+            },
+        )
+        .await;
+    }
+
+    async fn send(&mut self, node: &str, verdict: RecordVerdict) {
+        self.world.accept(Kind::RecordVerdict(RecordVerdict {
+            node_id: node.to_owned(),
+            node_incarnation: self.world.node(node).incarnation,
+            policy_revision: self.world.fleet().policy_revision(),
+            ..verdict
+        }));
+        self.run(1).await;
+    }
+
+    /// Returns a notice of an interruption in `seconds`.
+    pub(super) fn notice(&self, seconds: u64) -> Observation {
+        let mut notice = xid(0, "replace", "");
+        notice.event.as_mut().unwrap().leaves_at =
+            Some(from_unix_ms(self.world.now_ms() + seconds * 1_000));
+        Observation {
+            rule: "cloud-notice".to_owned(),
+            message: "the cloud will interrupt the machine".to_owned(),
+            ..notice
+        }
+    }
+
+    pub(super) async fn lose(&mut self, node: &str) {
+        self.silent.insert(node.to_owned());
+        let (node_id, node_revision) = (node.to_owned(), self.world.node(node).revision.0);
+        self.world.accept(Kind::DeclareLost(DeclareLost {
+            node_id,
+            node_revision,
+            ..Default::default()
+        }));
+        self.run(1).await;
+        assert!(self.world.fleet().level() < 2 || self.command(node).is_none(), "no grace");
+        self.run(9).await;
+    }
+
+    pub(super) async fn find(&mut self, node: &str) {
+        self.silent.remove(node);
+        let (node_id, seen_ms) = (node.to_owned(), self.world.now_ms());
+        self.world.accept(Kind::ClearLost(navarch_proto::fleet::ClearLost { node_id, seen_ms }));
+        self.run(1).await;
+    }
+
+    pub(super) fn cordon(&self, node: &str, until_ms: u64) {
+        let (node_id, reason) = (node.to_owned(), "driver upgrade".to_owned());
+        self.world.accept(Kind::CordonNode(CordonNode {
+            node_id,
+            reason,
+            until_ms,
+            ..Default::default()
+        }));
+    }
+
+    pub(super) fn uncordon(&self, node: &str) {
+        self.world.accept(Kind::UncordonNode(UncordonNode {
+            node_id: node.to_owned(),
+            ..Default::default()
+        }));
+    }
+
+    pub(super) async fn finish_drain(&mut self, node: &str) {
+        self.world.accept(Kind::FinishDrain(FinishDrain {
+            node_id: node.to_owned(),
+            ..Default::default()
+        }));
+        self.run(1).await;
+    }
+
+    pub(super) fn command(&self, node: &str) -> Option<Arc<NodeCommand>> {
+        self.world.fleet().open_commands_of(node).next().cloned()
+    }
+
+    /// Delivers the node's open command, which must be `name`, and acknowledges it. An `error` that
+    /// starts with "not run" marks a command that could not run.
+    pub(super) async fn answer(&mut self, node: &str, name: &str, error: &str) {
+        let command =
+            self.command(node).unwrap_or_else(|| panic!("no command: {:?}", self.info(node)));
+        assert_eq!(command.parameters["name"], name);
+        let (node_id, command_id) = (node.to_owned(), command.id.to_string());
+        let command_ids = vec![command_id.clone()];
+        self.world
+            .accept(Kind::MarkDelivered(MarkDelivered { node_id: node_id.clone(), command_ids }));
+        let result =
+            if error.is_empty() { CommandResult::Succeeded } else { CommandResult::Failed };
+        self.world.accept(Kind::AcknowledgeCommand(AcknowledgeCommand {
+            node_id,
+            command_id,
+            result: result.into(),
+            error: error.to_owned(),
+            could_not_run: error.starts_with("not run"),
+            ..AcknowledgeCommand::default()
+        }));
+        self.run(1).await;
+    }
+
+    /// Returns the IDs of the instances that were requested and have not been launched.
+    pub(super) fn requested(&self) -> Vec<String> {
+        let fleet = self.world.fleet();
+        fleet
+            .instances_in_state(InstanceState::Provisioning)
+            .map(|one| one.id.to_string())
+            .collect()
+    }
+
+    /// Launches the requested instances, and registers their nodes.
+    pub(super) async fn boot_requested(&mut self) {
+        for instance_id in self.requested() {
+            let provider_ref = format!("m-{instance_id}");
+            let launch = RecordPurchase {
+                instance_id,
+                provider_ref: provider_ref.clone(),
+                ..Default::default()
+            };
+            self.world.accept(Kind::RecordPurchase(launch));
+            self.register(&provider_ref, "boot-1");
+        }
+        self.run(1).await;
+    }
+
+    pub(super) fn operation(&self, node: &str) -> Option<Operation> {
+        self.world.node(node).operation().cloned()
+    }
+
+    pub(super) fn info(&self, node: &str) -> OperationInfo {
+        let fleet = self.world.fleet();
+        let mut gate = fleet.gate(LogTime::from_ms(self.world.now_ms()));
+        self.operation(node).map(|one| fleet.operation_info(&one, &mut gate)).unwrap_or_default()
+    }
+
+    /// Describes a node's operation, such as `fault drain running`, or returns `none`.
+    pub(super) fn progress(&self, node: &str) -> String {
+        let OperationInfo { cause, step, state, .. } = self.info(node);
+        if cause.is_empty() { "none".to_owned() } else { format!("{cause} {step} {state}") }
+    }
+
+    pub(super) fn status(&self, node: &str) -> NodeStatus {
+        self.world.node(node).status()
+    }
+
+    /// Returns the seconds until the deadline of a node's drain.
+    pub(super) fn deadline(&self, node: &str) -> Option<u64> {
+        let SchedulingState::Draining(drain) = self.world.node(node).administrative else {
+            panic!("{node} is not draining: {:?}", self.info(node));
+        };
+        drain.deadline.map(|at| (at.as_ms() - self.world.now_ms()) / 1_000)
+    }
+
+    pub(super) fn instance_state(&self, node: &str) -> InstanceState {
+        self.world.instance(node.strip_prefix("m-").unwrap()).state
+    }
+
+    pub(super) fn quarantined(&self) -> Vec<String> {
+        self.world.fleet().given_up_gpus().map(|(uuid, _)| uuid.to_owned()).collect()
+    }
+
+    pub(super) fn alerts(&self) -> Vec<String> {
+        let fleet = self.world.fleet();
+        fleet.alerts().filter(|one| one.over.is_none()).map(|one| one.key.to_string()).collect()
+    }
+}

@@ -1,0 +1,29 @@
+//! Performs the operations on nodes: repairs, replacements, drains for interruptions, preflight
+//! checks and removals.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `planner` | decides which steps start now, by asking the gate and the schedulers |
+//! | `controller` | the controller that proposes those steps |
+//! | `restarter` | the controller that restarts lost machines through their provider |
+//! | `host_repairs` | the controller that reports faulty hosts to their providers |
+//! | `provider_steps` | records a provider's answer to either request |
+
+pub(super) mod controller;
+pub(super) mod host_repairs;
+mod planner;
+mod provider_steps;
+pub(super) mod restarter;
+
+#[cfg(test)]
+mod conversion_test;
+#[cfg(test)]
+mod faults_test;
+#[cfg(test)]
+mod fixture;
+#[cfg(test)]
+mod interruptions_test;
+#[cfg(test)]
+mod maintenance_test;
+#[cfg(test)]
+mod setbacks_test;

@@ -1,0 +1,290 @@
+use std::collections::BTreeMap;
+
+use navarch_fleet::{
+    Cause, Denial, FleetState, Gate, GateRule, LogTime, Node, Operation, Step,
+    limits::MAX_REFRESHED,
+};
+use navarch_proto::fleet::{
+    AdvanceOperation, HoldReplacement, PoolSpec, RefreshNodes, RequestInstance, Witness,
+    advance_operation::Change, proposal::Kind, refresh_nodes::Entry,
+};
+use navarch_scaling::LaunchHold;
+
+use crate::{
+    breaker::breaker_check::BreakerCheck,
+    provisioning::shortage::{LaunchPlanner, PlacementState, truncate_reason},
+    scheduling::{
+        occupation::Occupation,
+        schedulers::{SchedulerAnswer, Schedulers},
+    },
+};
+
+/// Plans one pass over all operations.
+pub(super) struct Planner<'a, N> {
+    fleet: &'a FleetState,
+    now: LogTime,
+    gate: Gate<'a>,
+    launches: &'a LaunchPlanner<'a>,
+    breakers: &'a BreakerCheck<'a>,
+    schedulers: &'a Schedulers,
+    /// Generates instance IDs for launch requests.
+    new_id: N,
+    /// For each pool, where this pass has launched so far, and how many more instances fit.
+    placements: BTreeMap<&'a str, (PlacementState<'a>, u32)>,
+    steps: Vec<Kind>,
+}
+
+/// Why a step does not start.
+enum Wait {
+    /// Every replica can work out this reason from the state.
+    Denied(Denial),
+    /// Only the leader knows this reason, so it is recorded in the operation.
+    Held(String),
+    /// Like `Held`, but it normally passes within seconds and is not shown for the pool.
+    Brief(String),
+}
+
+impl Wait {
+    /// Returns the text that says why a pool's repairs and replacements are on hold, unless this
+    /// wait is in the normal course of things.
+    fn pool_hold(&self) -> Option<String> {
+        match self {
+            Self::Denied(denial) => match denial.rule {
+                GateRule::Pause => Some(LaunchHold::Paused.to_string()),
+                GateRule::Observe | GateRule::Breaker | GateRule::Budget => {
+                    Some(denial.reason.clone())
+                }
+                _ => None,
+            },
+            Self::Held(reason) => Some(reason.clone()),
+            Self::Brief(_) => None,
+        }
+    }
+}
+
+/// Builds the proposal that changes an operation's current step.
+pub(super) fn advance(operation: &Operation, change: Change, reason: &str) -> AdvanceOperation {
+    AdvanceOperation {
+        operation_id: operation.id.0,
+        node_id: operation.node_id.to_string(),
+        step: operation.step().map_or("", Step::name).to_owned(),
+        change: change.into(),
+        witness: Witness::Unspecified.into(),
+        reason: reason.to_owned(),
+    }
+}
+
+impl<'a, N: FnMut() -> String> Planner<'a, N> {
+    pub(super) fn new(
+        launches: &'a LaunchPlanner<'a>,
+        breakers: &'a BreakerCheck<'a>,
+        schedulers: &'a Schedulers,
+        new_id: N,
+    ) -> Self {
+        let (fleet, now) = (launches.fleet, launches.now);
+        let (gate, placements, steps) = (fleet.gate(now), BTreeMap::new(), Vec::new());
+        Self { fleet, now, gate, launches, breakers, schedulers, new_id, placements, steps }
+    }
+
+    pub(super) fn plan(mut self) -> Vec<Kind> {
+        let (fleet, now) = (self.fleet, self.now);
+        let entry =
+            |node: &Node, waits_for: String| Entry { node_id: node.id.to_string(), waits_for };
+        let (due, current): (Vec<_>, Vec<_>) =
+            fleet.tracked_nodes().partition(|node| fleet.needs_refresh(node, now));
+        let mut refreshed: Vec<Entry> =
+            due.into_iter().map(|node| entry(node, String::new())).collect();
+        let mut operations: Vec<_> =
+            current.into_iter().filter_map(|node| Some((node, node.operation()?))).collect();
+        // The disruption budget goes to the most urgent causes, and then to the oldest machines.
+        operations.sort_by_key(|(node, operation)| {
+            let is_far = operation.cause == Cause::Interruption
+                && !node.is_interruption_near(fleet.settings(), now);
+            (is_far, operation.cause, fleet.instance_of(node).map(|instance| instance.created_at))
+        });
+        let mut holds = BTreeMap::new();
+        for (node, operation) in operations {
+            let wait = self.advance(node, operation).err();
+            let is_remedy =
+                !matches!(operation.cause, Cause::ScaleDown | Cause::Orphan | Cause::Preflight);
+            if let Some((pool, hold)) =
+                node.pool.as_ref().zip(wait.as_ref().and_then(Wait::pool_hold))
+                && is_remedy
+            {
+                holds.entry(pool.as_str()).or_insert(hold);
+            }
+            let waits_for = match wait {
+                Some(Wait::Held(reason) | Wait::Brief(reason)) => truncate_reason(reason),
+                Some(Wait::Denied(_)) | None => String::new(),
+            };
+            if waits_for != *operation.waits_for {
+                refreshed.push(entry(node, waits_for));
+            }
+        }
+        let refresh = |nodes: &[Entry]| Kind::RefreshNodes(RefreshNodes { nodes: nodes.to_vec() });
+        self.steps.extend(refreshed.chunks(MAX_REFRESHED).map(refresh));
+        for pool in fleet.pools() {
+            let reason = truncate_reason(holds.remove(pool.name.as_str()).unwrap_or_default());
+            if reason != *pool.replacement_held {
+                self.steps.push(Kind::HoldReplacement(HoldReplacement {
+                    pool: pool.name.to_string(),
+                    reason,
+                }));
+            }
+        }
+        self.steps
+    }
+
+    /// Plans what an operation can do now.
+    fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
+        let Some(step) = operation.step() else { return Ok(()) };
+        if self.is_being_exchanged(node, operation) {
+            return Err(Wait::Brief(
+                "the machine is being exchanged for a spare machine from another pool".to_owned(),
+            ));
+        }
+        let launch =
+            if self.fleet.wants_replacement(node) { self.launch(node, operation) } else { Ok(()) };
+        match step {
+            Step::LaunchReplacement => return launch,
+            _ if operation.started_at.is_some() => return Ok(()),
+            // The orphans controller terminates the machine, once a listing confirms it.
+            Step::Terminate if operation.cause == Cause::Orphan => {
+                return Err(Wait::Brief(
+                    "waiting for the next listing of the provider's machines".to_owned(),
+                ));
+            }
+            _ => {}
+        }
+        let witness = self.check(node, operation, step)?;
+        let provider =
+            self.fleet.instance_of(node).map_or("", |instance| instance.provider.as_str());
+        if step == Step::Restart && !self.launches.restarts_machines(provider) {
+            let skip =
+                advance(operation, Change::Skip, "the node's provider does not support restarts");
+            self.steps.push(Kind::AdvanceOperation(skip));
+            return Ok(());
+        }
+        self.gate.charge(node);
+        let start =
+            AdvanceOperation { witness: witness.into(), ..advance(operation, Change::Start, "") };
+        self.steps.push(Kind::AdvanceOperation(start));
+        Ok(())
+    }
+
+    /// Returns whether the node's pool is about to borrow a spare. It gives its failed machine to
+    /// the lender, whose rules then apply.
+    fn is_being_exchanged(&self, node: &Node, operation: &Operation) -> bool {
+        let pool = node.pool.as_ref().and_then(|pool| self.fleet.pool(pool.as_str()));
+        matches!(operation.cause, Cause::Fault | Cause::Unreachable)
+            && pool.is_some_and(|pool| self.fleet.shared_spare(pool).is_some())
+    }
+
+    /// Asks the gate, with what only the leader knows. Returns the scheduler's testimony.
+    fn check(&mut self, node: &Node, operation: &Operation, step: Step) -> Result<Witness, Wait> {
+        let testimony = self.testimony(node, operation.cause);
+        let witness = testimony.as_ref().map_or(Witness::Unspecified, |witness| *witness);
+        match (self.gate.check(node, step, witness), testimony) {
+            (Err(Denial { rule: GateRule::Witness, .. }) | Ok(_), Err(wait)) => return Err(wait),
+            (Err(Denial { rule: GateRule::Witness, reason, .. }), Ok(_)) => {
+                return Err(Wait::Held(reason));
+            }
+            (Err(denial), _) => return Err(Wait::Denied(denial)),
+            (Ok(_), Ok(_)) => {}
+        }
+        let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
+        let about_to_open = may_be_outage.then(|| self.breakers.reason(node)).flatten();
+        about_to_open.map_or(Ok(witness), |reason| Err(Wait::Held(reason)))
+    }
+
+    /// Returns what the node's scheduler says about its work, or why the step must wait for that.
+    fn testimony(&self, node: &Node, cause: Cause) -> Result<Witness, Wait> {
+        let (fleet, now_ms) = (self.fleet, self.now.as_ms());
+        let instance = match (cause, fleet.instance_of(node)) {
+            (Cause::Unreachable, _) => {
+                return match self.schedulers.protection(fleet, node, now_ms) {
+                    None => Ok(Witness::Idle),
+                    Some(protection) if protection.is_brief() => {
+                        Err(Wait::Brief(protection.describe(node)))
+                    }
+                    Some(protection) => Err(Wait::Held(protection.describe(node))),
+                };
+            }
+            (Cause::ScaleDown | Cause::Preflight | Cause::Interruption, Some(instance)) => instance,
+            _ => return Ok(Witness::Unspecified),
+        };
+        let ends_machine = cause == Cause::ScaleDown
+            || (cause == Cause::Preflight
+                && node.operation().and_then(Operation::step) == Some(Step::Terminate));
+        match self.schedulers.of(fleet, &instance.pool, now_ms) {
+            SchedulerAnswer::Fresh(view)
+                if view.occupation(fleet, instance) == Occupation::Busy =>
+            {
+                Ok(Witness::Busy)
+            }
+            SchedulerAnswer::Fresh(_) => Ok(Witness::Idle),
+            SchedulerAnswer::NotYet if ends_machine => {
+                Err(Wait::Brief("the workload scheduler has not been polled yet".to_owned()))
+            }
+            SchedulerAnswer::Silent(error) if ends_machine => {
+                Err(Wait::Held(format!("the node's jobs are unknown ({error})")))
+            }
+            _ => Ok(Witness::Unspecified),
+        }
+    }
+
+    /// Launches a node's replacement. If none is needed or possible, a machine that is broken or
+    /// that an operator wants replaced goes first.
+    fn launch(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
+        self.check(node, operation, Step::LaunchReplacement)?;
+        let fleet = self.fleet;
+        let Some(instance) = fleet.instance_of(node) else { return Ok(()) };
+        let Some(spec) = fleet.pool_spec(instance.pool.as_str()) else { return Ok(()) };
+        let is_current = operation.step() == Some(Step::LaunchReplacement);
+        // The surplus already counts a machine that is leaving without waiting for its replacement.
+        let is_leaving = i64::from(!is_current && operation.goal == Step::Terminate);
+        let outcome = match self.gate.surplus(node) + is_leaving {
+            1.. => Err("the pool is above its target, and needs no replacement"),
+            _ => self.request(spec).map_err(|hold| Wait::Held(hold.to_string()))?,
+        };
+        match outcome {
+            Ok(request) => {
+                self.gate.add_surplus(node, is_leaving);
+                self.steps.push(Kind::RequestInstance(RequestInstance {
+                    replaces: instance.id.to_string(),
+                    reason: format!("replaces {}: {}", instance.id, operation.reason),
+                    ..request
+                }));
+            }
+            Err(reason) if is_current && operation.cause != Cause::Interruption => {
+                self.gate.add_surplus(node, -1);
+                self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
+            }
+            Err(reason) => return Err(Wait::Held(reason.to_owned())),
+        }
+        self.gate.charge(node);
+        Ok(())
+    }
+
+    /// Builds a launch request for a pool. The inner error says why no launch is possible before a
+    /// machine is terminated, and the outer one why launches are on hold for now.
+    fn request(
+        &mut self,
+        spec: &'a PoolSpec,
+    ) -> Result<Result<RequestInstance, &'static str>, LaunchHold> {
+        let (fleet, now) = (self.fleet, self.now);
+        let (placement, room) = self.placements.entry(&spec.name).or_insert_with(|| {
+            let room = spec.max_nodes.saturating_sub(fleet.pool_counts(&spec.name).occupancy());
+            (PlacementState::first(fleet, spec, now), room)
+        });
+        if *room == 0 {
+            return Ok(Err("the pool is at max_nodes, so no replacement can be launched first"));
+        }
+        if self.launches.is_sold_out(spec, placement) {
+            return Ok(Err("the pool's providers have no capacity for a replacement"));
+        }
+        let request = self.launches.request(spec, &(self.new_id)(), placement)?;
+        *room -= 1;
+        Ok(Ok(request))
+    }
+}

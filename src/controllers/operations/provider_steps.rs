@@ -1,0 +1,72 @@
+use navarch_fleet::{FleetState, Instance, LogTime, NodeCommand, Operation, Permit, Step};
+use navarch_proto::{
+    api::CommandResult,
+    fleet::{AcknowledgeCommand, advance_operation::Change, proposal::Kind},
+};
+use navarch_provider::{ProviderError, RetryAdvice};
+use navarch_store::leader::LeaderSession;
+
+use super::planner::advance;
+
+/// Why a provider did not begin a restart or a host repair.
+pub(super) enum Setback {
+    /// The provider does not offer the repair for this machine, so the next one follows.
+    Refused(String),
+    /// The request may succeed later. This says nothing about the machine.
+    CouldNotRun(String),
+}
+
+impl Setback {
+    pub(super) fn of(error: &ProviderError) -> Self {
+        match error.conclusion() {
+            RetryAdvice::Final => Self::Refused(error.to_string()),
+            RetryAdvice::Wait(_) | RetryAdvice::Ambiguous => Self::CouldNotRun(error.to_string()),
+        }
+    }
+}
+
+/// Asks the gate immediately before a call, because waiting for the rate limit may have taken long.
+pub(super) fn permit(
+    leader: &LeaderSession,
+    instance: &Instance,
+    step: Step,
+) -> Result<Permit, ProviderError> {
+    let permit =
+        leader.view().fleet.gate(LogTime::from_ms(leader.now_ms())).check_call(instance, step);
+    permit.map_err(|denial| ProviderError::Unreachable(denial.reason))
+}
+
+/// Returns the operation whose step issued `command`.
+pub(super) fn owner<'a>(fleet: &'a FleetState, command: &NodeCommand) -> Option<&'a Operation> {
+    let operation = fleet.node(command.node_id.as_str())?.operation()?;
+    (operation.command.as_ref() == Some(&command.id)).then_some(operation)
+}
+
+/// Builds the proposal that records a setback. Below feature level 2, every setback is a failure.
+pub(super) fn record(fleet: &FleetState, command: &NodeCommand, setback: Setback) -> Kind {
+    let (error, could_not_run) = match (setback, owner(fleet, command)) {
+        (Setback::Refused(reason), Some(operation)) => {
+            return Kind::AdvanceOperation(advance(operation, Change::Skip, &reason));
+        }
+        (Setback::Refused(reason), None) => (reason, false),
+        (Setback::CouldNotRun(reason), _) => (reason, fleet.has_operations()),
+    };
+    Kind::AcknowledgeCommand(AcknowledgeCommand {
+        could_not_run,
+        ..acknowledge(command, CommandResult::Failed, error)
+    })
+}
+
+pub(super) fn acknowledge(
+    command: &NodeCommand,
+    result: CommandResult,
+    error: String,
+) -> AcknowledgeCommand {
+    AcknowledgeCommand {
+        node_id: command.node_id.to_string(),
+        command_id: command.id.to_string(),
+        result: result.into(),
+        error,
+        ..AcknowledgeCommand::default()
+    }
+}

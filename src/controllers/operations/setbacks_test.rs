@@ -1,0 +1,142 @@
+//! Tests that a step that could not run is retried and never escalates.
+
+use std::time::Duration;
+
+use navarch_fleet::InstanceState;
+use navarch_proto::{
+    api::NodeStatus,
+    fleet::{FailureKind, NotifierSpec, RefuseDrain, RetryOperation, proposal::Kind},
+};
+use navarch_provider::ProviderError;
+
+use super::fixture::{Fixture, HOUR, NODE, xid};
+use crate::testing::Call;
+
+const FULL_DISK: &str = "not run: no space left on device";
+
+#[tokio::test(flavor = "current_thread")]
+async fn reset_that_cannot_run_is_blocked_with_an_alert_and_a_substitute_but_never_escalates() {
+    let mut fleet = Fixture::new().await;
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    fleet.finish_drain(NODE).await;
+    for pause in [5, 15, 45, 120, 600, 600] {
+        fleet.answer(NODE, "reset-gpu", FULL_DISK).await;
+        fleet.run(pause - 2).await;
+        assert_eq!(fleet.command(NODE), None);
+        fleet.run(1).await;
+    }
+    assert_eq!(
+        (fleet.progress(NODE), fleet.alerts()),
+        ("fault reset-gpu blocked".to_owned(), vec!["operation-blocked/1".to_owned()])
+    );
+    assert_eq!((fleet.requested().len(), fleet.quarantined()), (1, vec![]));
+    fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
+    assert_eq!(fleet.progress("m-i2"), "fault drain running", "a blocked operation uses no budget");
+    fleet.answer(NODE, "reset-gpu", "").await;
+    fleet.report(NODE, vec![]).await;
+    assert_eq!((fleet.status(NODE), fleet.alerts()), (NodeStatus::Active, vec![]));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn reset_that_times_out_is_retried() {
+    let mut fleet = Fixture::new().await;
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    fleet.finish_drain(NODE).await;
+    fleet.run(2 * HOUR).await;
+    fleet.run(5).await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.info(NODE).attempts),
+        ("fault reset-gpu running".to_owned(), 1)
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn preflight_check_with_a_misspelled_name_costs_no_machine_and_runs_once_it_is_corrected() {
+    let mut fleet = Fixture::with(|pool| pool.preflight = "burnin".to_owned()).await;
+    for _ in 0..6 {
+        fleet.answer(NODE, "burnin", "not run: diagnostic \"burnin\" is not allowed").await;
+        fleet.run(600).await;
+    }
+    fleet.answer(NODE, "burnin", "not run: diagnostic \"burnin\" is not allowed").await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.requested()),
+        ("preflight preflight blocked".to_owned(), vec![])
+    );
+    fleet.configure(|spec| spec.pools[0].preflight = "burn-in".to_owned());
+    let operation_id = fleet.operation(NODE).unwrap().id.0;
+    fleet.world.accept(Kind::RetryOperation(RetryOperation { operation_id }));
+    fleet.run(1).await;
+    fleet.answer(NODE, "burn-in", "").await;
+    assert_eq!((fleet.status(NODE), fleet.quarantined()), (NodeStatus::Active, vec![]));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn failed_preflight_check_fails_the_instance_without_a_drain() {
+    let mut fleet = Fixture::with(|pool| pool.preflight = "burn-in".to_owned()).await;
+    fleet.answer(NODE, "burn-in", "GPU 1 computes wrong results").await;
+    let instance = fleet.world.instance("i1");
+    assert_eq!(
+        (instance.failure, &*instance.status_message),
+        (FailureKind::Preflight, "preflight check burn-in failed: GPU 1 computes wrong results")
+    );
+    assert_eq!((fleet.quarantined().len(), fleet.world.events("node-draining")), (2, vec![]));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn rate_limited_restart_is_retried_and_only_one_that_ran_leads_to_a_replacement() {
+    let mut fleet = Fixture::new().await;
+    fleet.world.cloud().offer_restarts();
+    let (retry_after, message) = (Duration::from_secs(1), "too many requests".to_owned());
+    fleet.world.cloud().fail_restart(ProviderError::RateLimited { retry_after, message });
+    fleet.lose(NODE).await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.requested()),
+        ("unreachable restart waiting".to_owned(), vec![])
+    );
+    fleet.run(5).await;
+    let restart = || Call::Restart(NODE.to_owned());
+    assert_eq!(
+        (fleet.world.cloud().take_calls(), fleet.requested()),
+        (vec![restart(), restart()], vec![])
+    );
+    fleet.run(900).await;
+    fleet.run(1).await;
+    fleet.boot_requested().await;
+    assert_eq!(
+        (fleet.world.instance("i1").failure, fleet.quarantined()),
+        (FailureKind::NodeLost, vec![])
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn refused_drain_is_requested_again_and_lets_the_next_repair_go_first() {
+    let mut fleet = Fixture::new().await;
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
+    let (node_id, reason) = (NODE.to_owned(), "a checkpoint is running".to_owned());
+    fleet.world.accept(Kind::RefuseDrain(RefuseDrain { node_id, reason, node_revision: 0 }));
+    fleet.run(1).await;
+    assert_eq!(
+        (fleet.status(NODE), fleet.status("m-i2")),
+        (NodeStatus::Unhealthy, NodeStatus::Draining)
+    );
+    fleet.uncordon("m-i2");
+    fleet.run(60).await;
+    assert_eq!(fleet.progress(NODE), "fault drain running");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn lost_machine_is_kept_until_the_webhook_reports_it_as_drained() {
+    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let mut fleet = Fixture::with(|pool| pool.notifier = Some(webhook)).await;
+    fleet.lose(NODE).await;
+    fleet.world.workloads.answer_statuses([crate::testing::workloads::status(false)]);
+    fleet.world.reconcile(&mut fleet.world.drainer());
+    fleet.run(600).await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.instance_state(NODE)),
+        ("unreachable drain running".to_owned(), InstanceState::Running)
+    );
+    fleet.find(NODE).await;
+    assert_eq!(fleet.status(NODE), NodeStatus::Active);
+}

@@ -1,0 +1,55 @@
+//! Creates and cancels the operations that remove a pool's surplus machines.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use navarch_fleet::{Cause, FleetState, Instance, InstanceState, LogTime, Node, Operation};
+use navarch_proto::fleet::{CancelOperation, CreateOperation, TerminateInstance, proposal::Kind};
+
+use crate::scheduling::drain_reasons::{above_target, removal};
+
+pub(super) fn reason(fleet: &FleetState, instance: &Instance) -> String {
+    let pool = instance.pool.as_str();
+    if fleet.is_retiring(pool) { removal(pool) } else { above_target(pool) }
+}
+
+pub(super) fn terminate(instance: &Instance, reason: String) -> Kind {
+    let (instance_id, instance_revision) = (instance.id.to_string(), instance.revision.0);
+    Kind::TerminateInstance(TerminateInstance { instance_id, reason, instance_revision })
+}
+
+/// Returns the proposal that begins the removal of a machine, unless it has begun or must wait. A
+/// machine without a node needs no drain.
+pub(super) fn begin(fleet: &FleetState, instance: &Instance, now: LogTime) -> Option<Kind> {
+    let reason = reason(fleet, instance);
+    match fleet.node_of_instance(instance.id.as_str()).filter(|node| !node.is_gone()) {
+        Some(node) => fleet.may_take_over(node, Cause::ScaleDown, now).then(|| {
+            let (node_id, cause) = (node.id.to_string(), Cause::ScaleDown.to_string());
+            Kind::CreateOperation(CreateOperation { node_id, cause, action: String::new(), reason })
+        }),
+        None => fleet
+            .gate(now)
+            .check_instance(instance, false)
+            .ok()
+            .map(|_| terminate(instance, reason)),
+    }
+}
+
+/// Cancels the removal of machines that are needed again, because the target rose, another machine
+/// is gone, or a machine that is not in `passed_over` is removed instead.
+pub(super) fn cancel_needless(fleet: &FleetState, passed_over: &BTreeSet<&str>) -> Vec<Kind> {
+    let cancel = |(node, operation): (&Arc<Node>, &Operation)| {
+        let instance = fleet.instance_of(node).filter(|one| one.state == InstanceState::Running)?;
+        let pool = fleet.pool(instance.pool.as_str())?;
+        let reason =
+            match fleet.pool_counts(instance.pool.as_str()).size() > fleet.wanted_size(pool) {
+                false => "the pool is at its target again",
+                true if passed_over.contains(instance.id.as_str()) => {
+                    "the scale-down removes another machine instead"
+                }
+                true => return None,
+            };
+        let (operation_id, reason) = (operation.id.0, reason.to_owned());
+        Some(Kind::CancelOperation(CancelOperation { operation_id, reason, by_operator: false }))
+    };
+    fleet.operations().filter(|(_, one)| one.cause == Cause::ScaleDown).filter_map(cancel).collect()
+}

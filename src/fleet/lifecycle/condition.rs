@@ -1,0 +1,208 @@
+use std::{cmp::Reverse, sync::Arc};
+
+use navarch_proto::{api::DecidingEvent, fleet::Settings, timestamp::to_unix_ms};
+
+use crate::{
+    model::{HealthFinding, Node},
+    repairs::RepairAction,
+    time::LogTime,
+};
+
+/// An interruption is near this long before its date. The 65 minutes cover Google Cloud's notice of
+/// one hour ("Handling GPU host maintenance events").
+pub const NEAR_MS: u64 = 3_900_000;
+/// How long a notice outlives its date or its maintenance window: 30 minutes.
+const NOTICE_LINGERS_MS: u64 = 1_800_000;
+
+named_enum! {
+    /// What a condition means for its node, from least to most severe.
+    ConditionClass {
+        /// The node is degraded, and keeps accepting work.
+        Advisory = "advisory",
+        /// The node is broken.
+        Fault = "fault",
+        /// The cloud will take or reboot the machine.
+        Interruption = "interruption",
+    }
+}
+
+named_enum! {
+    /// What reports a condition, which also determines what clears it.
+    ConditionSource {
+        /// A health check. The condition lasts while the check does not pass.
+        Check = "check",
+        /// A one-off event, such as an XID, or a notice from an agent that cannot withdraw it. A
+        /// repair or an operator clears the condition.
+        Event = "event",
+        /// The cloud. The condition lasts until the notice is withdrawn or has expired.
+        Notice = "notice",
+        /// The GPUs that the node registered with.
+        Inventory = "inventory",
+    }
+}
+
+/// One finding about a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Condition {
+    /// What reports the condition.
+    pub source: ConditionSource,
+    /// The name of the check or rule.
+    pub rule: Arc<str>,
+    /// What the condition means for the node.
+    pub class: ConditionClass,
+    /// Whether the last result was unknown. A fault then keeps work away, but starts nothing.
+    pub is_unknown: bool,
+    /// The source's description.
+    pub message: Arc<str>,
+    /// The first event, or `None` if the source reports no events.
+    pub event: Option<Arc<DecidingEvent>>,
+    /// For an interruption, whether the machine only reboots.
+    pub is_reboot: bool,
+    /// For an interruption, the end of its maintenance window, if the cloud names one.
+    pub window_end: Option<LogTime>,
+    /// The time of the first report.
+    pub first_seen: LogTime,
+    /// The time of the last report. Repeats of an advisory are not recorded.
+    pub last_seen: LogTime,
+    /// The number of reports.
+    pub count: u32,
+    /// The time at which an operator returned the node to service despite the condition.
+    pub overridden_at: Option<LogTime>,
+    /// The strongest repair that did not clear the condition, or not for long.
+    pub tried: Option<RepairAction>,
+    /// Whether the condition began during maintenance, which may have caused it.
+    pub in_maintenance: bool,
+}
+
+impl Condition {
+    pub(crate) fn new(
+        source: ConditionSource,
+        class: ConditionClass,
+        finding: HealthFinding,
+    ) -> Self {
+        let HealthFinding { rule, reason, event, at } = finding;
+        Self {
+            source,
+            rule,
+            class,
+            is_unknown: false,
+            message: reason,
+            event,
+            is_reboot: false,
+            window_end: None,
+            first_seen: at,
+            last_seen: at,
+            count: 1,
+            overridden_at: None,
+            tried: None,
+            in_maintenance: false,
+        }
+    }
+
+    /// Returns whether `other` is another report of this condition.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        fn key(one: &Condition) -> impl PartialEq + '_ {
+            let event = one.event.as_deref().map(|event| {
+                let gpu = (event.gpu_index, &event.gpu_uuid);
+                (event.event_type, event.code, gpu, &event.action, event.leaves_at)
+            });
+            // A notice arrives first as an event, and then as part of the complete set.
+            let source = one.event.is_none().then_some(one.source);
+            (source, &one.rule, one.is_reboot, event)
+        }
+        key(self) == key(other)
+    }
+
+    /// Returns whether this is a fault that is known to be true and is not overridden.
+    pub fn is_fault(&self) -> bool {
+        self.class == ConditionClass::Fault && !self.is_unknown && self.overridden_at.is_none()
+    }
+
+    /// Returns the least disruptive repair that is expected to clear a fault, if one is known. A
+    /// failed check, such as a missing GPU, implies a reboot.
+    pub fn action(&self) -> Option<RepairAction> {
+        match &self.event {
+            _ if self.class != ConditionClass::Fault => None,
+            Some(event) => RepairAction::named(&event.action),
+            None => Some(RepairAction::Reboot),
+        }
+    }
+
+    /// Returns the least disruptive repair that is left to try.
+    pub(crate) fn least_repair(&self) -> RepairAction {
+        // A host repair exchanges the hardware, so it can stand in for a replacement.
+        let wanted = self.action().unwrap_or(RepairAction::Replace).min(RepairAction::RepairHost);
+        self.tried.map_or(wanted, |tried| wanted.max(tried.next()))
+    }
+
+    /// Returns the time that the cloud names for an interruption.
+    pub fn interrupts_at(&self) -> Option<LogTime> {
+        let at = self.event.as_ref()?.leaves_at?;
+        (self.class == ConditionClass::Interruption).then(|| LogTime::from_ms(to_unix_ms(&at)))
+    }
+
+    /// Returns the time from which an interruption is near.
+    pub fn near_at(&self) -> Option<LogTime> {
+        self.interrupts_at().map(|at| at.minus_ms(NEAR_MS))
+    }
+
+    /// Returns whether this is an interruption that has not happened as announced, or has passed.
+    pub(crate) fn is_expired(&self, now: LogTime) -> bool {
+        let Some(at) = self.interrupts_at() else { return false };
+        // A machine may be taken any time after the date, so its notice lasts while it is reported.
+        let end = if self.is_reboot { self.window_end.unwrap_or(at) } else { self.last_seen };
+        at.max(end).plus_ms(NOTICE_LINGERS_MS) <= now
+    }
+
+    /// Returns whether an operator's override is in force. An interruption that was overridden
+    /// earlier still gets its drain when it is near.
+    pub fn is_overridden(&self, now: LogTime) -> bool {
+        let lapses = |at| self.near_at().is_some_and(|near| at < near && near <= now);
+        self.overridden_at.is_some_and(|at| !lapses(at))
+    }
+
+    /// Returns whether the condition keeps new work away from the node.
+    pub fn holds(&self, settings: &Settings, now: LogTime) -> bool {
+        let lead_ms = settings.interruption_lead_ms.max(NEAR_MS);
+        let is_due = match self.interrupts_at() {
+            Some(at) => at.minus_ms(lead_ms) <= now && !self.is_expired(now),
+            None => self.class == ConditionClass::Fault,
+        };
+        is_due && !self.is_overridden(now)
+    }
+
+    /// Returns a key that sorts the condition that matters least first.
+    pub(crate) fn severity(&self) -> impl Ord + use<> {
+        let urgency = (self.least_repair(), Reverse(self.interrupts_at()));
+        (self.overridden_at.is_none(), self.class, urgency)
+    }
+
+    pub(crate) fn to_finding(&self) -> HealthFinding {
+        HealthFinding {
+            rule: Arc::clone(&self.rule),
+            reason: Arc::clone(&self.message),
+            event: self.event.clone(),
+            at: self.first_seen,
+        }
+    }
+
+    /// Describes the condition for an operator.
+    pub fn description(&self) -> String {
+        self.to_finding().description()
+    }
+}
+
+impl Node {
+    /// Returns the interruption that comes first among those that hold the node.
+    pub fn interruption(&self, settings: &Settings, now: LogTime) -> Option<&Condition> {
+        let notices = self.conditions().iter().filter(|one| one.interrupts_at().is_some());
+        notices
+            .filter(|one| one.holds(settings, now))
+            .min_by_key(|one| (one.interrupts_at(), one.is_reboot))
+    }
+
+    /// Returns whether an interruption of the node is near, or under way.
+    pub fn is_interruption_near(&self, settings: &Settings, now: LogTime) -> bool {
+        self.interruption(settings, now).and_then(Condition::near_at).is_some_and(|at| at <= now)
+    }
+}

@@ -1,0 +1,194 @@
+//! The one place that decides whether a launch of a replacement, a drain, a repair or a termination
+//! may start now. Controllers ask it when they plan, and apply asks it again.
+
+mod orphans;
+mod rules;
+mod usage;
+
+use std::{collections::BTreeMap, fmt};
+
+use navarch_proto::fleet::Witness;
+
+use self::usage::Usage;
+use super::{Cause, LIFECYCLE_LEVEL, Operation, Step};
+use crate::{
+    ids::PoolName,
+    model::{Instance, InstanceState, Node},
+    state::FleetState,
+    time::LogTime,
+};
+
+named_enum! {
+    /// A reason for which the gate can deny a step.
+    GateRule {
+        /// The fleet is in adopt mode, or another group has taken it over.
+        Suspended = "suspended",
+        /// The machine's provider is in observe mode.
+        Observe = "observe",
+        /// The pool is paused.
+        Pause = "pause",
+        /// A person holds the node, or has only just released it.
+        Maintenance = "maintenance",
+        /// A breaker is open, or most of the pool is faulty.
+        Breaker = "breaker",
+        /// The step could not run a moment ago, or the node has only just been lost.
+        Backoff = "backoff",
+        /// The interruption is not near, and the machine may be working.
+        NotNear = "not-near",
+        /// The pool's disruption budget is used up.
+        Budget = "budget",
+        /// The pool needs the machine.
+        Needed = "needed",
+        /// The node sends heartbeats and is not drained.
+        NotDrained = "not-drained",
+        /// The scheduler has not confirmed that no work would be lost.
+        Witness = "witness",
+    }
+}
+
+/// The gate's permission. Only the gate can create one, and every function that resets, reboots,
+/// restarts or terminates a machine takes one.
+#[derive(Debug)]
+pub struct Permit(());
+
+/// Why a step may not start now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Denial {
+    /// The rule that denies the step.
+    pub rule: GateRule,
+    /// The reason in words. It does not change with the passing of time.
+    pub reason: String,
+    /// The time at which the rule stops applying, if that is known.
+    pub until: Option<LogTime>,
+}
+
+impl fmt::Display for Denial {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.reason)
+    }
+}
+
+/// Evaluates the rules for one state and time. It keeps each pool's use of its disruption budget, so
+/// that checking many nodes scans each pool only once.
+pub struct Gate<'a> {
+    fleet: &'a FleetState,
+    now: LogTime,
+    usage: BTreeMap<PoolName, Usage>,
+}
+
+/// A step that asks to start.
+struct Request<'a> {
+    fleet: &'a FleetState,
+    now: LogTime,
+    node: &'a Node,
+    operation: &'a Operation,
+    step: Step,
+    witness: Witness,
+    /// `None` for a standalone node.
+    usage: Option<Usage>,
+}
+
+impl FleetState {
+    /// Returns the gate for this state at `now`.
+    pub fn gate(&self, now: LogTime) -> Gate<'_> {
+        Gate { fleet: self, now, usage: BTreeMap::new() }
+    }
+
+    /// Returns whether the instance's provider is in observe mode.
+    pub fn is_observed(&self, instance: &Instance) -> bool {
+        let provider = self.provider_spec(instance.provider.as_str());
+        provider.and_then(|spec| spec.options.get("mode")).is_some_and(|mode| mode == "observe")
+    }
+}
+
+impl Gate<'_> {
+    /// Decides whether `step` of the node's operation may start now.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first rule that denies the step.
+    pub fn check(&mut self, node: &Node, step: Step, witness: Witness) -> Result<Permit, Denial> {
+        let Some(operation) = node.operation() else {
+            let reason = format!("node {} has no operation", node.id);
+            return Err(Denial { rule: GateRule::Needed, reason, until: None });
+        };
+        let (fleet, now) = (self.fleet, self.now);
+        let usage = self.usage_of(node).copied();
+        let request = Request { fleet, now, node, operation, step, witness, usage };
+        GateRule::ALL
+            .iter()
+            .find_map(|rule| rules::check(*rule, &request))
+            .map_or(Ok(Permit(())), Err)
+    }
+
+    /// Decides whether an instance may be marked for termination outside an operation. That is for
+    /// machines that have no node or have failed already, and for an operator's explicit request.
+    ///
+    /// # Errors
+    ///
+    /// Returns the rule that denies the termination.
+    pub fn check_instance(&self, instance: &Instance, by_operator: bool) -> Result<Permit, Denial> {
+        if self.fleet.level() < LIFECYCLE_LEVEL || !instance.is_live() {
+            return Ok(Permit(()));
+        }
+        rules::observed(self.fleet, instance).map_or(Ok(()), Err)?;
+        match self.fleet.node_of_instance(instance.id.as_str()) {
+            Some(node) if !by_operator && !node.is_gone() => Err(Denial {
+                rule: GateRule::NotDrained,
+                reason: format!("node {} runs on the machine, and may have work", node.id),
+                until: None,
+            }),
+            _ => Ok(Permit(())),
+        }
+    }
+
+    /// Decides whether the provider may be called now for a step that the log has recorded.
+    ///
+    /// # Errors
+    ///
+    /// Returns the rule that denies the call.
+    pub fn check_call(&mut self, instance: &Instance, step: Step) -> Result<Permit, Denial> {
+        rules::observed(self.fleet, instance).map_or(Ok(()), Err)?;
+        match self.fleet.node_of_instance(instance.id.as_str()) {
+            _ if step == Step::Terminate && instance.state != InstanceState::Terminating => {
+                let reason = format!("instance {} is {}", instance.id, instance.state);
+                Err(Denial { rule: GateRule::Needed, reason, until: None })
+            }
+            // The scheduler testified when the step started.
+            Some(node) if step != Step::Terminate && self.fleet.level() >= LIFECYCLE_LEVEL => {
+                self.check(node, step, Witness::Idle)
+            }
+            _ => Ok(Permit(())),
+        }
+    }
+
+    /// Counts a step that is about to be proposed against its pool's disruption budget.
+    pub fn charge(&mut self, node: &Node) {
+        let fleet = self.fleet;
+        let operation = node.operation().filter(|one| !fleet.has_begun(node, one));
+        if let Some((operation, usage)) = operation.zip(self.usage_of(node))
+            && !matches!(operation.cause, Cause::ScaleDown | Cause::Orphan | Cause::Preflight)
+        {
+            usage.charge(operation.cause);
+        }
+    }
+
+    /// Returns by how many machines the node's pool exceeds its target, not counting those that are
+    /// leaving without a replacement. The result is negative if the pool will be short.
+    pub fn surplus(&mut self, node: &Node) -> i64 {
+        self.usage_of(node).map_or(0, |usage| usage.surplus)
+    }
+
+    /// Changes the result of [`Self::surplus`] for a step that is about to be proposed.
+    pub fn add_surplus(&mut self, node: &Node, machines: i64) {
+        if let Some(usage) = self.usage_of(node) {
+            usage.surplus += machines;
+        }
+    }
+
+    fn usage_of(&mut self, node: &Node) -> Option<&mut Usage> {
+        let (fleet, now) = (self.fleet, self.now);
+        let pool = fleet.pool(node.pool.as_ref()?.as_str())?;
+        Some(self.usage.entry(pool.name.clone()).or_insert_with(|| Usage::of(fleet, pool, now)))
+    }
+}

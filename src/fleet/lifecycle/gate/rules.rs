@@ -1,0 +1,217 @@
+//! The rules of the gate. `docs/repairs.md` shows them as a table.
+
+use navarch_proto::fleet::Witness;
+
+use super::{Denial, GateRule, Request};
+use crate::{
+    lifecycle::{Cause, Condition, Step},
+    model::{BreakerKey, Instance, Liveness, SchedulingState},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// This many faulty nodes or fewer never count as a mass failure.
+const FEW: usize = 2;
+/// The longest time that a lost node's agent is given to register again: 10 seconds.
+const REGISTRATION_MS: u64 = 10_000;
+
+/// A rule's reason, and the time at which it stops applying.
+type Objection = (String, Option<LogTime>);
+
+pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
+    let (reason, until) = match rule {
+        GateRule::Suspended => request.suspended(),
+        GateRule::Observe => request.observe(),
+        GateRule::Pause => request.pause(),
+        GateRule::Maintenance => request.maintenance(),
+        GateRule::Breaker => request.breaker(),
+        GateRule::Backoff => request.backoff(),
+        GateRule::NotNear => request.not_near(),
+        GateRule::Budget => request.budget(),
+        GateRule::Needed => request.needed(),
+        GateRule::NotDrained => request.not_drained(),
+        GateRule::Witness => request.witness(),
+    }?;
+    Some(Denial { rule, reason, until })
+}
+
+pub(super) fn observed(fleet: &FleetState, instance: &Instance) -> Option<Denial> {
+    fleet.is_observed(instance).then(|| Denial {
+        rule: GateRule::Observe,
+        reason: format!(
+            "provider {} is in observe mode, in which Navarch launches, repairs and terminates \
+             nothing",
+            instance.provider
+        ),
+        until: None,
+    })
+}
+
+fn objection(applies: bool, reason: &str) -> Option<Objection> {
+    applies.then(|| (reason.to_owned(), None))
+}
+
+impl Request<'_> {
+    fn cause(&self) -> Cause {
+        self.operation.cause
+    }
+
+    fn notice(&self) -> Option<&Condition> {
+        let notice = self.node.interruption(self.fleet.settings(), self.now);
+        notice.filter(|_| self.cause() == Cause::Interruption)
+    }
+
+    fn is_near(&self) -> bool {
+        self.notice().and_then(Condition::near_at).is_some_and(|at| at <= self.now)
+    }
+
+    /// Returns whether the step warns the node's jobs of an interruption, which nothing may block.
+    fn is_warning(&self) -> bool {
+        self.step == Step::Drain && self.is_near()
+    }
+
+    fn suspended(&self) -> Option<Objection> {
+        let reason = "the fleet was restored from a snapshot and is paused in adopt mode";
+        let reason = self.fleet.superseded().or(self.fleet.adoption().map(|_| reason.to_owned()));
+        reason.filter(|_| !self.is_warning()).map(|reason| (reason, None))
+    }
+
+    fn observe(&self) -> Option<Objection> {
+        let denial = observed(self.fleet, self.fleet.instance_of(self.node)?)?;
+        (self.step != Step::Preflight && !self.is_warning()).then_some((denial.reason, None))
+    }
+
+    fn pause(&self) -> Option<Objection> {
+        let pool = self.fleet.pool(self.node.pool.as_ref()?.as_str()).filter(|pool| pool.paused)?;
+        let is_exempt = self.step == Step::Preflight
+            || (self.is_near() && self.step != Step::LaunchReplacement);
+        (!is_exempt).then(|| (format!("pool {} is paused", pool.name), pool.paused_until))
+    }
+
+    fn maintenance(&self) -> Option<Objection> {
+        let Self { fleet, node, now, .. } = *self;
+        let until = match self.cause() {
+            Cause::Operator => return None,
+            // The cloud takes the machine anyway, but the person keeps it for as long as possible.
+            Cause::Interruption if self.step != Step::Terminate => return None,
+            Cause::Interruption => Some(self.notice()?.interrupts_at().filter(|at| now < *at)?),
+            Cause::ScaleDown if !fleet.is_protected_from_scale_down(node, now) => return None,
+            _ => fleet.protection_ends(node),
+        };
+        if fleet.is_protected(node, now) {
+            let release = match node.operator_hold() {
+                Some(_) => format!("run `navarch uncordon {}` to end the maintenance", node.id),
+                None => "the node is cordoned in its workload scheduler".to_owned(),
+            };
+            return Some((format!("node {} is in maintenance; {release}", node.id), until));
+        }
+        // A machine that was rebooted at the end of its maintenance gets time to come back.
+        let grace_ends =
+            node.lifecycle().released_at?.plus_ms(fleet.settings().heartbeat_timeout_ms);
+        let reason = "the node's maintenance has just ended, and its state is being read again";
+        (self.cause() == Cause::Unreachable && now < grace_ends)
+            .then(|| (reason.to_owned(), Some(grace_ends)))
+    }
+
+    fn breaker(&self) -> Option<Objection> {
+        if !matches!(self.cause(), Cause::Fault | Cause::Unreachable | Cause::Orphan) {
+            return None;
+        }
+        match self.fleet.stopped_by(self.node, self.now) {
+            Some((key, breaker)) => {
+                let reason = breaker.reason(self.now);
+                Some((format!("stopped by the circuit breaker of {key}: {reason}"), None))
+            }
+            None => self.mass_fault(),
+        }
+    }
+
+    /// One crashed job or bad rule can make a whole pool faulty, too slowly to open a breaker.
+    fn mass_fault(&self) -> Option<Objection> {
+        let (usage, percent) = (self.usage?, self.fleet.settings().breaker_open_percent);
+        let keys = [BreakerKey::pool(self.node.pool.as_ref()?.as_str()), BreakerKey::fleet()];
+        let mut breakers = keys.iter().filter_map(|key| self.fleet.breaker(key));
+        let is_mass = usage.faulty > FEW
+            && usage.faulty * 100 > usage.nodes * percent as usize
+            && !self.fleet.has_begun(self.node, self.operation)
+            && !breakers.any(|breaker| breaker.is_forced_closed(self.now));
+        let reason = format!(
+            "more than {percent} % of the pool's nodes are unhealthy, which new machines are \
+             unlikely to fix: investigate, and uncordon the healthy nodes"
+        );
+        is_mass.then_some((reason, None))
+    }
+
+    fn backoff(&self) -> Option<Objection> {
+        self.retry_pause().or_else(|| self.fresh_loss())
+    }
+
+    /// An agent that has lost its secret may register again from the moment its node is lost.
+    fn fresh_loss(&self) -> Option<Objection> {
+        let Liveness::Lost(loss) = &self.node.liveness else { return None };
+        let until =
+            loss.at.plus_ms(REGISTRATION_MS.min(self.fleet.settings().heartbeat_timeout_ms / 3));
+        let reason = "the node was lost a moment ago, and its agent may still register again";
+        (self.cause() == Cause::Unreachable && self.step.ends_work() && self.now < until)
+            .then(|| (reason.to_owned(), Some(until)))
+    }
+
+    fn retry_pause(&self) -> Option<Objection> {
+        let until = self.operation.retry_at.filter(|at| self.now < *at)?;
+        let reason = match &*self.operation.message {
+            "" => "waiting for the node's next heartbeat".to_owned(),
+            error => format!("the last attempt could not run: {error}"),
+        };
+        (self.operation.step() == Some(self.step)).then_some((reason, Some(until)))
+    }
+
+    fn not_near(&self) -> Option<Objection> {
+        let near_at = self.notice()?.near_at().filter(|at| self.now < *at)?;
+        let is_unused =
+            self.witness == Witness::Idle && self.operation.has_done(Step::LaunchReplacement);
+        let reason = "the node's work may continue until 65 minutes before the interruption";
+        (self.step == Step::Drain && !is_unused).then(|| (reason.to_owned(), Some(near_at)))
+    }
+
+    fn budget(&self) -> Option<Objection> {
+        let usage = self.usage.filter(|_| !self.fleet.has_begun(self.node, self.operation))?;
+        let at_once = match self.cause() {
+            Cause::Unreachable => usage.lost_at_once,
+            Cause::Fault => usage.at_once,
+            Cause::Interruption if !self.is_near() => usage.at_once,
+            _ => return None,
+        };
+        objection(at_once == 0, "disruption budget reached: too many machines are unavailable")
+            .or_else(|| {
+                let reason = "disruption budget reached: too many replacements in the last hour";
+                objection(usage.per_hour == 0, reason)
+            })
+    }
+
+    fn needed(&self) -> Option<Objection> {
+        let is_needed = self.cause() == Cause::ScaleDown && self.usage?.surplus <= 0;
+        objection(is_needed, "the pool needs the machine, because other machines are being removed")
+    }
+
+    fn not_drained(&self) -> Option<Objection> {
+        let is_drained =
+            matches!(self.node.administrative, SchedulingState::Draining(drain) if drain.drained);
+        let may_work = !is_drained && !self.node.is_lost() && !self.node.awaits_preflight;
+        objection(self.step.ends_work() && may_work, "the node is not drained")
+    }
+
+    fn witness(&self) -> Option<Objection> {
+        match self.cause() {
+            Cause::Unreachable => objection(
+                self.witness != Witness::Idle && self.fleet.has_scheduler(self.node),
+                "the scheduler has not confirmed that the node has no work",
+            ),
+            // These have no deadline that would justify ending work that started late.
+            Cause::ScaleDown | Cause::Preflight => objection(
+                self.witness == Witness::Busy && self.step.ends_work(),
+                "the scheduler reports work on the node",
+            ),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+use crate::{
+    lifecycle::{Cause, Operation, OperationState, Step},
+    model::{InstanceState, Node, Pool},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// Default percentage of a pool's target that may be out of service concurrently.
+const AT_ONCE_PERCENT: u32 = 20;
+/// Default percentage of a pool's target that may be replaced per hour.
+const PER_HOUR_PERCENT: u32 = 10;
+const HOUR_MS: u64 = 3_600_000;
+
+/// What is left of a pool's disruption budget. Each limit is at least one machine.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Usage {
+    pub(super) at_once: usize,
+    /// Lost machines are out of service already, so only other lost machines count against them.
+    pub(super) lost_at_once: usize,
+    pub(super) per_hour: usize,
+    /// See `Gate::surplus`.
+    pub(super) surplus: i64,
+    /// The nodes that have a fault outside maintenance.
+    pub(super) faulty: usize,
+    /// The nodes that are not terminated.
+    pub(super) nodes: usize,
+}
+
+impl Usage {
+    pub(super) fn of(fleet: &FleetState, pool: &Pool, now: LogTime) -> Self {
+        let (name, target) = (pool.name.as_str(), fleet.wanted_size(pool));
+        let (spec, counts) = (fleet.pool_spec(name), fleet.pool_counts(name));
+        let is_member =
+            |node: &Node| node.pool.as_ref() == Some(&pool.name) && !fleet.is_leaving(node);
+        let standalone = if counts.records() as usize >= fleet.node_count_in_pool(name) {
+            0
+        } else {
+            fleet.nodes_in_pool(name).filter(|one| one.instance_id.is_none()).count()
+        };
+        let part = |percent: Option<u32>, default| {
+            let percent = percent.filter(|percent| *percent > 0).unwrap_or(default);
+            ((target as usize + standalone) * percent as usize / 100).max(1)
+        };
+        // A machine that is terminated before its replacement runs is both terminating and missing.
+        // The larger count is used, so that the machine is counted once.
+        let missing = counts.provisioning
+            + counts.pending_registration
+            + target.saturating_sub(counts.size());
+        let going = counts.terminating + counts.failed_with_machine;
+        let out = missing.saturating_sub(counts.being_replaced).max(going) as usize;
+        let at_once = part(spec.map(|one| one.replace_at_once_percent), AT_ONCE_PERCENT);
+        let per_hour = part(spec.map(|one| one.replace_per_hour_percent), PER_HOUR_PERCENT);
+        let replaced = pool.replaced_at.iter().filter(|at| at.plus_ms(HOUR_MS) > now).count();
+        let mut usage = Self {
+            at_once: at_once.saturating_sub(out),
+            lost_at_once: at_once.saturating_sub(out),
+            per_hour: per_hour.saturating_sub(replaced),
+            surplus: i64::from(counts.size()) - i64::from(target),
+            faulty: 0,
+            nodes: counts.running as usize + standalone,
+        };
+        for node in fleet.tracked_nodes().filter(|node| is_member(node)) {
+            usage.add(fleet, node, now);
+        }
+        usage
+    }
+
+    fn add(&mut self, fleet: &FleetState, node: &Node, now: LogTime) {
+        self.faulty += usize::from(fleet.counted_fault_since(node, now).is_some());
+        let Some(operation) = node.operation() else { return };
+        let is_unreplaced = fleet.instance_of(node).is_some_and(|instance| {
+            instance.state == InstanceState::Running && !instance.is_being_replaced()
+        });
+        let is_leaving = operation.goal == Step::Terminate
+            && operation.cause != Cause::ScaleDown
+            && operation.step() != Some(Step::LaunchReplacement);
+        self.surplus -= i64::from(is_leaving && is_unreplaced);
+        if uses_budget(fleet, node, operation, now) {
+            self.charge(operation.cause);
+        }
+    }
+
+    pub(super) fn charge(&mut self, cause: Cause) {
+        self.at_once = self.at_once.saturating_sub(1);
+        self.per_hour = self.per_hour.saturating_sub(1);
+        self.lost_at_once =
+            self.lost_at_once.saturating_sub(usize::from(cause == Cause::Unreachable));
+    }
+}
+
+/// Operations that may wait for days use no budget, so that they do not hold up the others.
+fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogTime) -> bool {
+    let is_long_repair = operation.step() == Some(Step::RepairHost)
+        && operation.started_at.is_some_and(|at| at.plus_ms(HOUR_MS) <= now);
+    let is_counted = match operation.cause {
+        Cause::Fault => node.faults().next().is_some() || operation.has_done(Step::Drain),
+        Cause::Unreachable | Cause::Operator => true,
+        Cause::Interruption => operation.step() == Some(Step::LaunchReplacement),
+        Cause::ScaleDown | Cause::Orphan | Cause::Preflight => false,
+    };
+    let is_stalled = operation.state == OperationState::Blocked
+        || (operation.cause != Cause::Operator && fleet.is_protected(node, now));
+    is_counted && !is_long_repair && !is_stalled && fleet.has_begun(node, operation)
+}
+
+impl FleetState {
+    /// Returns whether an operation has disrupted its node or launched a machine. Its further steps
+    /// need no budget.
+    pub(crate) fn has_begun(&self, node: &Node, operation: &Operation) -> bool {
+        operation.is_disrupting()
+            || operation
+                .done
+                .iter()
+                .any(|one| one.step.ends_work() && one.result != crate::StepResult::Skipped)
+            || self.instance_of(node).is_some_and(|instance| instance.is_being_replaced())
+    }
+}

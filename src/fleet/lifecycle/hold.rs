@@ -1,0 +1,96 @@
+//! Holds by humans, which mean maintenance. All other holds follow from a node's conditions, its
+//! operation and its status as a spare.
+
+use std::sync::Arc;
+
+use crate::{
+    limits::MAX_REASON_BYTES,
+    model::{Liveness, Node},
+    state::FleetState,
+    text::stored,
+    time::LogTime,
+};
+
+/// An operator's cordon or drain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OperatorHold {
+    /// The operator.
+    pub actor: Arc<str>,
+    /// The operator's reason.
+    pub reason: Arc<str>,
+    /// The time at which the hold was placed or renewed.
+    pub since: LogTime,
+    /// The time at which the hold expires, if it does.
+    pub until: Option<LogTime>,
+    /// Whether the operator cordoned the node. The hold then outlasts a refused drain.
+    pub cordons: bool,
+    /// The drain that the operator requested, if any.
+    pub drain: Option<DrainRequest>,
+}
+
+impl OperatorHold {
+    /// Returns a cordon that does not expire.
+    pub(crate) fn cordon(actor: &str, reason: &str, now: LogTime) -> Self {
+        let (actor, reason) = (stored(actor, MAX_REASON_BYTES), stored(reason, MAX_REASON_BYTES));
+        Self { actor, reason, since: now, until: None, cordons: true, drain: None }
+    }
+}
+
+/// An operator's or an operation's request to drain a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DrainRequest {
+    /// The time at which remaining work is ended, or `None` to wait for it.
+    pub deadline: Option<LogTime>,
+}
+
+impl Node {
+    /// Returns the hold that an operator placed in Navarch.
+    pub fn operator_hold(&self) -> Option<&OperatorHold> {
+        self.lifecycle().hold.as_ref()
+    }
+
+    /// Returns the time of the latest hold by an operator or by the scheduler's administrator, or
+    /// `None` if the node is not in maintenance.
+    pub fn maintenance_since(&self) -> Option<LogTime> {
+        self.operator_hold().map(|hold| hold.since).max(self.lifecycle().scheduler_hold_since)
+    }
+
+    /// Returns since when the node has been faulty or unreachable.
+    pub(crate) fn broken_since(&self) -> Option<LogTime> {
+        let lost_at = match &self.liveness {
+            Liveness::Lost(loss) => Some(loss.at),
+            Liveness::Beating => None,
+        };
+        self.faults().map(|fault| fault.first_seen).chain(lost_at).min()
+    }
+}
+
+impl FleetState {
+    /// Returns when maintenance stops protecting a faulty or unreachable node. Returns `None` if
+    /// the node is healthy or not in maintenance.
+    pub fn protection_ends(&self, node: &Node) -> Option<LogTime> {
+        let since = node.maintenance_since()?.max(node.broken_since()?);
+        Some(since.plus_ms(self.settings.maintenance_limit_ms))
+    }
+
+    /// Returns whether maintenance keeps Navarch from repairing or terminating the node's machine.
+    pub fn is_protected(&self, node: &Node, now: LogTime) -> bool {
+        node.maintenance_since().is_some() && self.protection_ends(node).is_none_or(|end| now < end)
+    }
+
+    /// Returns whether maintenance keeps a scale-down from removing the node. It does not if an
+    /// operator has since scaled the pool down, or is removing the pool.
+    pub fn is_protected_from_scale_down(&self, node: &Node, now: LogTime) -> bool {
+        let pool = node.pool.as_ref().and_then(|pool| self.pool(pool.as_str()));
+        let is_requested = pool.is_some_and(|pool| {
+            self.is_retiring(pool.name.as_str()) || pool.scaled_down_at >= node.maintenance_since()
+        });
+        self.is_protected(node, now) && !is_requested
+    }
+
+    /// Returns whether a person or the cloud accounts for the node's faults and missing heartbeats.
+    /// These then count toward no breaker and no launch backoff.
+    pub fn is_outage_expected(&self, node: &Node, now: LogTime) -> bool {
+        self.is_protected(node, now) || node.is_interruption_near(&self.settings, now)
+    }
+}

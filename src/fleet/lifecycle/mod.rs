@@ -1,0 +1,136 @@
+//! The node lifecycle from feature level 2 on: conditions say what is true about a node, holds say
+//! why it accepts no work, and an operation says what Navarch is doing about it.
+//!
+//! Everything here only reads the state. `proposal/lifecycle` changes it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `condition`, `hold`, `operation` | the records |
+//! | `need` | the operation that a node's conditions call for |
+//! | `transition` | the next change of a node that does not need the gate |
+//! | `gate` | whether a disruptive step may start now |
+//! | `projection` | the node's scheduling state and health, which are derived from the records |
+//! | `queries`, `wire` | lookups and API messages |
+
+/// Defines an enum whose variants have names in the API and in snapshots.
+macro_rules! named_enum {
+    ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $variant:ident = $name:literal,)+ }) => {
+        $(#[$doc])+
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum $type {
+            $($(#[$variant_doc])+ $variant,)+
+        }
+
+        impl $type {
+            /// All variants, in order.
+            pub const ALL: &[Self] = &[$(Self::$variant,)+];
+
+            /// Returns the name that users see.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)+
+                }
+            }
+
+            /// Returns the variant with this name.
+            pub fn named(name: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|one| one.name() == name)
+            }
+        }
+
+        impl std::fmt::Display for $type {
+            fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                formatter.write_str(self.name())
+            }
+        }
+    };
+}
+
+mod condition;
+mod gate;
+mod hold;
+mod need;
+mod operation;
+mod projection;
+mod queries;
+mod transition;
+mod wire;
+
+use std::sync::Arc;
+
+pub use condition::{Condition, ConditionClass, ConditionSource, NEAR_MS};
+pub use gate::{Denial, Gate, GateRule, Permit};
+pub use hold::{DrainRequest, OperatorHold};
+pub(crate) use need::Need;
+pub use operation::{
+    Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult,
+};
+pub(crate) use projection::Projection;
+pub(crate) use transition::Transition;
+
+use crate::{model::Node, time::LogTime};
+
+/// The first feature level with conditions, holds and operations.
+pub const LIFECYCLE_LEVEL: u32 = 2;
+
+/// A node's conditions, holds and operation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Lifecycle {
+    /// Oldest first.
+    pub(crate) conditions: Vec<Condition>,
+    pub(crate) hold: Option<OperatorHold>,
+    pub(crate) operation: Option<Operation>,
+    /// Since when the scheduler's administrator has held the node.
+    pub(crate) scheduler_hold_since: Option<LogTime>,
+    /// When the node's last maintenance ended.
+    pub(crate) released_at: Option<LogTime>,
+    /// When the provider was last asked to restart the machine.
+    pub(crate) restarted_at: Option<LogTime>,
+    /// When the last host repair ended.
+    pub(crate) host_reported_at: Option<LogTime>,
+}
+
+/// The lifecycle of a node that stores none.
+static EMPTY: Lifecycle = Lifecycle {
+    conditions: Vec::new(),
+    hold: None,
+    operation: None,
+    scheduler_hold_since: None,
+    released_at: None,
+    restarted_at: None,
+    host_reported_at: None,
+};
+
+impl Node {
+    pub(crate) fn lifecycle(&self) -> &Lifecycle {
+        self.lifecycle.as_deref().unwrap_or(&EMPTY)
+    }
+
+    /// Stores a lifecycle. An empty one takes no memory.
+    pub(crate) fn set_lifecycle(&mut self, lifecycle: Lifecycle) {
+        self.lifecycle = (lifecycle != EMPTY).then(|| Arc::new(lifecycle));
+    }
+
+    /// Returns the conditions that reports and registrations caused, oldest first.
+    pub fn conditions(&self) -> &[Condition] {
+        &self.lifecycle().conditions
+    }
+
+    /// Returns the node's current operation.
+    pub fn operation(&self) -> Option<&Operation> {
+        self.lifecycle().operation.as_ref()
+    }
+
+    /// Returns the faults that are known to be true and that no operator has overridden.
+    pub fn faults(&self) -> impl Iterator<Item = &Condition> {
+        self.conditions().iter().filter(|one| one.is_fault())
+    }
+
+    /// Returns whether the passing of time alone can change the node's lifecycle.
+    pub(crate) fn is_tracked(&self) -> bool {
+        let Lifecycle { conditions, hold, operation, .. } = self.lifecycle();
+        let has_condition = conditions.iter().any(|one| one.class != ConditionClass::Advisory);
+        operation.is_some()
+            || (!self.is_gone() && (has_condition || hold.is_some() || self.is_lost()))
+    }
+}

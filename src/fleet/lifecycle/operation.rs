@@ -1,0 +1,249 @@
+use std::{fmt, str::FromStr, sync::Arc};
+
+use super::DrainRequest;
+use crate::{
+    ids::{CommandId, NodeId, PoolName},
+    repairs::{Repair, RepairAction, RepairStep},
+    time::LogTime,
+};
+
+/// The number of an operation, written `op-17`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OperationId(pub u64);
+
+impl fmt::Display for OperationId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "op-{}", self.0)
+    }
+}
+
+impl FromStr for OperationId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = text.strip_prefix("op-").unwrap_or(text);
+        number.parse().map(Self).map_err(|_| {
+            format!("{text:?} is not an operation id such as op-17; see `navarch operation list`")
+        })
+    }
+}
+
+named_enum! {
+    /// Why an operation runs, from most to least urgent. An interruption that is not near yet is
+    /// the least urgent of all.
+    Cause {
+        /// The cloud will take or reboot the machine.
+        Interruption = "interruption",
+        /// An operator requested a repair.
+        Operator = "operator",
+        /// The pool does not need the machine, so repairing it would be wasted.
+        ScaleDown = "scale-down",
+        /// The machine has the fleet's label but no instance record.
+        Orphan = "orphan",
+        /// The node sends no heartbeats.
+        Unreachable = "unreachable",
+        /// The node has a fault.
+        Fault = "fault",
+        /// The machine is new and has not passed its preflight check.
+        Preflight = "preflight",
+    }
+}
+
+named_enum! {
+    /// One step of an operation. The repairs are sorted from least to most disruptive.
+    Step {
+        /// Launches another instance, and waits until it accepts work.
+        LaunchReplacement = "launch-replacement",
+        /// Waits until the node's work has ended.
+        Drain = "drain",
+        /// The agent runs the pool's preflight check.
+        Preflight = "preflight",
+        /// The agent resets the GPUs.
+        ResetGpu = "reset-gpu",
+        /// The agent reboots the machine.
+        Reboot = "reboot",
+        /// The provider restarts the machine.
+        Restart = "restart",
+        /// The provider repairs the host.
+        RepairHost = "repair-host",
+        /// Waits until the cloud's notice has ended.
+        AwaitCloud = "await-cloud",
+        /// Waits for a health report that shows whether the repair helped.
+        Verify = "verify",
+        /// Terminates the machine.
+        Terminate = "terminate",
+    }
+}
+
+impl Step {
+    /// Returns the step that performs a repair action.
+    pub fn of_repair(action: RepairAction) -> Self {
+        match action {
+            RepairAction::ResetGpu => Self::ResetGpu,
+            RepairAction::Reboot => Self::Reboot,
+            RepairAction::RepairHost => Self::RepairHost,
+            RepairAction::Replace => Self::Terminate,
+        }
+    }
+
+    /// Returns the in-place repair that the step performs, if any.
+    pub fn repair(self) -> Option<RepairAction> {
+        match self {
+            Self::ResetGpu => Some(RepairAction::ResetGpu),
+            Self::Reboot | Self::Restart => Some(RepairAction::Reboot),
+            Self::RepairHost => Some(RepairAction::RepairHost),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the step ends any work that is still on the machine.
+    pub fn ends_work(self) -> bool {
+        self == Self::Terminate || self.repair().is_some()
+    }
+
+    /// Returns whether the step only waits, and therefore starts without the gate.
+    pub fn is_passive(self) -> bool {
+        matches!(self, Self::AwaitCloud | Self::Verify)
+    }
+}
+
+named_enum! {
+    /// How a step ended. A step that could not run has not ended, and is retried.
+    StepResult {
+        /// The next step follows.
+        Succeeded = "succeeded",
+        /// The step ran and did not help, so the operation escalates.
+        Failed = "failed",
+        /// The step is not possible or not needed.
+        Skipped = "skipped",
+    }
+}
+
+named_enum! {
+    /// Whether an operation is under way, and how it ended.
+    OperationState {
+        /// A step is running or waiting to start.
+        Running = "running",
+        /// A step repeatedly could not run. It is still retried.
+        Blocked = "blocked",
+        /// The last step succeeded.
+        Succeeded = "succeeded",
+        /// A step failed, and nothing is left to try.
+        Failed = "failed",
+        /// The operation's cause is gone, or another operation or a person took over.
+        Canceled = "canceled",
+    }
+}
+
+/// A step that has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FinishedStep {
+    /// The step.
+    pub step: Step,
+    /// How it ended.
+    pub result: StepResult,
+    /// When it ended.
+    pub at: LogTime,
+    /// Details, such as an error.
+    pub message: Arc<str>,
+}
+
+/// A sequence of steps that Navarch performs on one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Operation {
+    /// The operation's number.
+    pub id: OperationId,
+    /// The node.
+    pub node_id: NodeId,
+    /// The node's pool.
+    pub pool: Option<PoolName>,
+    /// The kind of cause.
+    pub cause: Cause,
+    /// The operator or component whose log entry started the operation.
+    pub actor: Arc<str>,
+    /// The cause in words.
+    pub reason: Arc<str>,
+    /// Descriptions of the conditions behind the operation.
+    pub conditions: Vec<String>,
+    /// Whether the operation is under way.
+    pub state: OperationState,
+    /// When the operation was created.
+    pub created_at: LogTime,
+    /// When the operation ended.
+    pub finished_at: Option<LogTime>,
+    /// The step that the other planned steps prepare or check.
+    pub goal: Step,
+    /// The steps that have ended, oldest first.
+    pub done: Vec<FinishedStep>,
+    /// The current step and those that follow it.
+    pub plan: Vec<Step>,
+    /// When the current step started, or `None` while it waits to start.
+    pub started_at: Option<LogTime>,
+    /// How often the current step could not run.
+    pub attempts: u32,
+    /// The earliest time at which the current step may start.
+    pub retry_at: Option<LogTime>,
+    /// Why the current step could not run, or how the operation ended.
+    pub message: Arc<str>,
+    /// The open command of the current step.
+    pub command: Option<CommandId>,
+    /// For a restart, whether the provider accepted the request. For a host repair or a
+    /// verification, whether a health report has arrived since the repair.
+    pub is_confirmed: bool,
+    /// The operation's drain. It lasts until the operation ends.
+    pub drain: Option<DrainRequest>,
+    /// Why the current step does not start, if only the leader can know that.
+    pub waits_for: Arc<str>,
+}
+
+impl Operation {
+    /// Returns the current step.
+    pub fn step(&self) -> Option<Step> {
+        self.plan.first().copied()
+    }
+
+    /// Returns whether `step` has succeeded.
+    pub(crate) fn has_done(&self, step: Step) -> bool {
+        self.done.iter().any(|one| one.step == step && one.result == StepResult::Succeeded)
+    }
+
+    /// Returns whether the operation is draining the node, or has a command open.
+    pub(crate) fn is_disrupting(&self) -> bool {
+        self.drain.is_some() || self.command.is_some()
+    }
+
+    /// Returns whether the operation keeps new work away from its node.
+    pub fn holds_node(&self) -> bool {
+        match self.cause {
+            // These may wait for a long time or end by themselves, and the node may be healthy.
+            Cause::ScaleDown | Cause::Orphan | Cause::Unreachable => {
+                self.is_disrupting() || self.step() == Some(Step::Verify)
+            }
+            Cause::Interruption | Cause::Operator | Cause::Fault | Cause::Preflight => true,
+        }
+    }
+
+    /// Returns the operation in the form that earlier feature levels have for a repair.
+    pub(crate) fn as_repair(&self) -> Option<Repair> {
+        let replace = (self.goal == Step::Terminate).then_some(RepairAction::Replace);
+        let action = self.goal.repair().or(replace).filter(|_| self.goal != Step::Restart)?;
+        let step = match (self.step()?, self.started_at) {
+            _ if replace.is_some() => RepairStep::Due,
+            (Step::Drain, None) => RepairStep::Due,
+            (Step::Drain, Some(_)) => RepairStep::Draining,
+            (Step::Verify, _) => RepairStep::Done,
+            (_, None) => RepairStep::Ready,
+            (_, Some(_)) => RepairStep::Running,
+        };
+        let is_repair = matches!(self.cause, Cause::Fault | Cause::Operator) || replace.is_none();
+        is_repair.then_some(Repair { action, step })
+    }
+
+    /// Makes the next planned step the current one. A passive step starts at once.
+    pub(crate) fn begin_step(&mut self, now: LogTime) {
+        self.state = OperationState::Running;
+        self.started_at = self.step().is_some_and(Step::is_passive).then_some(now);
+        (self.attempts, self.command, self.is_confirmed) = (0, None, false);
+        (self.message, self.waits_for) = (Arc::default(), Arc::default());
+    }
+}

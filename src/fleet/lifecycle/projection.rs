@@ -1,0 +1,143 @@
+//! Derives a node's scheduling state and health, which the API and the workload systems read, from
+//! its conditions, holds and operation.
+
+use std::sync::Arc;
+
+use navarch_proto::api::HealthStatus;
+
+use super::{Cause, Condition, Operation, Step};
+use crate::{
+    limits::MAX_FINDINGS,
+    model::{Drain, Health, Node, SchedulingState},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// How long work may continue on a broken machine, unless its pool sets a limit: one hour.
+const DRAIN_LIMIT_MS: u64 = 3_600_000;
+
+/// The derived fields of a node.
+pub(crate) struct Projection {
+    pub(crate) administrative: SchedulingState,
+    /// The reason for the scheduling state, or `None` to keep the current one.
+    pub(crate) reason: Option<Arc<str>>,
+    pub(crate) health: Health,
+}
+
+impl Projection {
+    /// Returns whether the node has these values already.
+    pub(crate) fn is_current(&self, node: &Node) -> bool {
+        self.administrative == node.administrative
+            && self.health == node.health
+            && self.reason.as_ref().is_none_or(|reason| *reason == node.administrative_reason)
+    }
+}
+
+impl FleetState {
+    pub(crate) fn project(&self, node: &Node, now: LogTime) -> Projection {
+        if self.is_leaving(node) {
+            let (administrative, health) = (node.administrative, node.health.clone());
+            return Projection { administrative, reason: None, health };
+        }
+        let health = self.health_of(node, now);
+        let operation = node.operation().filter(|operation| operation.holds_node());
+        let (administrative, reason) = match (self.drain_of(node, now), node.operator_hold()) {
+            // A finished drain's reason also says how the drain ended.
+            (Some((drain, reason)), _) => {
+                let is_extended =
+                    drain.drained && node.administrative_reason.starts_with(&**reason);
+                (SchedulingState::Draining(drain), Some(reason).filter(|_| !is_extended))
+            }
+            (None, Some(hold)) => (SchedulingState::Cordoned, Some(&hold.reason)),
+            (None, None) if node.spare_since.is_some() => (SchedulingState::Cordoned, None),
+            (None, None) => {
+                match operation.map(|one| &one.reason).or(health.latched.then_some(&health.reason))
+                {
+                    Some(reason) => (SchedulingState::Cordoned, Some(reason)),
+                    None => (SchedulingState::Active, None),
+                }
+            }
+        };
+        Projection { administrative, reason: reason.cloned(), health }
+    }
+
+    /// Combines the drains of the operator and of the operation. The earlier deadline applies.
+    fn drain_of<'a>(&self, node: &'a Node, now: LogTime) -> Option<(Drain, &'a Arc<str>)> {
+        let hold = node.operator_hold().filter(|hold| hold.drain.is_some());
+        let operation = node.operation().filter(|operation| operation.drain.is_some());
+        let reason = hold.map(|hold| &hold.reason).or(operation.map(|one| &one.reason))?;
+        let deadlines = [
+            hold.and_then(|hold| hold.drain?.deadline),
+            operation.and_then(|operation| self.drain_deadline(node, operation, now)),
+        ];
+        let progress = match node.administrative {
+            SchedulingState::Draining(drain) => drain,
+            _ => Drain::default(),
+        };
+        let is_removal = |one: &Operation| matches!(one.cause, Cause::ScaleDown | Cause::Orphan);
+        let drain = Drain {
+            deadline: deadlines.into_iter().flatten().min(),
+            cordoned_before: node.operator_hold().is_some_and(|hold| hold.cordons),
+            for_verdict: hold.is_none() && !operation.is_some_and(is_removal),
+            ..progress
+        };
+        Some((drain, reason))
+    }
+
+    /// Returns the deadline of an operation's drain. A deadline ends jobs, so it applies only while
+    /// its reason is true.
+    fn drain_deadline(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<LogTime> {
+        let own = operation.drain?.deadline;
+        let fault = node.faults().find(|fault| self.is_confirmed(node, fault, now));
+        match operation.cause {
+            Cause::Interruption => node.interruption(&self.settings, now)?.interrupts_at(),
+            Cause::Fault => own.filter(|_| node.faults().next().is_some()),
+            Cause::Unreachable => own.filter(|_| fault.is_some() || !self.has_scheduler(node)),
+            Cause::ScaleDown if self.offers(node, Step::Terminate) => {
+                own.or(fault.map(|fault| fault.first_seen.plus_ms(DRAIN_LIMIT_MS)))
+            }
+            Cause::ScaleDown | Cause::Operator | Cause::Orphan | Cause::Preflight => own,
+        }
+    }
+
+    /// Returns the deadline for a drain that starts now.
+    pub(crate) fn new_drain_deadline(
+        &self,
+        node: &Node,
+        cause: Cause,
+        now: LogTime,
+    ) -> Option<LogTime> {
+        let spec = self.spec_of(node);
+        let configured =
+            spec.and_then(|spec| spec.workload.as_ref()).map(|one| one.drain_deadline_ms);
+        let configured = configured.filter(|limit_ms| *limit_ms > 0);
+        let limit_ms = match cause {
+            Cause::Interruption | Cause::Orphan | Cause::Preflight => None,
+            // Work on a healthy machine may run for weeks.
+            Cause::ScaleDown if !spec.is_some_and(|spec| spec.retiring) => configured,
+            _ => configured.or(Some(DRAIN_LIMIT_MS)),
+        };
+        limit_ms.map(|limit_ms| now.plus_ms(limit_ms))
+    }
+
+    /// Returns the health in which the conditions that hold the node are its unhealthy verdicts.
+    pub(crate) fn health_of(&self, node: &Node, now: LogTime) -> Health {
+        let before = &node.health;
+        let holding = node.conditions().iter().filter(|one| one.holds(&self.settings, now));
+        let Some(first) = holding.clone().next() else {
+            return if before.latched { Health::cleared() } else { before.clone() };
+        };
+        let event = holding.clone().find(|one| one.event.is_some());
+        Health {
+            verdict: if before.latched { before.verdict } else { HealthStatus::Unhealthy },
+            latched: true,
+            rule: Arc::clone(&first.rule),
+            reason: Arc::clone(&first.message),
+            event: first.event.clone(),
+            also: holding.skip(1).take(MAX_FINDINGS).map(Condition::to_finding).collect(),
+            unhealthy_reports: before.unhealthy_reports,
+            unhealthy_event_at: event.map(|one| one.first_seen),
+            latched_at: Some(first.first_seen),
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! Finds the changes of a node that do not need the gate, because they disrupt nothing: an
+//! operation is created, concludes a step, changes its plan or ends.
+
+use super::{
+    Cause, Condition, ConditionClass, ConditionSource, Need, Operation, OperationState, Step,
+    StepResult,
+};
+use crate::{
+    gpu_driver::GPU_DRIVER_CHECK,
+    model::{CommandState, InstanceState, Node, SchedulingState},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// How long a verification waits for a clear health report before it is blocked, in addition to the
+/// check interval: 15 minutes, which is longer than a GPU driver may take to start.
+const VERIFY_WITHIN_MS: u64 = 900_000;
+
+/// One change of a node's lifecycle.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Transition {
+    ExpireHold,
+    DropExpiredNotices,
+    /// The node no longer awaits its preflight check, for the given reason.
+    SkipPreflight(&'static str),
+    /// Creates an operation, which takes over from the current one.
+    Create(Need),
+    /// Gives the current operation another goal.
+    Replan(Need),
+    /// Notes that the current step was started outside the operation.
+    MarkStarted,
+    Conclude(StepResult, String),
+    Block(String),
+    Finish(OperationState, String),
+}
+
+impl FleetState {
+    /// Returns whether a `RefreshNodes` proposal would change the node.
+    pub fn needs_refresh(&self, node: &Node, now: LogTime) -> bool {
+        self.next_transition(node, now).is_some() || !self.project(node, now).is_current(node)
+    }
+
+    pub(crate) fn next_transition(&self, node: &Node, now: LogTime) -> Option<Transition> {
+        if self.is_leaving(node) {
+            return node.operation().and_then(|operation| leaving(node, operation));
+        }
+        if node.operator_hold().and_then(|hold| hold.until).is_some_and(|until| until <= now) {
+            return Some(Transition::ExpireHold);
+        }
+        if let Some(reason) = self.preflight_exemption(node) {
+            return Some(Transition::SkipPreflight(reason));
+        }
+        let next = match node.operation() {
+            Some(operation) => self.progress(node, operation, now),
+            None => self.need(node, now).map(Transition::Create),
+        };
+        let has_expired = node.conditions().iter().any(|one| one.is_expired(now));
+        next.or(has_expired.then_some(Transition::DropExpiredNotices))
+    }
+
+    /// Returns whether the node's machine is terminated or about to be.
+    pub(crate) fn is_leaving(&self, node: &Node) -> bool {
+        node.is_gone() || self.instance_of(node).is_some_and(|instance| !instance.is_live())
+    }
+
+    fn preflight_exemption(&self, node: &Node) -> Option<&'static str> {
+        let instance = self.instance_of(node).filter(|_| node.awaits_preflight)?;
+        let has_failed = node.operation().is_some_and(|one| one.step() == Some(Step::Terminate));
+        if self.spec_of(node).is_none_or(|spec| spec.preflight.is_empty()) {
+            Some("the pool no longer has a preflight check")
+        } else if instance.rented_from().as_ms() < self.restored_ms && !has_failed {
+            // The machine may have accepted work since the snapshot.
+            Some(
+                "the preflight check was skipped, because the machine was launched before the fleet was restored from a snapshot",
+            )
+        } else {
+            None
+        }
+    }
+
+    fn progress(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+        let most_urgent = self.need(node, now);
+        if let Some(need) = &most_urgent
+            && self.may_take_over(node, need.cause, now)
+        {
+            return most_urgent.map(Transition::Create);
+        }
+        let own = self.need_of(node, operation.cause, now);
+        let Some(step) = operation.step() else {
+            return Some(self.after_last_step(node, operation, own, now));
+        };
+        if let Some(result) = self.step_result(node, operation, step, now) {
+            return Some(result);
+        }
+        if self.yields_to_maintenance(node, operation, now) {
+            let reason = "the node was put into maintenance".to_owned();
+            return Some(Transition::Finish(OperationState::Canceled, reason));
+        }
+        if let Some(reason) = self.obsolescence(node, operation, own.as_ref()) {
+            return Some(match most_urgent.filter(|need| need.cause != operation.cause) {
+                Some(need) => Transition::Create(need),
+                None => Transition::Finish(OperationState::Canceled, reason.to_owned()),
+            });
+        }
+        let is_open = operation.command.is_none() && step != Step::Verify;
+        let is_firm = operation.cause == Cause::Fault && self.is_committed(node, operation);
+        let differs = |need: &Need| {
+            if is_firm { need.goal > operation.goal } else { need.goal != operation.goal }
+        };
+        own.filter(|need| is_open && differs(need)).map(Transition::Replan)
+    }
+
+    /// Returns whether an operation for `cause` may replace the node's current one now. It waits for
+    /// a running command, unless the machine is about to go anyway.
+    pub fn may_take_over(&self, node: &Node, cause: Cause, now: LogTime) -> bool {
+        let Some(operation) = node.operation() else { return true };
+        let is_more_urgent = self.rank(node, cause, now) < self.rank(node, operation.cause, now);
+        let is_busy = operation.command.is_some() || operation.step() == Some(Step::Verify);
+        is_more_urgent
+            && match cause {
+                Cause::Interruption => true,
+                Cause::Unreachable => !self.expects_silence(operation, now),
+                // A surplus machine's repair need not finish, but its replacement is left to do so.
+                Cause::ScaleDown => operation.goal != Step::Terminate || operation.drain.is_none(),
+                _ => !is_busy,
+            }
+    }
+
+    /// Returns whether the current step accounts for missing heartbeats.
+    fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
+        match (operation.step(), operation.started_at) {
+            // The delivery of a command is recorded later, so a queued reboot may be running.
+            (Some(Step::Reboot | Step::Restart | Step::RepairHost), _) => {
+                operation.command.is_some()
+            }
+            // After a reboot, the agent's acknowledgment can arrive before its first heartbeat.
+            (Some(Step::Verify), Some(at)) => now < at.plus_ms(self.settings.heartbeat_timeout_ms),
+            _ => false,
+        }
+    }
+
+    /// Returns whether the operation has sent a request to the provider that cannot be undone.
+    pub(crate) fn is_irreversible(&self, operation: &Operation) -> bool {
+        let command = operation.command.as_ref().and_then(|id| self.command(id.as_str()));
+        command.is_some_and(|one| one.is_by_provider() && one.state == CommandState::Delivered)
+    }
+
+    /// Returns whether a fault's operation runs to its end even if the fault clears, so that a
+    /// flapping check cannot drain a node or launch machines repeatedly.
+    fn is_committed(&self, node: &Node, operation: &Operation) -> bool {
+        operation.has_done(Step::Drain)
+            || self.instance_of(node).is_some_and(|instance| instance.is_being_replaced())
+    }
+
+    fn yields_to_maintenance(&self, node: &Node, operation: &Operation, now: LogTime) -> bool {
+        let is_protected = match operation.cause {
+            Cause::Interruption | Cause::Operator => false,
+            Cause::ScaleDown => self.is_protected_from_scale_down(node, now),
+            _ => self.is_protected(node, now),
+        };
+        is_protected && operation.is_disrupting() && !self.is_irreversible(operation)
+    }
+
+    /// Returns why the operation is no longer needed, if it is not.
+    fn obsolescence(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        need: Option<&Need>,
+    ) -> Option<&'static str> {
+        let is_concluding = operation.step() == Some(Step::Verify);
+        if need.is_some() || is_concluding || self.is_irreversible(operation) {
+            return None;
+        }
+        match operation.cause {
+            Cause::Operator | Cause::ScaleDown => None,
+            Cause::Orphan => {
+                node.instance_id.is_some().then_some("the orphaned machine was adopted into a pool")
+            }
+            Cause::Interruption => Some("the cloud no longer announces the interruption"),
+            Cause::Preflight => Some("the node no longer awaits its preflight check"),
+            Cause::Fault | Cause::Unreachable if !self.offers(node, operation.goal) => {
+                Some("the configuration or the agent no longer allows this repair")
+            }
+            Cause::Unreachable => Some("the node sends heartbeats again"),
+            Cause::Fault if self.is_committed(node, operation) => None,
+            Cause::Fault => Some("the fault is no longer reported"),
+        }
+    }
+
+    /// Escalates after a step that did not help, or else ends the operation.
+    fn after_last_step(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        need: Option<Need>,
+        now: LogTime,
+    ) -> Transition {
+        let Some(last) = operation.done.last().filter(|one| one.result != StepResult::Succeeded)
+        else {
+            let message = match operation.goal {
+                Step::Preflight => "the node passed its preflight check".to_owned(),
+                Step::AwaitCloud => "the cloud's interruption is over".to_owned(),
+                goal => format!("{goal} succeeded; the reason for it was: {}", operation.reason),
+            };
+            return Transition::Finish(OperationState::Succeeded, message);
+        };
+        let outcome = format!("{} {}: {}", last.step, last.result, last.message);
+        let persists = match operation.cause {
+            Cause::Unreachable => node.is_lost(),
+            Cause::Fault => node.conditions().iter().any(|one| one.holds(&self.settings, now)),
+            _ => true,
+        };
+        match need {
+            Some(need) => Transition::Replan(need),
+            None if persists => Transition::Finish(OperationState::Failed, outcome),
+            None => Transition::Finish(
+                OperationState::Canceled,
+                format!("{outcome}; the node has recovered"),
+            ),
+        }
+    }
+
+    /// Returns the result of the current step, if the state shows one. Commands report theirs.
+    fn step_result(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+        now: LogTime,
+    ) -> Option<Transition> {
+        let conclude =
+            |result, message: &str| Some(Transition::Conclude(result, message.to_owned()));
+        let is_stranded = node.is_lost() && !self.expects_silence(operation, now);
+        match step {
+            Step::LaunchReplacement => match self.serving_replacement(node) {
+                Some(id) => conclude(StepResult::Succeeded, &format!("instance {id} is running")),
+                None if self.rank(node, operation.cause, now) == (false, Cause::Interruption) => {
+                    conclude(
+                        StepResult::Skipped,
+                        "the cloud will interrupt the machine too soon to wait for a replacement",
+                    )
+                }
+                None => None,
+            },
+            Step::Drain => match node.administrative {
+                SchedulingState::Draining(drain)
+                    if drain.drained && operation.started_at.is_some() =>
+                {
+                    conclude(StepResult::Succeeded, "")
+                }
+                _ => None,
+            },
+            Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
+                // Otherwise the notice was withdrawn before anything happened.
+                let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
+                (has_passed || node.registered_at > operation.created_at).then_some(())?;
+                conclude(StepResult::Succeeded, "the notice has ended")
+            }
+            Step::ResetGpu | Step::Reboot if is_stranded && operation.cause == Cause::Operator => {
+                conclude(StepResult::Skipped, "the node sends no heartbeats")
+            }
+            Step::Verify if is_stranded => {
+                conclude(StepResult::Failed, "the node sends no heartbeats")
+            }
+            Step::Verify => self.verification(node, operation, now),
+            _ => None,
+        }
+    }
+
+    /// Returns the ID of the node's replacement once it is running and has passed its preflight
+    /// check.
+    fn serving_replacement(&self, node: &Node) -> Option<&str> {
+        let new = self.instance(self.instance_of(node)?.replaced_by.as_ref()?.as_str())?;
+        let is_checked =
+            self.node_of_instance(new.id.as_str()).is_none_or(|one| !one.awaits_preflight);
+        (new.state == InstanceState::Running && is_checked).then_some(new.id.as_str())
+    }
+
+    fn verification(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+        let has_report = operation.is_confirmed || self.settings.enabled_health_checks.is_empty();
+        let repairs_faults = matches!(operation.cause, Cause::Fault | Cause::Operator);
+        let is_certain = |one: &&Condition| {
+            one.source == ConditionSource::Event || self.is_confirmed(node, one, now)
+        };
+        let is_in_doubt = |one: &&Condition| {
+            let may_be_fault = one.class == ConditionClass::Fault || *one.rule == *GPU_DRIVER_CHECK;
+            may_be_fault && one.tried.is_some() && one.overridden_at.is_none()
+        };
+        let doubt = node.conditions().iter().find(is_in_doubt).filter(|_| repairs_faults);
+        let reason = match (node.faults().find(is_certain).filter(|_| repairs_faults), doubt) {
+            _ if !has_report || node.is_lost() => "the agent has sent no health report".to_owned(),
+            (Some(fault), _) => {
+                return Some(Transition::Conclude(StepResult::Failed, fault.description()));
+            }
+            (None, None) => {
+                return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+            }
+            (None, Some(doubt)) => format!("health check {} has no clear result", doubt.rule),
+        };
+        let within_ms = VERIFY_WITHIN_MS.saturating_add(self.settings.health_check_interval_ms);
+        let is_overdue = operation.started_at?.plus_ms(within_ms) <= now;
+        (is_overdue && operation.state != OperationState::Blocked)
+            .then_some(Transition::Block(reason))
+    }
+}
+
+/// Returns the transition of an operation whose machine is terminated or about to be.
+fn leaving(node: &Node, operation: &Operation) -> Option<Transition> {
+    let finish = |state, message: &str| Some(Transition::Finish(state, message.to_owned()));
+    match operation.step() {
+        None => finish(OperationState::Succeeded, "the machine was terminated"),
+        Some(Step::Terminate) if node.is_gone() => {
+            Some(Transition::Conclude(StepResult::Succeeded, String::new()))
+        }
+        Some(Step::Terminate) => operation.started_at.is_none().then_some(Transition::MarkStarted),
+        Some(_) if node.is_gone() => finish(OperationState::Canceled, "the machine is gone"),
+        Some(_) => finish(OperationState::Canceled, "the machine is being terminated"),
+    }
+}

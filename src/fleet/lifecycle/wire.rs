@@ -1,0 +1,207 @@
+//! Converts conditions, holds and operations to API messages.
+
+use navarch_proto::{
+    api::{NodeCondition, NodeHold, OperationInfo, OperationStep},
+    fleet::Witness,
+};
+
+use super::{Cause, Condition, Gate, Operation, OperationState, Step};
+use crate::{
+    model::{Liveness, Node, SchedulingState},
+    state::FleetState,
+    time::LogTime,
+};
+
+impl Condition {
+    fn to_info(&self, now: LogTime) -> NodeCondition {
+        NodeCondition {
+            class: self.class.to_string(),
+            source: self.source.to_string(),
+            rule: self.rule.to_string(),
+            component: self.event.as_ref().map(|event| event.gpu_uuid.clone()).unwrap_or_default(),
+            message: self.message.to_string(),
+            unknown: self.is_unknown,
+            action: self.action().map_or("", |action| action.name()).to_owned(),
+            first_seen: Some(self.first_seen.to_timestamp()),
+            last_seen: Some(self.last_seen.to_timestamp()),
+            count: self.count,
+            interrupts_at: self.interrupts_at().map(LogTime::to_timestamp),
+            overridden: self.is_overridden(now),
+        }
+    }
+}
+
+/// Returns the reason of a state that the node's scheduler set by itself.
+fn scheduler_fault(node: &Node) -> Option<&str> {
+    let status = node.scheduler.as_deref().filter(|status| status.is_automatic)?;
+    Some(&*status.cordoned_by_others).filter(|reason| !reason.is_empty())
+}
+
+impl FleetState {
+    /// Returns all of a node's conditions, including a loss of heartbeats and a state that its
+    /// scheduler set.
+    pub fn conditions_info(&self, node: &Node, now: LogTime) -> Vec<NodeCondition> {
+        if !self.has_operations() || node.is_gone() {
+            return Vec::new();
+        }
+        let other = |class: &str, source: &str, message: &str| NodeCondition {
+            class: class.to_owned(),
+            source: source.to_owned(),
+            message: message.to_owned(),
+            count: 1,
+            ..NodeCondition::default()
+        };
+        let mut all: Vec<_> = node.conditions().iter().map(|one| one.to_info(now)).collect();
+        all.extend(scheduler_fault(node).map(|reason| other("fault", "scheduler", reason)));
+        if let Liveness::Lost(loss) = &node.liveness {
+            let first_seen = Some(loss.at.to_timestamp());
+            all.push(NodeCondition {
+                first_seen,
+                ..other("unreachable", "heartbeat", &loss.reason)
+            });
+        }
+        all
+    }
+
+    /// Returns every reason for which a node accepts no work.
+    pub fn holds_info(&self, node: &Node, now: LogTime) -> Vec<NodeHold> {
+        if !self.has_operations() || node.is_gone() {
+            return Vec::new();
+        }
+        let hold = |owner: &str, name: &str, reason: &str, since: Option<LogTime>| NodeHold {
+            owner: owner.to_owned(),
+            name: name.to_owned(),
+            reason: reason.to_owned(),
+            since: since.map(LogTime::to_timestamp),
+            until: None,
+        };
+        let mut all = Vec::from_iter(node.operator_hold().map(|one| NodeHold {
+            until: one.until.map(LogTime::to_timestamp),
+            ..hold("operator", &one.actor, &one.reason, Some(one.since))
+        }));
+        if let (Some(status), since @ Some(_)) =
+            (&node.scheduler, node.lifecycle().scheduler_hold_since)
+        {
+            all.push(hold("scheduler", "", &status.cordoned_by_others, since));
+        }
+        let conditions = node.conditions().iter().filter(|one| one.holds(&self.settings, now));
+        all.extend(
+            conditions.map(|one| hold("condition", &one.rule, &one.message, Some(one.first_seen))),
+        );
+        all.extend(
+            scheduler_fault(node).map(|reason| hold("condition", "scheduler", reason, None)),
+        );
+        if let Some(one) = node.operation().filter(|one| one.holds_node()) {
+            all.push(hold("operation", &one.id.to_string(), &one.reason, Some(one.created_at)));
+        }
+        let spare = |since| hold("spare", "", &node.administrative_reason, Some(since));
+        all.extend(node.spare_since.map(spare));
+        all
+    }
+
+    /// Returns an operation's API message. Use one `gate` for all operations of a response.
+    pub fn operation_info(&self, operation: &Operation, gate: &mut Gate<'_>) -> OperationInfo {
+        let mut info = operation.to_info();
+        let node =
+            self.node(operation.node_id.as_str()).filter(|_| operation.finished_at.is_none());
+        let Some((node, step)) = node.zip(operation.step()) else { return info };
+        info.pool = node.pool.as_ref().map(ToString::to_string).unwrap_or_default();
+        info.step = step.to_string();
+        let replacement = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());
+        let is_running = match step {
+            Step::LaunchReplacement => replacement.is_some(),
+            _ => operation.started_at.is_some(),
+        };
+        if is_running {
+            let (message, deadline) = self.activity(node, operation, step);
+            if operation.state != OperationState::Blocked || operation.message.is_empty() {
+                info.message = message;
+            }
+            info.deadline = deadline.map(LogTime::to_timestamp);
+            if let Some(current) = info.steps.get_mut(operation.done.len()) {
+                "running".clone_into(&mut current.state);
+                current.at = operation.started_at.map(LogTime::to_timestamp);
+            }
+            return info;
+        }
+        if operation.state == OperationState::Running {
+            "waiting".clone_into(&mut info.state);
+        }
+        // The leader records in `waits_for` what the scheduler says about a lost node.
+        let is_lost = operation.cause == Cause::Unreachable;
+        let witness = if is_lost { Witness::Idle } else { Witness::Unspecified };
+        (info.message, info.next_at) = match gate.check(node, step, witness) {
+            Err(denial) => (denial.reason, denial.until.map(LogTime::to_timestamp)),
+            Ok(_) if operation.waits_for.is_empty() => (format!("{step} is about to start"), None),
+            Ok(_) => (operation.waits_for.to_string(), None),
+        };
+        info
+    }
+
+    /// Describes a running step, and returns its deadline.
+    fn activity(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+    ) -> (String, Option<LogTime>) {
+        let command = operation.command.as_ref().and_then(|id| self.command(id.as_str()));
+        let deadline = command.map(|command| command.deadline);
+        let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
+        let text = match (step, node.administrative) {
+            (Step::Drain, SchedulingState::Draining(drain)) => {
+                let work = if work.is_empty() { "the node's work" } else { work };
+                return (format!("waiting for {work} to end"), drain.deadline);
+            }
+            (Step::LaunchReplacement, _) => {
+                let id = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());
+                &format!("waiting for instance {} to accept work", id.map_or("", |id| id.as_str()))
+            }
+            (Step::Drain, _) => "waiting for the node's work to end",
+            (Step::Preflight, _) => "waiting for the agent to finish the preflight check",
+            (Step::ResetGpu, _) => "waiting for the agent to reset the GPUs, once they are idle",
+            (Step::Reboot, _) => {
+                "waiting for the agent to reboot the machine, once its GPUs are idle"
+            }
+            (Step::Restart, _) => "waiting for the provider to restart the machine",
+            (Step::RepairHost, _) => "waiting for the provider to repair the host",
+            (Step::AwaitCloud, _) => "waiting for the cloud's announced interruption to end",
+            (Step::Verify, _) => "waiting for a health report",
+            (Step::Terminate, _) => "waiting for the provider to confirm the termination",
+        };
+        (text.to_owned(), deadline)
+    }
+}
+
+impl Operation {
+    /// Returns the part of the API message that does not depend on the rest of the state.
+    fn to_info(&self) -> OperationInfo {
+        let done = self.done.iter().map(|one| OperationStep {
+            name: one.step.to_string(),
+            state: one.result.to_string(),
+            at: Some(one.at.to_timestamp()),
+            message: one.message.to_string(),
+        });
+        let planned = self.plan.iter().map(|step| OperationStep {
+            name: step.to_string(),
+            state: "pending".to_owned(),
+            ..OperationStep::default()
+        });
+        OperationInfo {
+            id: self.id.to_string(),
+            node_id: self.node_id.to_string(),
+            pool: self.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
+            cause: self.cause.to_string(),
+            actor: self.actor.to_string(),
+            reason: self.reason.to_string(),
+            conditions: self.conditions.clone(),
+            state: self.state.to_string(),
+            steps: done.chain(planned).collect(),
+            message: self.message.to_string(),
+            attempts: self.attempts,
+            created_at: Some(self.created_at.to_timestamp()),
+            finished_at: self.finished_at.map(LogTime::to_timestamp),
+            ..OperationInfo::default()
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Ends node commands.
+
+use super::{gpu_records, lifecycle::results::CommandEnd, shared::command_event};
+use crate::{
+    event::{Context, EventKind},
+    ids::CommandId,
+    limits::{MAX_OUTPUT_BYTES, MAX_REASON_BYTES},
+    model::CommandState,
+    state::FleetState,
+    text::stored,
+    wording::wording,
+};
+
+/// Records a command's final state, and the result of the step that issued it.
+pub(super) fn finish(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    end: &CommandEnd<'_>,
+    output: &str,
+) {
+    state.commands.update(end.command.id.as_str(), |command| {
+        command.state = end.state;
+        command.finished_at = Some(context.now);
+        command.output = stored(output, MAX_OUTPUT_BYTES);
+        command.error = stored(end.error, MAX_OUTPUT_BYTES);
+    });
+    let owner = end.owner(state);
+    let repaired = match &owner {
+        Some(node) => end.record_incidents(state, context, node),
+        None if end.could_not_run => None,
+        None => gpu_records::record_repair(state, context, end.command, end.state),
+    };
+    let is_expired = end.state == CommandState::Expired;
+    let kind = if is_expired { EventKind::CommandExpired } else { EventKind::CommandFinished };
+    let event = command_event(kind, end.command, end.state);
+    context.emit(match repaired {
+        Some((action, gpu)) => event.change("repair", "", action.name()).change("gpu", "", gpu),
+        None => event,
+    });
+    if let Some(node) = owner {
+        end.conclude(state, context, &node);
+    }
+}
+
+/// Expires an open command. An agent that is still waiting to run it then does not.
+pub(super) fn cancel(state: &mut FleetState, context: &mut Context<'_>, id: &str, reason: &str) {
+    let Some(command) = state.commands.get(id).filter(|one| one.state.is_open()).cloned() else {
+        return;
+    };
+    state.commands.update(id, |record| {
+        record.state = CommandState::Expired;
+        record.finished_at = Some(context.now);
+        record.error = stored(reason, MAX_REASON_BYTES);
+    });
+    context.emit(command_event(EventKind::CommandExpired, &command, CommandState::Expired));
+}
+
+/// Expires a node's open repair commands, which would otherwise kill the node's jobs once it is
+/// back in service. Does nothing at feature level 0.
+pub(super) fn cancel_repairs(state: &mut FleetState, context: &mut Context<'_>, node_id: &str) {
+    let open =
+        state.commands.open(node_id).filter(|one| state.level() > 0 && one.repair().is_some());
+    let ids: Vec<CommandId> = open.map(|command| command.id.clone()).collect();
+    let reason = wording!(state.level(), repair_cancelled());
+    for id in ids {
+        cancel(state, context, id.as_str(), reason);
+    }
+}

@@ -1,0 +1,264 @@
+//! Places and releases the holds of operators and of the scheduler's administrator.
+
+use navarch_proto::{
+    api::NodeCommandType,
+    fleet::{Accepted, CordonNode, DrainNode, RefuseDrain, UncordonNode},
+};
+
+use super::{Note, edit, operations, results, settle, settle_from};
+use crate::{
+    event::{Context, EventKind},
+    lifecycle::{
+        Cause, Condition, ConditionClass, ConditionSource, DrainRequest, Lifecycle, OperationState,
+        OperatorHold, Step,
+    },
+    model::{Node, SchedulingState, SchedulingStep},
+    outcome::Refusal,
+    proposal::{commands, shared},
+    state::FleetState,
+    time::LogTime,
+    wording::wording,
+};
+
+/// The least pause before a drain that the workload system refused is requested again: one minute.
+const REFUSED_PAUSE_MS: u64 = 60_000;
+/// A scheduler is polled, so a fault that was reported this long before its administrator's cordon
+/// was seen may be a result of the maintenance: one minute.
+const SCHEDULER_LAG_MS: u64 = 60_000;
+
+/// Cordons a node. This cancels an operator's drain, leaving the remaining work in place.
+pub(in crate::proposal) fn cordon(
+    proposal: CordonNode,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let node = shared::node(state, &proposal.node_id)?;
+    shared::next_administrative(&node, SchedulingStep::Cordon, state.level())?;
+    let CordonNode { reason, command_id, parameters, until_ms, .. } = proposal;
+    if let Some(hold) = node.operator_hold().filter(|hold| until_ms > 0 && hold.until.is_none()) {
+        return Err(Refusal::precondition(format!(
+            "{} already holds the node without an expiry, which this cordon would end; to replace \
+             that hold, run `navarch uncordon {}` first",
+            hold.actor, node.id
+        )));
+    }
+    let command = shared::completed_command(
+        state,
+        context,
+        &node,
+        &command_id,
+        NodeCommandType::Cordon,
+        parameters,
+    )?;
+    let hold = OperatorHold {
+        until: LogTime::optional(until_ms),
+        ..OperatorHold::cordon(context.actor, &reason, context.now)
+    };
+    place(state, context, &node, hold, EventKind::NodeCordoned);
+    let accepted = shared::accepted_node(state, node.id.as_str());
+    Ok(shared::record_completed(state, command, accepted))
+}
+
+/// Drains a node for an operator. Repeating a drain updates its deadline and reason.
+pub(in crate::proposal) fn drain(
+    proposal: DrainNode,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let node = shared::node(state, &proposal.node_id)?;
+    shared::next_administrative(&node, SchedulingStep::Cordon, state.level())?;
+    let DrainNode { reason, command_id, parameters, deadline_ms, .. } = proposal;
+    let command = shared::completed_command(
+        state,
+        context,
+        &node,
+        &command_id,
+        NodeCommandType::Drain,
+        parameters,
+    )?;
+    let hold = OperatorHold {
+        cordons: node.operator_hold().is_some_and(|hold| hold.cordons),
+        drain: Some(DrainRequest { deadline: LogTime::optional(deadline_ms) }),
+        ..OperatorHold::cordon(context.actor, &reason, context.now)
+    };
+    place(state, context, &node, hold, EventKind::NodeDraining);
+    let accepted = shared::accepted_node(state, node.id.as_str());
+    Ok(shared::record_completed(state, command, accepted))
+}
+
+/// Places or renews an operator's hold. Only a renewal on a broken node restarts the hold's clock,
+/// which extends the node's protection.
+fn place(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    hold: OperatorHold,
+    kind: EventKind,
+) {
+    let earlier = node.operator_hold().filter(|_| node.broken_since().is_none());
+    let hold = OperatorHold { since: earlier.map_or(hold.since, |one| one.since), ..hold };
+    // An operation's drain continues under a cordon, so nothing is announced as a cordon then.
+    let keeps_draining = hold.drain.is_none()
+        && node.operation().is_some_and(|one| one.drain.is_some() && one.cause <= Cause::Operator);
+    edit(state, node.id.as_str(), |lifecycle| lifecycle.hold = Some(hold));
+    let kind = (!keeps_draining).then_some(kind);
+    settle_from(state, context, node, Note { kind, reason: String::new() });
+}
+
+/// Returns a node to service: releases the operator's hold and, unless `keep_verdict` is set,
+/// overrides its conditions and cancels its operation.
+pub(in crate::proposal) fn uncordon(
+    proposal: UncordonNode,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let node = shared::node(state, &proposal.node_id)?;
+    let UncordonNode { reason, command_id, parameters, keep_verdict, .. } = proposal;
+    let (id, now, settings) = (node.id.as_str(), context.now, state.settings.clone());
+    // A notice that is still far away is overridden only if nothing else is being undone.
+    let is_active = node.administrative == SchedulingState::Active;
+    let is_meant = |one: &Condition| {
+        one.holds(&settings, now)
+            || (is_active && one.class == ConditionClass::Interruption && !one.is_overridden(now))
+    };
+    let clears = !keep_verdict && !node.is_gone() && node.conditions().iter().any(is_meant);
+    check_uncordon(state, &node, clears)?;
+    let command = shared::completed_command(
+        state,
+        context,
+        &node,
+        &command_id,
+        NodeCommandType::Uncordon,
+        parameters,
+    )?;
+    edit(state, id, |lifecycle| release(lifecycle, now));
+    if !keep_verdict {
+        edit(state, id, |lifecycle| dismiss(lifecycle, is_meant, now));
+        let message = format!("{} uncordoned the node", context.actor);
+        operations::finish(state, context, id, OperationState::Canceled, &message);
+        commands::cancel_repairs(state, context, id);
+        state.end_spare(&node);
+        state.nodes.update(id, |record| record.awaits_preflight = false);
+    }
+    let kind = (!keep_verdict && !is_active).then_some(EventKind::NodeUncordoned);
+    settle_from(state, context, &node, Note { kind, reason });
+    let accepted = shared::accepted_node(state, id);
+    Ok(shared::record_completed(state, command, accepted))
+}
+
+fn check_uncordon(state: &FleetState, node: &Node, clears: bool) -> Result<(), Refusal> {
+    if node.spare_since.is_some() && !clears {
+        return Err(Refusal::precondition(wording!(state.level(), uncordon_of_spare(&node.id))));
+    }
+    if !clears {
+        shared::next_administrative(node, SchedulingStep::Uncordon, state.level())?;
+    }
+    match state.instance_of(node).filter(|instance| !instance.is_live()) {
+        Some(instance) => Err(Refusal::precondition(format!(
+            "node {} cannot return to service, because its instance {} is {}",
+            node.id, instance.id, instance.state
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Clears the selected one-off conditions. Those that a source keeps reporting are overridden until
+/// they clear and return.
+fn dismiss(lifecycle: &mut Lifecycle, is_selected: impl Fn(&Condition) -> bool, now: LogTime) {
+    lifecycle.conditions.retain(|one| one.source != ConditionSource::Event || !is_selected(one));
+    for condition in lifecycle.conditions.iter_mut().filter(|one| is_selected(one)) {
+        condition.overridden_at = Some(now);
+    }
+}
+
+/// Dismisses the conditions of one rule or check, and cancels the operation that they caused.
+pub(in crate::proposal) fn clear_rule(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    rule: &str,
+    reason: &str,
+) {
+    let (id, now) = (node.id.as_str(), context.now);
+    let is_selected = |one: &Condition| *one.rule == *rule && one.class != ConditionClass::Advisory;
+    edit(state, id, |lifecycle| dismiss(lifecycle, is_selected, now));
+    let is_sound = state.nodes.get(id).is_some_and(|node| node.faults().next().is_none());
+    if is_sound
+        && node
+            .operation()
+            .is_some_and(|one| one.cause == Cause::Fault && !state.is_irreversible(one))
+        && !state.is_leaving(node)
+    {
+        operations::finish(state, context, id, OperationState::Canceled, reason);
+    }
+    settle_from(state, context, node, Note { kind: None, reason: reason.to_owned() });
+}
+
+/// Releases the operator's hold.
+pub(super) fn release(lifecycle: &mut Lifecycle, now: LogTime) {
+    if lifecycle.hold.take().is_some() {
+        read_again(lifecycle, now);
+    }
+}
+
+/// Distrusts what was seen during maintenance: checks must fail again, and a lost node gets time to
+/// return.
+fn read_again(lifecycle: &mut Lifecycle, now: LogTime) {
+    lifecycle.released_at = Some(now);
+    let checks = lifecycle.conditions.iter_mut().filter(|one| one.source == ConditionSource::Check);
+    for check in checks.filter(|one| one.class == ConditionClass::Fault) {
+        (check.count, check.first_seen) = (0, now);
+    }
+}
+
+/// Places or releases the hold of the scheduler's administrator, after the node's status in the
+/// scheduler has changed.
+pub(in crate::proposal) fn follow_scheduler(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    id: &str,
+) {
+    let status = state.nodes.get(id).and_then(|node| node.scheduler.as_deref());
+    let is_held = status.is_some_and(|one| !one.cordoned_by_others.is_empty() && !one.is_automatic);
+    edit(state, id, |lifecycle| match (is_held, lifecycle.scheduler_hold_since) {
+        (true, None) => {
+            lifecycle.scheduler_hold_since = Some(context.now);
+            for condition in &mut lifecycle.conditions {
+                condition.in_maintenance |= condition.class == ConditionClass::Fault
+                    && context.now < condition.first_seen.plus_ms(SCHEDULER_LAG_MS);
+            }
+        }
+        (false, Some(_)) => {
+            lifecycle.scheduler_hold_since = None;
+            read_again(lifecycle, context.now);
+        }
+        _ => {}
+    });
+    settle(state, context, id);
+}
+
+/// Withdraws the drains that the workload system refused. An operation tries again later, except a
+/// scale-down, which picks another machine.
+pub(in crate::proposal) fn refuse_drain(
+    proposal: &RefuseDrain,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+) {
+    let (id, reason) = (node.id.as_str(), proposal.reason.clone());
+    match node.operation().filter(|operation| operation.drain.is_some()) {
+        Some(one) if one.cause == Cause::ScaleDown => {
+            operations::finish(state, context, id, OperationState::Canceled, &reason);
+        }
+        Some(one) if one.step() == Some(Step::Drain) => {
+            results::postpone(state, context, node, &reason, REFUSED_PAUSE_MS);
+        }
+        _ => {}
+    }
+    edit(state, id, |lifecycle| {
+        lifecycle.operation.iter_mut().for_each(|operation| operation.drain = None);
+        lifecycle.hold.iter_mut().for_each(|hold| hold.drain = None);
+        lifecycle.hold.take_if(|hold| !hold.cordons);
+    });
+    settle_from(state, context, node, Note { kind: Some(EventKind::NodeDrainRefused), reason });
+}

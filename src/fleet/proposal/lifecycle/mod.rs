@@ -1,0 +1,275 @@
+//! Applies proposals to conditions, holds and operations, from feature level 2 on. Each handler
+//! changes the records and then calls [`settle`], which draws the consequences.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `reports` | health reports and other sources of conditions |
+//! | `holds` | cordon, drain and uncordon |
+//! | `requests` | proposals that create, cancel, retry or refresh operations |
+//! | `steps` | the start of a step, through the gate |
+//! | `results` | the end of a step |
+//! | `operations` | the creation and end of an operation |
+//! | `convert` | the conversion of the state when the level is raised |
+
+pub(super) mod convert;
+pub(super) mod holds;
+mod operations;
+pub(super) mod reports;
+pub(super) mod requests;
+pub(super) mod results;
+pub(super) mod steps;
+
+use std::{mem::discriminant, sync::Arc};
+
+use navarch_proto::fleet::{FailureKind, proposal::Kind};
+
+use super::{keep_instance, shared, spares};
+use crate::{
+    event::{Context, Event, EventKind, Subject},
+    lifecycle::{Cause, Lifecycle, Operation, OperationState, Projection, Transition},
+    limits::MAX_REASON_BYTES,
+    model::{Node, SchedulingState, verdict_word},
+    outcome::Refusal,
+    state::FleetState,
+    text::stored,
+};
+
+/// Maximum transitions of one node per log entry. The longest real sequence has six.
+const MAX_TRANSITIONS: usize = 16;
+
+/// Rejects the steps of the planner of earlier levels, which may still be in flight when the level
+/// is raised. They would bypass the gate.
+pub(super) fn check_origin(kind: &Kind, context: &Context<'_>) -> Result<(), Refusal> {
+    let is_superseded = match kind {
+        Kind::RecordVerdict(verdict) => {
+            let is_request = verdict.deciding_event.iter().any(|one| !one.requested_by.is_empty());
+            is_request || context.is_by_controller()
+        }
+        Kind::UncordonNode(one) => {
+            one.keep_cordon || (one.keep_verdict && context.is_by_controller())
+        }
+        Kind::DrainNode(_) | Kind::QueueCommand(_) => context.is_by_controller(),
+        Kind::FailInstance(fail) => {
+            let kinds = [FailureKind::NodeLost, FailureKind::NodeUnhealthy, FailureKind::Preflight];
+            kinds.contains(&fail.kind()) && context.is_by_controller()
+        }
+        _ => false,
+    };
+    match is_superseded {
+        true => Err(Refusal::stale(
+            "the group has reached feature level 2, in which operations perform this step; try again",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Settles every node that the current entry's events concern.
+pub(super) fn settle_affected(state: &mut FleetState, context: &mut Context<'_>) {
+    let mut ids = Vec::new();
+    for subject in context.subjects() {
+        if let Some(id) = subject.strip_prefix("node/") {
+            ids.push(id.to_owned());
+        } else if let Some(instance) =
+            subject.strip_prefix("instance/").and_then(|id| state.instance(id))
+        {
+            ids.extend(instance.node_id.as_ref().map(ToString::to_string));
+        }
+    }
+    ids.sort_unstable();
+    ids.dedup();
+    for id in ids {
+        settle(state, context, &id);
+    }
+}
+
+/// Changes a node's lifecycle. The node's revision stays the same if nothing changes.
+fn edit(state: &mut FleetState, id: &str, change: impl FnOnce(&mut Lifecycle)) {
+    let Some(node) = state.nodes.get(id) else { return };
+    let mut lifecycle = node.lifecycle().clone();
+    change(&mut lifecycle);
+    if lifecycle != *node.lifecycle() {
+        state.nodes.update(id, |node| node.set_lifecycle(lifecycle));
+    }
+}
+
+fn edit_operation(state: &mut FleetState, id: &str, change: impl FnOnce(&mut Operation)) {
+    edit(state, id, |lifecycle| {
+        if let Some(operation) = &mut lifecycle.operation {
+            change(operation);
+        }
+    });
+}
+
+/// How a change of a node's scheduling state appears in the event log.
+#[derive(Default)]
+struct Note {
+    /// The kind of an event that is emitted even if only the reason changes.
+    kind: Option<EventKind>,
+    /// Why the node left its earlier state.
+    reason: String,
+}
+
+/// Performs the transitions that are due for a node, and updates its derived fields.
+pub(super) fn settle(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
+    if let Some(before) = state.nodes.get(id).filter(|_| state.has_operations()).cloned()
+        && (before.lifecycle.is_some() || before.awaits_preflight || before.wants_attention())
+    {
+        settle_from(state, context, &before, Note::default());
+    }
+}
+
+/// Like [`settle`], for a handler that has changed the node since it was `before`.
+fn settle_from(state: &mut FleetState, context: &mut Context<'_>, before: &Node, mut note: Note) {
+    let id = before.id.as_str();
+    for _ in 0..MAX_TRANSITIONS {
+        let Some(node) = state.nodes.get(id).cloned() else { return };
+        let Some(transition) = state.next_transition(&node, context.now) else { break };
+        if let Some(reason) = perform(state, context, &node, transition)
+            && note.reason.is_empty()
+        {
+            note.reason = reason;
+        }
+    }
+    let Some(node) = state.nodes.get(id).cloned() else { return };
+    if let Some(instance) = state.instance_of(&node).filter(|one| one.is_being_replaced()).cloned()
+        && before.operation().is_some()
+        && node.operation().is_none()
+    {
+        keep_instance::cancel_replacement(
+            state,
+            context,
+            &instance,
+            "the instance's node has recovered",
+        );
+    }
+    let is_taken = |one: &Operation| one.drain.is_some() || one.cause == Cause::Operator;
+    if node.spare_since.is_some()
+        && (node.operator_hold().is_some() || node.operation().is_some_and(is_taken))
+    {
+        state.end_spare(&node);
+        state.nodes.update(id, |record| record.spare_before_drain = node.operator_hold().is_none());
+    }
+    publish(state, context, before, note);
+}
+
+/// Performs a transition. Returns its reason if it may return the node to service.
+fn perform(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    transition: Transition,
+) -> Option<String> {
+    let (id, now) = (node.id.as_str(), context.now);
+    match transition {
+        Transition::ExpireHold => {
+            edit(state, id, |lifecycle| holds::release(lifecycle, now));
+            return Some("the cordon has expired".to_owned());
+        }
+        Transition::DropExpiredNotices => {
+            edit(state, id, |lifecycle| lifecycle.conditions.retain(|one| !one.is_expired(now)));
+        }
+        Transition::SkipPreflight(reason) => {
+            state.nodes.update(id, |record| record.awaits_preflight = false);
+            if node.operation().is_some_and(|one| one.cause == Cause::Preflight) {
+                operations::finish(state, context, id, OperationState::Canceled, reason);
+            }
+            return Some(reason.to_owned());
+        }
+        Transition::Create(need) => drop(operations::create(state, context, node, need)),
+        Transition::Replan(need) => operations::replan(state, context, node, need),
+        Transition::MarkStarted => edit_operation(state, id, |one| one.started_at = Some(now)),
+        Transition::Conclude(result, message) => {
+            results::conclude(state, context, node, result, &message)
+        }
+        Transition::Block(reason) => results::block(state, context, id, &reason),
+        Transition::Finish(end, message) => {
+            operations::finish(state, context, id, end, &message);
+            return Some(message);
+        }
+    }
+    None
+}
+
+/// Stores a node's derived fields, and emits the events that workload systems and observers read.
+fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, note: Note) {
+    let id = before.id.as_str();
+    let Some(node) = state.nodes.get(id).cloned() else { return };
+    let projection = state.project(&node, context.now);
+    if projection.is_current(&node) {
+        return;
+    }
+    let Projection { administrative, reason, health } = projection;
+    let has_moved = discriminant(&administrative) != discriminant(&node.administrative);
+    let is_active = administrative == SchedulingState::Active;
+    let reason = reason.unwrap_or_else(|| match has_moved {
+        true => stored(&note.reason, MAX_REASON_BYTES),
+        false => Arc::clone(&node.administrative_reason),
+    });
+    state.nodes.update(id, |record| {
+        (record.administrative, record.health) = (administrative, health);
+        record.administrative_reason = Arc::clone(&reason);
+        record.spare_before_drain &= !is_active;
+        if has_moved {
+            record.scheduler =
+                record.scheduler.take().and_then(|status| status.after_change(is_active));
+        }
+    });
+    let kind = note.kind.or(has_moved.then_some(match administrative {
+        SchedulingState::Active => EventKind::NodeUncordoned,
+        SchedulingState::Draining(_) => EventKind::NodeDraining,
+        SchedulingState::Cordoned | SchedulingState::Terminated => EventKind::NodeCordoned,
+    }));
+    let explains = note.kind.is_some() && !note.reason.is_empty();
+    announce(state, context, &node, kind, if explains { &note.reason } else { &reason });
+    // These nodes have no jobs, so they can become spares before any scheduler sees them as active.
+    let was_repaired = matches!(before.administrative, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
+    if is_active
+        && (was_repaired
+            || before.awaits_preflight
+            || before.spare_since.is_some()
+            || before.spare_before_drain)
+    {
+        spares::reserve_if_surplus(state, context, id);
+    }
+}
+
+/// Emits the change from `before` as one event. Only an uncordon also carries a change of health.
+fn announce(
+    state: &FleetState,
+    context: &mut Context<'_>,
+    before: &Node,
+    kind: Option<EventKind>,
+    reason: &str,
+) {
+    let Some(after) = state.nodes.get(before.id.as_str()) else { return };
+    let (old, new, subject) = (&before.health, &after.health, Subject::Node(before.id.as_str()));
+    let with_health = |event: Event| {
+        event
+            .change("health", verdict_word(old.verdict), verdict_word(new.verdict))
+            .change("latched", old.latched, new.latched)
+            .change("rule", &old.rule, &new.rule)
+            .change("also", old.also_line(), new.also_line())
+    };
+    let health_reason = if new.latched { &new.reason } else { reason };
+    let health =
+        with_health(Event::new(EventKind::NodeHealthChanged, subject).reason(health_reason));
+    let moved = |kind| {
+        Event::new(kind, subject).reason(reason).change(
+            "administrative",
+            before.administrative,
+            after.administrative,
+        )
+    };
+    let last = match kind {
+        Some(EventKind::NodeUncordoned) => with_health(moved(EventKind::NodeUncordoned)),
+        Some(kind) => {
+            if health.has_changes() {
+                context.emit(health);
+            }
+            moved(kind)
+        }
+        None if health.has_changes() => health,
+        None => return,
+    };
+    context.emit(shared::with_status_change(last, state, before));
+}

@@ -1,0 +1,149 @@
+//! Creates operations, changes their plans and ends them.
+
+use std::sync::Arc;
+
+use super::{edit, edit_operation};
+use crate::{
+    event::{Context, Event, EventKind, Subject},
+    lifecycle::{
+        Cause, DrainRequest, Need, Operation, OperationId, OperationState, OperatorHold, Step,
+    },
+    limits::{MAX_FINISHED_OPERATIONS, MAX_REASON_BYTES},
+    model::Node,
+    proposal::commands,
+    state::FleetState,
+    text::{cut, stored},
+};
+
+/// Returns an event about an operation.
+pub(super) fn event(kind: EventKind, operation: &Operation, reason: &str) -> Event {
+    let subject = Subject::Node(operation.node_id.as_str());
+    Event::new(kind, subject).reason(reason).change("operation", "", operation.id)
+}
+
+fn plan_line(plan: &[Step]) -> String {
+    plan.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ")
+}
+
+fn descriptions(need: &Need) -> Vec<String> {
+    need.conditions.iter().map(|text| cut(text, MAX_REASON_BYTES).to_owned()).collect()
+}
+
+/// Creates an operation. It takes over the drain and the replacement of the node's current one.
+pub(super) fn create(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    need: Need,
+) -> OperationId {
+    state.last_operation += 1;
+    let (id, now, earlier) = (OperationId(state.last_operation), context.now, node.operation());
+    if earlier.is_some() {
+        let message = format!("operation {id} took over: {}", need.reason);
+        finish(state, context, node.id.as_str(), OperationState::Canceled, &message);
+    }
+    let drain = earlier.and_then(|earlier| earlier.drain).and_then(|drain| match need.cause {
+        Cause::Preflight => None,
+        Cause::Interruption if !node.is_interruption_near(&state.settings, now) => None,
+        Cause::ScaleDown | Cause::Orphan => Some(DrainRequest { deadline: None }),
+        _ => Some(drain),
+    });
+    let operation = Operation {
+        id,
+        node_id: node.id.clone(),
+        pool: node.pool.clone(),
+        cause: need.cause,
+        actor: state.texts.share(context.actor),
+        reason: stored(&need.reason, MAX_REASON_BYTES),
+        conditions: descriptions(&need),
+        state: OperationState::Running,
+        created_at: now,
+        finished_at: None,
+        goal: need.goal,
+        done: Vec::new(),
+        plan: state.steps(node, need.cause, need.goal),
+        started_at: None,
+        attempts: 0,
+        // An agent that has just answered gets time for its first heartbeat.
+        retry_at: earlier
+            .filter(|one| one.attempts == 0 && node.is_lost())
+            .and_then(|one| one.retry_at),
+        message: Arc::default(),
+        command: None,
+        is_confirmed: false,
+        drain,
+        waits_for: Arc::default(),
+    };
+    let created = event(EventKind::OperationCreated, &operation, &operation.reason);
+    context.emit(created.change("cause", "", need.cause).change(
+        "plan",
+        "",
+        plan_line(&operation.plan),
+    ));
+    edit(state, node.id.as_str(), |lifecycle| lifecycle.operation = Some(operation));
+    id
+}
+
+/// Gives a node's operation the goal of `need`.
+pub(super) fn replan(state: &mut FleetState, context: &mut Context<'_>, node: &Node, need: Need) {
+    let Some(operation) = node.operation() else { return };
+    let mut plan = state.steps(node, need.cause, need.goal);
+    if operation.drain.is_some() && operation.has_done(Step::Drain) {
+        plan.retain(|step| *step != Step::Drain);
+    }
+    let replanned = event(EventKind::OperationReplanned, operation, &need.reason);
+    context.emit(replanned.change("plan", plan_line(&operation.plan), plan_line(&plan)));
+    edit_operation(state, node.id.as_str(), |operation| {
+        let stays = operation.step() == plan.first().copied();
+        (operation.goal, operation.plan) = (need.goal, plan);
+        operation.reason = stored(&need.reason, MAX_REASON_BYTES);
+        operation.conditions = descriptions(&need);
+        if !stays {
+            operation.retry_at.take_if(|_| operation.attempts > 0);
+            operation.begin_step(context.now);
+        }
+    });
+}
+
+/// Ends a node's operation, cancels its open command, and retains its record.
+pub(super) fn finish(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    id: &str,
+    end: OperationState,
+    message: &str,
+) {
+    let Some(node) = state.nodes.get(id).cloned() else { return };
+    let Some(operation) = node.operation() else { return };
+    if let Some(command) = &operation.command {
+        commands::cancel(state, context, command.as_str(), &format!("canceled: {message}"));
+    }
+    context.emit(event(EventKind::OperationFinished, operation, message).change(
+        "state",
+        operation.state,
+        end,
+    ));
+    let message = stored(message, MAX_REASON_BYTES);
+    // Nothing else would keep work away from a machine whose requested repair went wrong.
+    let needs_operator = (operation.cause, end) == (Cause::Operator, OperationState::Failed)
+        && node.broken_since().is_none();
+    edit(state, id, |lifecycle| {
+        lifecycle.operation = None;
+        if needs_operator && lifecycle.hold.is_none() {
+            lifecycle.hold = Some(OperatorHold::cordon(&operation.actor, &message, context.now));
+        }
+    });
+    let finished = Operation {
+        pool: node.pool.clone(),
+        state: end,
+        finished_at: Some(context.now),
+        plan: Vec::new(),
+        message,
+        command: None,
+        ..operation.clone()
+    };
+    state.finished_operations.insert(finished.id, Arc::new(finished));
+    if state.finished_operations.len() > MAX_FINISHED_OPERATIONS {
+        state.finished_operations = state.finished_operations.without_min().1;
+    }
+}

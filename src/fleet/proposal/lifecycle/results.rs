@@ -1,0 +1,222 @@
+//! Records the three results of a step: it succeeded, it failed, or it could not run.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use navarch_proto::api::GpuIncidentKind;
+
+use super::{edit, edit_operation, operations::event};
+use crate::{
+    event::{Context, EventKind},
+    lifecycle::{
+        Cause, Condition, ConditionClass, ConditionSource, FinishedStep, Lifecycle, OperationState,
+        Step, StepResult,
+    },
+    limits::{MAX_FINISHED_STEPS, MAX_REASON_BYTES},
+    model::{CommandState, Node, NodeCommand},
+    proposal::gpu_records,
+    repairs::{RepairAction, gpu_of},
+    state::FleetState,
+    text::stored,
+    time::LogTime,
+};
+
+/// The pauses before a step that could not run is retried. After the last one, the operation is
+/// blocked.
+const PAUSES_MS: [u64; 4] = [5_000, 15_000, 45_000, 120_000];
+/// The pause between the retries of a blocked operation: 10 minutes.
+const BLOCKED_PAUSE_MS: u64 = 600_000;
+
+/// How a command ended.
+pub(in crate::proposal) struct CommandEnd<'a> {
+    /// The command as it was before.
+    pub(in crate::proposal) command: &'a NodeCommand,
+    pub(in crate::proposal) state: CommandState,
+    pub(in crate::proposal) could_not_run: bool,
+    pub(in crate::proposal) error: &'a str,
+}
+
+impl CommandEnd<'_> {
+    /// Returns the node whose operation issued the command, if one did.
+    pub(in crate::proposal) fn owner(&self, state: &FleetState) -> Option<Arc<Node>> {
+        let node = state.nodes.get(self.command.node_id.as_str())?;
+        (node.operation()?.command.as_ref() == Some(&self.command.id)).then(|| Arc::clone(node))
+    }
+
+    /// Returns the step's result, or `None` if the step could not run.
+    fn result(&self, node: &Node) -> Option<StepResult> {
+        let operation = node.operation()?;
+        let was_delivered = self.command.state == CommandState::Delivered;
+        // A timeout is a failure only if the machine went down for its repair and did not return.
+        let stays_down = match operation.step()? {
+            Step::Reboot => was_delivered && node.is_lost(),
+            Step::Restart => operation.is_confirmed && node.is_lost(),
+            Step::RepairHost => was_delivered,
+            _ => false,
+        };
+        match self.state {
+            CommandState::Succeeded => Some(StepResult::Succeeded),
+            CommandState::Failed => (!self.could_not_run).then_some(StepResult::Failed),
+            _ => stays_down.then_some(StepResult::Failed),
+        }
+    }
+
+    /// Adds the repair to the history of each faulty GPU, and returns it with the first of them.
+    pub(in crate::proposal) fn record_incidents(
+        &self,
+        state: &mut FleetState,
+        context: &Context<'_>,
+        node: &Node,
+    ) -> Option<(RepairAction, Arc<str>)> {
+        let action = self.command.repair()?;
+        let kind = match self.result(node)? {
+            StepResult::Succeeded => GpuIncidentKind::Repaired,
+            _ if self.command.is_by_provider() && action == RepairAction::Reboot => return None,
+            _ => GpuIncidentKind::RepairFailed,
+        };
+        let key =
+            |fault: &Condition| state.gpu_record_key(node, gpu_of(node, fault.event.as_deref()));
+        let gpus: BTreeSet<Arc<str>> = node.faults().map(key).collect();
+        for gpu in &gpus {
+            gpu_records::record_incident(
+                state,
+                context,
+                gpu,
+                kind,
+                node.id.as_str(),
+                action.name(),
+            );
+        }
+        Some((action, gpus.into_iter().next()?))
+    }
+
+    /// Records the result of the step that issued the command.
+    pub(in crate::proposal) fn conclude(
+        &self,
+        state: &mut FleetState,
+        context: &mut Context<'_>,
+        node: &Node,
+    ) {
+        let error = self.error.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+        match self.result(node) {
+            Some(StepResult::Succeeded) => {
+                conclude(state, context, node, StepResult::Succeeded, "")
+            }
+            Some(result) => conclude(state, context, node, result, error),
+            None => postpone(state, context, node, error, 0),
+        }
+    }
+}
+
+/// Ends the current step of a node's operation.
+pub(super) fn conclude(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    result: StepResult,
+    message: &str,
+) {
+    let Some((operation, step)) = node.operation().and_then(|one| Some((one, one.step()?))) else {
+        return;
+    };
+    let (id, now) = (node.id.as_str(), context.now);
+    let finished = event(EventKind::OperationStepFinished, operation, message);
+    context.emit(finished.change("step", "", step).change("result", "", result));
+    // An agent that has just answered is alive, although its first heartbeat is still to come.
+    let is_just_back =
+        node.is_lost() && result == StepResult::Failed && context.actor.starts_with("agent");
+    let retry_at = is_just_back.then(|| now.plus_ms(state.settings.heartbeat_timeout_ms));
+    edit(state, id, |lifecycle| {
+        remember(lifecycle, step, result, now);
+        let Some(operation) = &mut lifecycle.operation else { return };
+        if operation.done.len() == MAX_FINISHED_STEPS {
+            operation.done.remove(0);
+        }
+        operation.done.push(FinishedStep {
+            step,
+            result,
+            at: now,
+            message: stored(message, MAX_REASON_BYTES),
+        });
+        operation.plan = match (step, result) {
+            (Step::LaunchReplacement, _) | (_, StepResult::Succeeded) => {
+                operation.plan.split_off(1)
+            }
+            (Step::Preflight, _) => vec![Step::Terminate],
+            _ => Vec::new(),
+        };
+        operation.retry_at = retry_at;
+        let has_report =
+            (step, result) == (Step::RepairHost, StepResult::Succeeded) && operation.is_confirmed;
+        operation.begin_step(now);
+        operation.is_confirmed = has_report;
+    });
+    if (step, result) == (Step::Preflight, StepResult::Succeeded) {
+        state.nodes.update(id, |record| record.awaits_preflight = false);
+    }
+}
+
+/// Records what a repair has achieved or ruled out, so that the next plan escalates.
+fn remember(lifecycle: &mut Lifecycle, step: Step, result: StepResult, now: LogTime) {
+    let Some(action) = step.repair() else { return };
+    let has_succeeded = result == StepResult::Succeeded;
+    if step == Step::Restart || (step == Step::RepairHost && result == StepResult::Failed) {
+        lifecycle.restarted_at = Some(now);
+    }
+    if step == Step::RepairHost {
+        lifecycle.host_reported_at = Some(now);
+    }
+    let by_operator = lifecycle.operation.as_ref().is_some_and(|one| one.cause == Cause::Operator);
+    let is_covered = |one: &Condition| match one.action() {
+        _ if one.class != ConditionClass::Fault => false,
+        _ if action == RepairAction::RepairHost => true,
+        Some(wanted) => wanted <= action,
+        None => by_operator,
+    };
+    if has_succeeded {
+        lifecycle.conditions.retain(|one| one.source != ConditionSource::Event || !is_covered(one));
+    }
+    let was_tried = match step {
+        Step::RepairHost => true,
+        Step::Restart => has_succeeded,
+        _ => result != StepResult::Skipped,
+    };
+    for condition in lifecycle.conditions.iter_mut().filter(|one| was_tried && is_covered(one)) {
+        condition.tried = condition.tried.max(Some(action));
+    }
+}
+
+/// Schedules the retry of a step that could not run, after at least `least_pause_ms`.
+pub(super) fn postpone(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    error: &str,
+    least_pause_ms: u64,
+) {
+    let Some((operation, step)) = node.operation().and_then(|one| Some((one, one.step()?))) else {
+        return;
+    };
+    let error = if error.is_empty() { "no reason was given" } else { error };
+    let pause_ms = PAUSES_MS.get(operation.attempts as usize).copied();
+    let retry_at = context.now.plus_ms(pause_ms.unwrap_or(BLOCKED_PAUSE_MS).max(least_pause_ms));
+    let postponed = event(EventKind::OperationStepFinished, operation, error);
+    context.emit(postponed.change("step", "", step).change("result", "", "could-not-run"));
+    edit_operation(state, node.id.as_str(), |operation| {
+        operation.attempts = operation.attempts.saturating_add(1);
+        (operation.started_at, operation.command, operation.is_confirmed) = (None, None, false);
+        operation.retry_at = Some(retry_at);
+        operation.message = stored(error, MAX_REASON_BYTES);
+    });
+    if pause_ms.is_none() && operation.state != OperationState::Blocked {
+        block(state, context, node.id.as_str(), error);
+    }
+}
+
+pub(super) fn block(state: &mut FleetState, context: &mut Context<'_>, id: &str, reason: &str) {
+    edit_operation(state, id, |operation| {
+        let blocked = event(EventKind::OperationBlocked, operation, reason);
+        context.emit(blocked.change("state", operation.state, OperationState::Blocked));
+        operation.state = OperationState::Blocked;
+        operation.message = stored(reason, MAX_REASON_BYTES);
+    });
+}

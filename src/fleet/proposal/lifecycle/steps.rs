@@ -1,0 +1,245 @@
+//! Starts the steps of operations. This is the only code that drains a node, sends a repair or ends
+//! a working machine on Navarch's own initiative.
+
+use std::sync::Arc;
+
+use navarch_proto::{
+    api::NodeCommandType,
+    fleet::{Accepted, AdvanceOperation, FailureKind, QueueCommand, advance_operation::Change},
+};
+
+use super::{Note, edit_operation, operations::event, results, settle_from};
+use crate::{
+    event::{Context, EventKind},
+    gpu_driver::GPU_DRIVER_CHECK,
+    ids::CommandId,
+    lifecycle::{Cause, Condition, DrainRequest, Operation, Permit, Step, StepResult},
+    model::{Instance, InstanceState, Node},
+    outcome::Refusal,
+    proposal::{
+        commands, fail_instance, launch_failures, quarantined_gpus, queue_command, shared,
+        terminate_instance,
+    },
+    repairs::gpu_of,
+    restarts::BY_PROVIDER,
+    state::FleetState,
+};
+
+/// The time for a GPU reset, which waits for the agent's other commands, or for a provider's
+/// restart: 15 minutes.
+const SHORT_STEP_MS: u64 = 900_000;
+/// The time for a reboot, in which large machines test their memory, or for the longer DCGM
+/// diagnostics: 30 minutes.
+const LONG_STEP_MS: u64 = 1_800_000;
+/// The default time for a provider to repair a host: one day.
+const HOST_REPAIR_MS: u64 = 86_400_000;
+
+pub(in crate::proposal) fn advance(
+    proposal: &AdvanceOperation,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let node = shared::node(state, &proposal.node_id)?;
+    let (operation, step) = current(state, context, &node, proposal)?;
+    match proposal.change() {
+        Change::Start if operation.started_at.is_none() => {
+            let permit = state.gate(context.now).check(&node, step, proposal.witness());
+            let permit = permit.map_err(|denial| Refusal::stale(denial.reason))?;
+            start(state, context, &node, step, &permit)?;
+        }
+        Change::Skip
+            if matches!(step, Step::LaunchReplacement | Step::Restart | Step::RepairHost) =>
+        {
+            if let Some(command) = &operation.command {
+                commands::cancel(state, context, command.as_str(), &proposal.reason);
+            }
+            results::conclude(state, context, &node, StepResult::Skipped, &proposal.reason);
+        }
+        Change::Confirm if operation.command.is_some() => {
+            edit_operation(state, node.id.as_str(), |operation| operation.is_confirmed = true);
+        }
+        change => {
+            let change = change.as_str_name();
+            return Err(Refusal::stale(format!(
+                "{change} does not apply to step {step} of operation {} in its current state",
+                operation.id
+            )));
+        }
+    }
+    settle_from(state, context, &node, Note::default());
+    Ok(shared::accepted_node(state, node.id.as_str()))
+}
+
+/// Returns the operation and step that the proposal names, unless either has changed or is about to.
+fn current<'a>(
+    state: &FleetState,
+    context: &Context<'_>,
+    node: &'a Node,
+    proposal: &AdvanceOperation,
+) -> Result<(&'a Operation, Step), Refusal> {
+    let operation = node.operation().filter(|one| one.id.0 == proposal.operation_id);
+    let current = operation.and_then(|one| Some((one, one.step()?)));
+    let current = current.filter(|(_, step)| step.name() == proposal.step);
+    current.filter(|_| state.next_transition(node, context.now).is_none()).ok_or_else(|| {
+        Refusal::stale(format!(
+            "node {} is no longer at step {:?} of operation op-{}; read it again",
+            node.id, proposal.step, proposal.operation_id
+        ))
+    })
+}
+
+fn start(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    step: Step,
+    permit: &Permit,
+) -> Result<(), Refusal> {
+    let Some(operation) = node.operation() else { return Ok(()) };
+    let (now, mut drain, mut command) = (context.now, operation.drain, None);
+    match step {
+        Step::Drain => {
+            let deadline = drain.and_then(|drain| drain.deadline);
+            let deadline = deadline.or(state.new_drain_deadline(node, operation.cause, now));
+            drain = Some(DrainRequest { deadline });
+        }
+        Step::Preflight | Step::ResetGpu | Step::Reboot | Step::Restart | Step::RepairHost => {
+            command = Some(send(state, context, node, step, permit)?);
+        }
+        Step::Terminate => {
+            let running = state.instance_of(node).filter(|one| one.state == InstanceState::Running);
+            let instance = running.cloned().ok_or_else(|| {
+                Refusal::stale(format!("node {} has no running instance", node.id))
+            })?;
+            terminate(state, context, node, &instance, permit);
+        }
+        Step::LaunchReplacement | Step::AwaitCloud | Step::Verify => {
+            return Err(Refusal::invalid(format!("step {step} is not started by a proposal")));
+        }
+    }
+    let started = event(EventKind::OperationStepStarted, operation, &operation.reason);
+    context.emit(started.change("step", "", step));
+    edit_operation(state, node.id.as_str(), |operation| {
+        (operation.started_at, operation.retry_at) = (Some(now), None);
+        (operation.drain, operation.command, operation.waits_for) =
+            (drain, command, Arc::default());
+    });
+    Ok(())
+}
+
+/// Queues the command of a step for the node's agent or provider.
+fn send(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    step: Step,
+    _: &Permit,
+) -> Result<CommandId, Refusal> {
+    let (now, spec) = (context.now, state.spec_of(node));
+    let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
+    // Without a workload system, only the agent knows whether the GPUs are still in use.
+    let idle_ms = deadline.map_or(0, |at| at.as_ms().saturating_sub(now.as_ms()));
+    let (idle, by_provider) = (
+        ("idle_seconds", (idle_ms / 1_000).to_string()),
+        (BY_PROVIDER.0, BY_PROVIDER.1.to_owned()),
+    );
+    let host_repair_ms = spec.map(|spec| spec.host_repair_timeout_ms).filter(|ms| *ms > 0);
+    let (takes_ms, detail) = match step {
+        Step::ResetGpu => (idle_ms + SHORT_STEP_MS, idle),
+        Step::Reboot => (idle_ms + LONG_STEP_MS, idle),
+        Step::Restart => (SHORT_STEP_MS, by_provider),
+        Step::RepairHost => (host_repair_ms.unwrap_or(HOST_REPAIR_MS), by_provider),
+        _ => (LONG_STEP_MS, ("for", "preflight".to_owned())),
+    };
+    let mut parameters = vec![detail, ("gpus", node.gpu_count.to_string())];
+    parameters.extend(match step.repair() {
+        Some(action) => [("name", action.name().to_owned()), ("boot_id", node.boot_id())],
+        // Agents of earlier releases would enforce `gpus` even without NVML.
+        None => [
+            ("name", spec.map(|spec| spec.preflight.clone()).unwrap_or_default()),
+            ("expected_gpus", state.expected_gpus(node).to_string()),
+        ],
+    });
+    // Agents remember command IDs, and log indexes repeat after a restore.
+    let id = CommandId::new(&format!("{step}-{}-{}", context.index, now.as_ms()))?;
+    let command = QueueCommand {
+        command_id: id.to_string(),
+        node_id: node.id.to_string(),
+        r#type: NodeCommandType::RunDiagnostic.into(),
+        parameters: parameters.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
+        deadline_ms: now.plus_ms(takes_ms).as_ms(),
+    };
+    queue_command::apply(command, state, context).map(|_| id)
+}
+
+/// Marks an instance as failed if it is broken, or else for plain termination.
+fn terminate(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    instance: &Instance,
+    permit: &Permit,
+) {
+    let Some(operation) = node.operation() else { return };
+    let is_faulty = node.faults().next().is_some();
+    let failed_check = operation.done.last().filter(|_| operation.cause == Cause::Preflight);
+    let reason = match failed_check {
+        Some(check) => {
+            let name = state.spec_of(node).map_or("", |spec| &spec.preflight);
+            format!("preflight check {name} failed: {}", check.message)
+        }
+        None if operation.cause == Cause::Fault && !is_faulty => {
+            format!(
+                "{}; the fault is no longer reported, but the replacement had begun",
+                operation.reason
+            )
+        }
+        None => operation.reason.to_string(),
+    };
+    let failure = match operation.cause {
+        Cause::Preflight => Some(FailureKind::Preflight),
+        Cause::Unreachable => Some(FailureKind::NodeLost),
+        Cause::Fault | Cause::Operator if is_faulty => Some(FailureKind::NodeUnhealthy),
+        _ => None,
+    };
+    match failure {
+        Some(kind) => {
+            fail_instance::fail(state, context, instance, kind, InstanceState::Failed, &reason)
+        }
+        None => terminate_instance::terminate(state, context, instance, &reason, permit),
+    }
+    match operation.cause {
+        Cause::Preflight => launch_failures::record_failure(state, context, instance, &reason),
+        Cause::Fault | Cause::Unreachable => {
+            fail_instance::count_replacement(state, context, instance)
+        }
+        _ => {}
+    }
+    let gpus = broken_gpus(state, context, node, failed_check.is_some());
+    quarantined_gpus::quarantine(state, context, instance, gpus, &reason);
+}
+
+/// Returns the GPUs that confirmed hardware faults name. A fault that names none condemns them all.
+fn broken_gpus(
+    state: &FleetState,
+    context: &Context<'_>,
+    node: &Node,
+    failed_preflight: bool,
+) -> Vec<String> {
+    // Neither a missing driver nor the work of a person shows that the hardware is broken.
+    let is_driver = |fault: &Condition| *fault.rule == *GPU_DRIVER_CHECK;
+    let is_hardware = |fault: &&Condition| {
+        let is_confirmed = fault.event.is_some() || state.is_confirmed(node, fault, context.now);
+        is_confirmed && !fault.in_maintenance && !is_driver(fault)
+    };
+    let named: Vec<_> = node
+        .faults()
+        .filter(is_hardware)
+        .map(|fault| gpu_of(node, fault.event.as_deref()))
+        .collect();
+    let condemns_all = named.iter().any(|gpu| **gpu == *node.id.as_str())
+        || (failed_preflight && !node.conditions().iter().any(is_driver));
+    let mut gpus = quarantined_gpus::uuids(node);
+    gpus.retain(|uuid| condemns_all || named.iter().any(|gpu| **gpu == **uuid));
+    gpus
+}

@@ -1,0 +1,96 @@
+use std::cmp::Reverse;
+
+use navarch_proto::{
+    api::{HealthCheckResult, HealthEvent, HealthStatus},
+    fleet::Observation,
+};
+
+use super::{deciding_rule::DecidingRule, verdict::severity, xid};
+
+/// Maximum number of observations of events, and of checks, in one proposal.
+const MAX_OBSERVATIONS: usize = 32;
+
+/// The distinct findings of one report, which the fleet state turns into conditions.
+#[derive(Default)]
+pub(super) struct Observations {
+    found: Vec<Observation>,
+    /// Whether a cloud notice was dropped. The others then are not the complete set.
+    pub(super) has_dropped_notice: bool,
+}
+
+impl Observations {
+    /// Returns one observation for each check that did not pass.
+    pub(super) fn of_checks(results: &[HealthCheckResult]) -> Self {
+        let mut checks = Self::default();
+        for result in results.iter().filter(|result| result.status() != HealthStatus::Healthy) {
+            checks.add(observation(DecidingRule::of_check(result)));
+        }
+        checks
+    }
+
+    /// Adds an event that the policy rated degraded or unhealthy.
+    pub(super) fn add_event(&mut self, event: &HealthEvent, decided: DecidingRule) {
+        let (is_reboot, window_end_ms) = (xid::is_reboot_notice(event), xid::window_end_ms(event));
+        self.add(Observation { is_reboot, window_end_ms, ..observation(decided) });
+    }
+
+    pub(super) fn into_vec(self) -> Vec<Observation> {
+        self.found
+    }
+
+    fn add(&mut self, new: Observation) {
+        if let Some(known) = self.found.iter_mut().find(|known| is_same(known, &new)) {
+            let window_end_ms = known.window_end_ms.max(new.window_end_ms);
+            if severity(new.status()) > severity(known.status()) {
+                *known = new;
+            }
+            known.window_end_ms = window_end_ms;
+            return;
+        }
+        self.found.push(new);
+        // Among equals, the last one is dropped.
+        let positions = (0..self.found.len()).rev();
+        if self.found.len() > MAX_OBSERVATIONS
+            && let Some(least) = positions.min_by_key(|position| urgency(&self.found[*position]))
+        {
+            self.has_dropped_notice |= date(&self.found.remove(least)).is_some();
+        }
+    }
+}
+
+fn observation(decided: DecidingRule) -> Observation {
+    Observation {
+        rule: decided.name,
+        message: decided.reason,
+        status: decided.status.into(),
+        event: decided.event,
+        ..Observation::default()
+    }
+}
+
+fn is_same(one: &Observation, other: &Observation) -> bool {
+    let is_same_event = match (&one.event, &other.event) {
+        (Some(one), Some(other)) => {
+            (one.gpu_index, &one.gpu_uuid) == (other.gpu_index, &other.gpu_uuid)
+                && (one.event_type, one.code) == (other.event_type, other.code)
+                && (&one.action, one.leaves_at) == (&other.action, other.leaves_at)
+        }
+        (one, other) => one.is_none() && other.is_none(),
+    };
+    is_same_event && one.rule == other.rule && one.is_reboot == other.is_reboot
+}
+
+/// Orders observations by severity, then by date (earlier is more urgent), then by repair.
+fn urgency(observation: &Observation) -> impl Ord + use<> {
+    let repair = observation.event.as_ref().and_then(|event| xid::repair_rank(&event.action));
+    (severity(observation.status()), date(observation).map(Reverse), !observation.is_reboot, repair)
+}
+
+/// Returns the date of a cloud notice, in Unix seconds.
+fn date(observation: &Observation) -> Option<i64> {
+    Some(observation.event.as_ref()?.leaves_at?.seconds)
+}
+
+#[cfg(test)]
+#[path = "observations_test.rs"]
+mod tests;

@@ -1,0 +1,122 @@
+use HealthStatus::{Degraded, Healthy, Unhealthy, Unknown};
+use navarch_fleet::{FleetState, LogTime};
+use navarch_proto::{
+    api::{HealthEventType, NoticeSet, RegisterNodeRequest, ReportHealthRequest},
+    fleet::{Envelope, Proposal, RecordVerdict, RegisterNode, SetLevel, proposal::Kind},
+};
+
+use super::*;
+use crate::{HealthEvaluator, ReportError};
+
+async fn propose(level: u32, report: ReportHealthRequest) -> Result<RecordVerdict, ReportError> {
+    let request = Some(RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() });
+    let register = Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() });
+    let raises = (1..=level).map(|level| Kind::SetLevel(SetLevel { level }));
+    let mut fleet = FleetState::default();
+    for (index, kind) in (1..).zip(raises.chain([register])) {
+        let (format, proposal) =
+            (navarch_fleet::ENVELOPE_FORMAT, Some(Proposal { kind: Some(kind) }));
+        let envelope = Envelope { format, log_time_ms: 5, proposal, ..Envelope::default() };
+        fleet.apply(index, &prost::Message::encode_to_vec(&envelope)).expect("known");
+    }
+    let (node, evaluator) = (fleet.node("n").expect("registered"), HealthEvaluator::default());
+    let evaluated =
+        evaluator.evaluate_with_proposal(&fleet, node, &report, LogTime::from_ms(9), "r");
+    Ok(evaluated.await?.1)
+}
+
+fn checks(results: &[(&str, HealthStatus)]) -> ReportHealthRequest {
+    let result = |(name, status): &(&str, HealthStatus)| HealthCheckResult {
+        check_name: (*name).to_owned(),
+        status: (*status).into(),
+        ..HealthCheckResult::default()
+    };
+    ReportHealthRequest { results: results.iter().map(result).collect(), ..Default::default() }
+}
+
+fn event(kind: HealthEventType, gpu_index: i32, metrics: &[(&str, &str)]) -> HealthEvent {
+    let metrics = metrics.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    HealthEvent { event_type: kind.into(), gpu_index, metrics, ..HealthEvent::default() }
+}
+
+fn xid(gpu_index: i32, code: &str) -> HealthEvent {
+    event(HealthEventType::Xid, gpu_index, &[("xid_code", code)])
+}
+
+fn notice(at: u32) -> HealthEvent {
+    let metrics = [("notice", "maintenance"), ("notice_at", &at.to_string())];
+    event(HealthEventType::Unknown, -1, &metrics)
+}
+
+fn events(events: Vec<HealthEvent>) -> ReportHealthRequest {
+    ReportHealthRequest { events, ..ReportHealthRequest::default() }
+}
+
+fn notices(events: Vec<HealthEvent>) -> ReportHealthRequest {
+    ReportHealthRequest { notices: Some(NoticeSet { events }), ..ReportHealthRequest::default() }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn every_check_that_did_not_pass_is_observed_once() {
+    let results =
+        [("a", Healthy), ("b", Unknown), ("c", Degraded), ("d", Degraded), ("d", Unhealthy)];
+    let proposal = propose(2, checks(&results)).await.unwrap();
+    let observed: Vec<_> =
+        proposal.observations.iter().map(|one| (&*one.rule, one.status())).collect();
+    assert_eq!(observed, [("b", Unknown), ("c", Degraded), ("d", Unhealthy)]);
+    assert!(proposal.observations.iter().all(|one| one.event.is_none()));
+    assert!(!proposal.lists_notices);
+
+    let proposal = propose(2, checks(&[("a", Unknown), ("b", Unknown)])).await.unwrap();
+    assert_eq!((proposal.checks(), proposal.observations.len()), (Unknown, 2));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn events_of_one_rule_are_observed_separately_unless_they_repeat() {
+    let report = events(vec![xid(0, "79"), xid(0, "79"), xid(1, "79"), xid(0, "48")]);
+    let proposal = propose(2, report).await.unwrap();
+    let observed = proposal.observations.iter().filter_map(|one| one.event.as_ref());
+    let observed: Vec<_> = observed.map(|event| (event.gpu_index, event.code)).collect();
+    assert_eq!(observed, [(0, 79), (1, 79), (0, 48)]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn limit_on_observations_keeps_the_most_disruptive_repair_and_the_earliest_date() {
+    let resets = (0..40).map(|gpu| xid(gpu, "48"));
+    let proposal = propose(2, events(resets.chain([xid(50, "79")]).collect())).await.unwrap();
+    assert_eq!(proposal.observations.len(), MAX_OBSERVATIONS);
+    assert_eq!(proposal.observations[31].event.as_ref().unwrap().code, 79);
+
+    let proposal = propose(2, notices((1..=40).rev().map(notice).collect())).await.unwrap();
+    let dates: Vec<_> = proposal.observations.iter().filter_map(date).collect();
+    assert_eq!(dates, (1..=32).rev().collect::<Vec<_>>());
+    assert!(!proposal.lists_notices, "an incomplete list must not withdraw notices");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn notice_set_is_evaluated_with_reboots_and_their_windows() {
+    let mut reboot = notice(100);
+    reboot.metrics.insert("notice_kind".to_owned(), "reboot".to_owned());
+    reboot.metrics.insert("notice_until".to_owned(), "160".to_owned());
+    let set = notices(vec![notice(100), reboot, xid(0, "79")]);
+    let proposal = propose(2, ReportHealthRequest { events: vec![notice(100)], ..set }).await;
+    let RecordVerdict { observations, lists_notices, reported_events, .. } = proposal.unwrap();
+    let observed: Vec<_> =
+        observations.iter().map(|one| (date(one), one.is_reboot, one.window_end_ms)).collect();
+    assert_eq!(observed, [(Some(100), false, 0), (Some(100), true, 160_000)]);
+    assert!(lists_notices && reported_events.is_empty());
+
+    let withdrawn = propose(2, notices(Vec::new())).await.unwrap();
+    assert!(withdrawn.lists_notices && withdrawn.observations.is_empty());
+    let too_many = propose(2, notices(vec![notice(1); 1_001])).await;
+    assert!(matches!(too_many, Err(ReportError::TooManyEvents { count: 1_001, .. })));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn below_feature_level_2_nothing_is_observed_and_the_notice_set_is_ignored() {
+    let set = notices(vec![notice(1); 1_001]);
+    let report = ReportHealthRequest { results: checks(&[("a", Degraded)]).results, ..set };
+    let proposal = propose(1, report).await.unwrap();
+    assert_eq!((proposal.verdict(), proposal.events()), (Degraded, Unknown));
+    assert!(proposal.observations.is_empty() && !proposal.lists_notices);
+}

@@ -1,0 +1,114 @@
+//! Distinguishes a command that could not run from one that found a problem on the machine.
+
+/// The prefixes of errors that agents of 0.1.0 and 0.2.0 report for a command that could not run.
+/// Those agents do not set `AckCommandRequest.could_not_run`.
+const AGENT_ERRORS: [&str; 11] = [
+    "the agent ended while it carried this command out",
+    "the agent was stopped while it carried this command out",
+    "not begun, because it could not be remembered",
+    "this agent does not know command type",
+    "no diagnostics are allowed on this node",
+    "diagnostic \"",
+    "cannot start /",
+    "cannot follow /",
+    "the answer ended without a status",
+    "a restart needs the id of the present boot",
+    "called off: ",
+];
+
+/// The texts that follow the path of a program or socket in such errors.
+const PATH_ERRORS: [&str; 3] =
+    [" ran longer than ", " cannot be asked: ", " did not answer within "];
+
+/// `EX_TEMPFAIL` (sysexits.h), and the statuses of a shell that cannot execute or find a program
+/// (POSIX, "Exit Status for Commands").
+const EXIT_STATUSES: [u32; 3] = [75, 126, 127];
+
+/// `SIGKILL` and `SIGTERM`. They come from outside the program, for example from systemd when it
+/// stops the agent's unit.
+const SIGNALS: [u32; 2] = [9, 15];
+
+const TOOL_MESSAGES: [&str; 6] = [
+    // `nvidia-smi --gpu-reset`, as quoted in NVIDIA/NVSentinel#1690 and NVIDIA/gpu-operator#118.
+    "In use by another client",
+    "is currently in use by another process",
+    // `dcgmi`: `dcgmi/Command.cpp` and `dcgmlib/src/dcgm_errors.c` in NVIDIA/DCGM.
+    "Unable to connect to host engine",
+    "unable to establish a connection to the specified host",
+    "Host engine connection invalid/disconnected",
+    "A diag instance is already running",
+];
+
+/// Returns whether the error and output of a failed command show that it could not run, so that
+/// the failure says nothing about the machine.
+pub fn could_not_run(error: &str, output: &str) -> bool {
+    // A program's own text follows its exit status, so it cannot be mistaken for an agent's error.
+    if let Some(status) = number_after(error, "exit status") {
+        let is_printed = |message: &&str| error.contains(message) || output.contains(message);
+        return EXIT_STATUSES.contains(&status) || TOOL_MESSAGES.iter().any(is_printed);
+    }
+    if let Some(signal) = number_after(error, "signal") {
+        return SIGNALS.contains(&signal);
+    }
+    AGENT_ERRORS.iter().any(|prefix| error.starts_with(prefix))
+        || (error.starts_with('/') && PATH_ERRORS.iter().any(|text| error.contains(text)))
+}
+
+/// Parses the number in a text that starts like `exit status: 3` or `exit status 3`.
+fn number_after(text: &str, prefix: &str) -> Option<u32> {
+    let rest = text.strip_prefix(prefix)?.trim_start_matches([':', ' ']);
+    rest.split([':', ' ']).next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_released_agents_that_say_nothing_about_the_machine_are_recognized() {
+        for error in [
+            "the agent ended while it carried this command out; it was not begun again",
+            "the agent was stopped while it carried this command out",
+            "not begun, because it could not be remembered in --state-dir: No space left on device",
+            "this agent does not know command type 9; it may be too old",
+            "no diagnostics are allowed on this node; allow some with --diagnostic NAME=/PROGRAM",
+            "diagnostic \"burn\" is not allowed on this node; name one of dcgm as name=...",
+            "cannot start /usr/bin/dcgmi: No such file or directory (os error 2)",
+            "/usr/bin/dcgmi ran longer than 600s and was killed",
+            "/run/navarch-repair.socket cannot be asked: Connection refused (os error 111)",
+            "/run/navarch-repair.socket did not answer within 600s",
+            "the answer ended without a status: ",
+            "called off: the node takes work again",
+            "exit status: 75",
+            "exit status: 127: sh: 1: dcgmi: not found",
+            "exit status 126: Permission denied",
+            "signal: 15 (SIGTERM)",
+        ] {
+            assert!(could_not_run(error, ""), "{error}");
+        }
+    }
+
+    #[test]
+    fn busy_gpus_and_an_unreachable_dcgm_are_recognized_in_error_or_output() {
+        let busy = "GPU 00000000:1A:00.0: In use by another client";
+        assert!(could_not_run(&format!("exit status 255: {busy}"), ""));
+        assert!(could_not_run("exit status: 235", "Error: Unable to connect to host engine."));
+    }
+
+    #[test]
+    fn failures_that_describe_the_machine_are_not_recognized() {
+        for error in [
+            "exit status: 1",
+            "exit status: 175",
+            "exit status: 1: cannot start /dev/nvidia0: the test ran longer than 5s",
+            "signal: 11 (SIGSEGV)",
+            "7 of 8 GPUs answer",
+            "the GPU driver did not answer within 5s",
+            "the machine is heard from again, and was not restarted",
+            "the machine did not go down within 15 min",
+            "",
+        ] {
+            assert!(!could_not_run(error, "GPU 3: Fail"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The orphaned machines that are too many to be terminated without an operator. The orphans
+//! controller writes them, and the API releases them.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use navarch_proto::api::OrphanInfo;
+
+/// The held and released orphans of each provider that this leader has listed.
+#[derive(Debug, Default)]
+pub struct HeldOrphans(Mutex<BTreeMap<String, Listing>>);
+
+#[derive(Debug, Default)]
+struct Listing {
+    held: Vec<OrphanInfo>,
+    /// A description of each machine's release, by machine ID.
+    released: BTreeMap<String, String>,
+    has_new_release: bool,
+}
+
+impl HeldOrphans {
+    /// Replaces a provider's orphans. Those that were released stay released.
+    pub fn listed(&self, provider: &str, orphans: Vec<OrphanInfo>) {
+        let mut all = self.lock();
+        let listing = all.entry(provider.to_owned()).or_default();
+        let mut before = std::mem::take(&mut listing.released);
+        listing.held.clear();
+        for orphan in orphans {
+            match before.remove(&orphan.provider_ref) {
+                Some(release) => drop(listing.released.insert(orphan.provider_ref, release)),
+                None => listing.held.push(orphan),
+            }
+        }
+    }
+
+    /// Drops the entries of providers for which `is_known` returns false.
+    pub fn retain(&self, is_known: impl Fn(&str) -> bool) {
+        self.lock().retain(|provider, _| is_known(provider));
+    }
+
+    /// Returns how many of a provider's orphans are held, or `None` before its first listing.
+    pub fn count(&self, provider: &str) -> Option<usize> {
+        self.lock().get(provider).map(|listing| listing.held.len())
+    }
+
+    /// Returns the held orphans of all providers.
+    pub fn all(&self) -> Vec<OrphanInfo> {
+        self.lock().values().flat_map(|listing| listing.held.clone()).collect()
+    }
+
+    /// Releases the orphans that are held now, and returns them. Later ones are held again.
+    pub fn release(&self, description: &str) -> Vec<OrphanInfo> {
+        let mut released = Vec::new();
+        for listing in self.lock().values_mut() {
+            listing.has_new_release |= !listing.held.is_empty();
+            for orphan in listing.held.drain(..) {
+                listing.released.insert(orphan.provider_ref.clone(), description.to_owned());
+                released.push(orphan);
+            }
+        }
+        released
+    }
+
+    /// Returns the description of a machine's release, if it was released.
+    pub fn release_of(&self, provider: &str, machine_id: &str) -> Option<String> {
+        self.lock().get(provider)?.released.get(machine_id).cloned()
+    }
+
+    /// Returns whether orphans of a provider were released since the last call.
+    pub fn take_new_release(&self, provider: &str) -> bool {
+        self.lock().get_mut(provider).is_some_and(|one| std::mem::take(&mut one.has_new_release))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Listing>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

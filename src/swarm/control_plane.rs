@@ -1,0 +1,225 @@
+use std::{
+    io,
+    pin::pin,
+    sync::{Arc, Mutex},
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use navarch_cluster::{ApplyFault, InstallError, ReplicaId, StateMachine, StateSnapshot};
+use navarch_controllers::{ControllerParts, Notifiers, Providers};
+use navarch_fleet::FleetState;
+use navarch_host::{Clock, FakeClock, SharedRng};
+use navarch_notify::{NotificationTargets, Observers};
+use navarch_proto::fleet::{ApplyFleetSpec, BeginAdoption, OpenSession, SetLevel, proposal::Kind};
+use navarch_scaling::{
+    Autoscalers,
+    metrics_source::{Heartbeats, Sources},
+};
+use navarch_store::{
+    Author, Committed, FleetMachine, FleetStore, LeadershipState, LocalGroup, ProposeError, View,
+    leader::{Controller, LeaderSession},
+    liveness::Liveness,
+};
+
+use crate::{
+    SwarmError,
+    setup::Setup,
+    time::{MINUTE, START},
+    world::{SharedWorld, lock},
+};
+
+/// The value of the cluster label on the fleet's machines.
+pub(crate) const CLUSTER: &str = "swarm";
+/// The controller that would raise the feature level, which a scenario decides instead.
+const LEVEL_CONTROLLER: &str = "level";
+
+/// The real state machine and controllers. The controllers run in a fixed order whenever
+/// [`ControlPlane::reconcile`] is called, so that idle time costs nothing.
+pub(crate) struct ControlPlane {
+    time: Arc<FakeClock>,
+    machine: SharedMachine,
+    store: FleetStore,
+    parts: ControllerParts,
+    controllers: Vec<ScheduledController>,
+}
+
+struct ScheduledController {
+    controller: Box<dyn Controller>,
+    session: LeaderSession,
+    due: u64,
+}
+
+impl ControlPlane {
+    /// Creates a control plane without a leader session, whose providers and workload system are
+    /// those of `world`.
+    pub(crate) fn new(world: &SharedWorld, seed: u64) -> Self {
+        let time = FakeClock::settling(START, 0);
+        let clock = Clock::fake(Arc::clone(&time));
+        let (machine, views) = FleetMachine::new();
+        let machine = SharedMachine(Arc::new(Mutex::new(machine)));
+        let group = LocalGroup::new(Box::new(machine.clone()), 1, clock.clone());
+        group.elect(Some(ReplicaId(1)));
+        let store = FleetStore::new(group.replica(ReplicaId(1)), views, clock.clone());
+        let [cloud, webhook, scheduler] = [(); 3].map(|()| Arc::new(world.clone()));
+        let providers = Providers::built_by(
+            Box::new(move |_| Ok(Arc::clone(&cloud) as _)),
+            CLUSTER.to_owned(),
+            clock.clone(),
+        );
+        let notifiers = Notifiers::built_by(Box::new(move |_| {
+            Ok(NotificationTargets { notifier: Arc::clone(&webhook) as _, health: None })
+        }))
+        .with_schedulers(Box::new(move |_| Ok(Arc::clone(&scheduler) as _)));
+        let liveness = Arc::<Liveness>::default();
+        let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
+        let parts = ControllerParts {
+            liveness,
+            providers: Arc::new(providers.with_chance(SharedRng::seeded(seed))),
+            metrics: Arc::new(Sources::new(clock).with(heartbeats)),
+            autoscalers: Autoscalers::default(),
+            notifiers: Arc::new(notifiers),
+            observers: Observers::default(),
+        };
+        Self { time, machine, store, parts, controllers: Vec::new() }
+    }
+
+    /// Opens a leader session with new controllers, as after a change of leader.
+    pub(crate) fn open_session(&mut self) -> Result<(), SwarmError> {
+        self.store.set_leadership_state(LeadershipState::Opening);
+        let open = OpenSession { wall_clock_ms: self.now(), ..OpenSession::default() };
+        let opened = self.require("open a leader session", Kind::OpenSession(open))?.accepted;
+        self.store.session_clock().open(opened.log_time_ms);
+        self.parts.liveness.open_session(opened.log_time_ms);
+        self.store.set_leadership_state(LeadershipState::Leading { session: opened.session });
+        let leader = LeaderSession::new(opened.session, self.store.clone(), Duration::MAX);
+        let controllers = navarch_controllers::all(&self.parts).into_iter();
+        self.controllers = controllers
+            .filter(|controller| controller.name() != LEVEL_CONTROLLER)
+            .map(|controller| ScheduledController {
+                session: leader.of(controller.name()),
+                controller,
+                due: 0,
+            })
+            .collect();
+        Ok(())
+    }
+
+    pub(crate) fn raise_level(&self, level: u32) -> Result<(), SwarmError> {
+        for level in self.fleet().level() + 1..=level {
+            self.require("raise the feature level", Kind::SetLevel(SetLevel { level }))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn apply(&self, setup: &Setup) -> Result<(), SwarmError> {
+        let apply = ApplyFleetSpec { spec: Some(setup.spec()?), ..ApplyFleetSpec::default() };
+        self.require("apply the configuration", Kind::ApplyFleetSpec(apply)).map(drop)
+    }
+
+    /// Replaces the state with an earlier one, through a snapshot, and enters adopt mode.
+    pub(crate) fn restore(&mut self, backup: &View) -> Result<(), SwarmError> {
+        let failed = |reason| SwarmError::Rejected { step: "restore a snapshot", reason };
+        let (mut bytes, index) = (Vec::new(), self.store.view().index);
+        backup.fleet.write_snapshot(&mut bytes).map_err(|error| failed(error.to_string()))?;
+        self.machine.install(index, &mut &bytes[..]).map_err(|error| failed(error.to_string()))?;
+        self.machine.batch_applied(index);
+        self.store.set_leadership_state(LeadershipState::Following);
+        let begin = BeginAdoption {
+            machine_tag: CLUSTER.to_owned(),
+            snapshot_index: backup.index,
+            restored_ms: self.now(),
+        };
+        self.require("enter adopt mode", Kind::BeginAdoption(begin))?;
+        self.open_session()
+    }
+
+    /// Runs one pass of every controller that is due.
+    pub(crate) fn reconcile(&mut self) {
+        let now = self.now();
+        let is_adopting = self.fleet().adoption().is_some();
+        for ScheduledController { controller, session, due } in &mut self.controllers {
+            if *due > now || (is_adopting && !controller.works_while_adopting()) {
+                continue;
+            }
+            finish(&self.time, controller.reconcile(session));
+            // No event wakes a controller here, so a long period is cut short.
+            let period = controller.period(&session.view().fleet, now).as_millis();
+            *due = now + u64::try_from(period).unwrap_or(MINUTE).min(MINUTE);
+        }
+    }
+
+    pub(crate) fn advance_to(&self, at: u64) {
+        let step = Duration::from_millis(at.saturating_sub(self.now()));
+        self.finish(self.time.advance(step));
+    }
+
+    pub(crate) fn propose(&self, actor: &str, kind: Kind) -> Result<Committed, ProposeError> {
+        let deadline = self.store.clock().now() + Duration::from_secs(10);
+        self.finish(self.store.propose(kind, &Author::caller(actor), deadline))
+    }
+
+    /// Submits an operator's proposal without which the run cannot continue.
+    pub(crate) fn require(&self, step: &'static str, kind: Kind) -> Result<Committed, SwarmError> {
+        let proposed = self.propose("operator", kind);
+        proposed.map_err(|error| SwarmError::Rejected { step, reason: error.to_string() })
+    }
+
+    pub(crate) fn finish<T>(&self, future: impl Future<Output = T>) -> T {
+        finish(&self.time, future)
+    }
+
+    pub(crate) fn view(&self) -> View {
+        self.store.view()
+    }
+
+    pub(crate) fn fleet(&self) -> Arc<FleetState> {
+        self.store.view().fleet
+    }
+
+    pub(crate) fn liveness(&self) -> &Liveness {
+        &self.parts.liveness
+    }
+
+    pub(crate) fn now(&self) -> u64 {
+        self.store.clock().wall_ms()
+    }
+}
+
+/// Polls a future to its end, and advances the clock while it waits.
+fn finish<T>(time: &FakeClock, future: impl Future<Output = T>) -> T {
+    let (mut future, mut context) = (pin!(future), Context::from_waker(Waker::noop()));
+    loop {
+        // A future may yield without waiting for the clock.
+        for _ in 0..4 {
+            if let Poll::Ready(result) = future.as_mut().poll(&mut context) {
+                return result;
+            }
+        }
+        time.advance(Duration::from_millis(100)).now_or_never();
+    }
+}
+
+/// A state machine into which a snapshot can be installed while a group uses it.
+#[derive(Clone)]
+struct SharedMachine(Arc<Mutex<FleetMachine>>);
+
+impl StateMachine for SharedMachine {
+    fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault> {
+        lock(&self.0).apply(index, payload)
+    }
+
+    fn batch_applied(&mut self, last_index: u64) {
+        lock(&self.0).batch_applied(last_index);
+    }
+
+    fn image(&self) -> Box<dyn StateSnapshot> {
+        lock(&self.0).image()
+    }
+
+    fn install(&mut self, last_index: u64, reader: &mut dyn io::Read) -> Result<(), InstallError> {
+        lock(&self.0).install(last_index, reader)
+    }
+}

@@ -1,0 +1,100 @@
+//! Counts the situations in which the gate decided. The oracle does not use any of this.
+
+use std::collections::BTreeMap;
+
+use navarch_fleet::{
+    Cause::{self, Fault, Interruption, Operator, Orphan, Preflight, ScaleDown, Unreachable},
+    FleetState, GateRule, LogTime, Node,
+};
+use navarch_proto::fleet::Witness;
+
+use crate::world::World;
+
+/// The cells of the gate's table in docs/repairs.md, as decisions with their causes.
+const TABLE: &[(Decision, &[Cause])] = &[
+    (Decision::Denied(GateRule::Suspended), &[Fault, Unreachable, Interruption]),
+    (Decision::Denied(GateRule::Observe), &[Fault, Unreachable, Interruption, Operator]),
+    (Decision::Denied(GateRule::Pause), &[Fault, Unreachable, Interruption, ScaleDown, Operator]),
+    (Decision::Denied(GateRule::Maintenance), &[Fault, Unreachable, Interruption]),
+    (Decision::Denied(GateRule::Breaker), &[Fault, Unreachable, Orphan]),
+    (Decision::Denied(GateRule::Backoff), &[Fault, Unreachable, Operator, Preflight]),
+    (Decision::Denied(GateRule::NotNear), &[Interruption]),
+    (Decision::Denied(GateRule::Budget), &[Fault, Unreachable, Interruption]),
+    (Decision::Denied(GateRule::Witness), &[Unreachable]),
+    (Decision::Allowed, Cause::ALL),
+    (Decision::Exempt(GateRule::Pause), &[Interruption]),
+    (Decision::Exempt(GateRule::Maintenance), &[Interruption, Operator]),
+    (Decision::Exempt(GateRule::Breaker), &[Interruption, Operator, ScaleDown]),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Decision {
+    Denied(GateRule),
+    Allowed,
+    /// A step started although the rule would have denied it for another cause.
+    Exempt(GateRule),
+}
+
+/// How many runs reached each cell of the gate's table.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Coverage(BTreeMap<(Decision, Cause), u64>);
+
+impl Coverage {
+    /// Adds the counts of other runs.
+    pub fn add(&mut self, other: &Self) {
+        for (cell, runs) in &other.0 {
+            *self.0.entry(*cell).or_default() += runs;
+        }
+    }
+
+    /// Returns the name of every cell, such as `fault denied by pause`, with its number of runs.
+    pub fn cells(&self) -> impl Iterator<Item = (String, u64)> {
+        let cells = TABLE
+            .iter()
+            .flat_map(|(decision, causes)| causes.iter().map(move |cause| (*decision, *cause)));
+        cells.map(|cell @ (decision, cause)| {
+            let name = match decision {
+                Decision::Denied(rule) => format!("{cause} denied by {rule}"),
+                Decision::Allowed => format!("{cause} allowed"),
+                Decision::Exempt(rule) => format!("{cause} allowed despite {rule}"),
+            };
+            (name, self.0.get(&cell).copied().unwrap_or(0))
+        })
+    }
+
+    /// Marks the cells that the current operations of one run are in.
+    pub(crate) fn observe(&mut self, world: &World, fleet: &FleetState) {
+        let now = LogTime::from_ms(world.now);
+        let mut gate = fleet.gate(now);
+        for (node, operation) in fleet.operations() {
+            let mut mark = |decision| self.0.insert((decision, operation.cause), 1);
+            let step = operation.step().filter(|step| !step.is_passive());
+            if let Some(step) = step.filter(|_| operation.started_at.is_none()) {
+                if let Err(denial) = gate.check(node, step, witness(node, world)) {
+                    mark(Decision::Denied(denial.rule));
+                }
+            } else if step.is_some() && operation.started_at >= Some(now) {
+                mark(Decision::Allowed);
+                let pool = node.pool.as_ref().and_then(|pool| fleet.pool(pool.as_str()));
+                for (rule, applies) in [
+                    (GateRule::Pause, pool.is_some_and(|pool| pool.paused)),
+                    (GateRule::Maintenance, node.maintenance_since().is_some()),
+                    (GateRule::Breaker, fleet.stopped_by(node, now).is_some()),
+                ] {
+                    if applies {
+                        mark(Decision::Exempt(rule));
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn witness(node: &Node, world: &World) -> Witness {
+    let is_busy = world.live().any(|one| one.id == node.id.as_str() && one.job_until.is_some());
+    match world.has_scheduler() && world.scheduler_down_until <= world.now {
+        true if is_busy => Witness::Busy,
+        true => Witness::Idle,
+        false => Witness::Unspecified,
+    }
+}

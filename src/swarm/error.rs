@@ -1,0 +1,18 @@
+/// The reason that a scenario cannot run.
+#[derive(Debug, thiserror::Error)]
+pub enum SwarmError {
+    /// The text is not a scenario of the swarm test.
+    #[error("not a swarm scenario: {0}")]
+    File(String),
+    /// The scenario's `setup` results in an invalid configuration.
+    #[error("the scenario's setup is invalid: {0}")]
+    Setup(#[from] navarch_config::ConfigError),
+    /// The control plane rejected a step that every run needs.
+    #[error("cannot {step}: {reason}")]
+    Rejected {
+        /// What the run tried to do.
+        step: &'static str,
+        /// The control plane's error.
+        reason: String,
+    },
+}

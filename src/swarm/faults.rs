@@ -1,0 +1,119 @@
+//! Injects a scenario's faults into the world.
+
+use std::collections::BTreeMap;
+
+use navarch_provider::labels;
+
+use crate::{
+    control_plane::CLUSTER,
+    scenario::Fault,
+    setup::pool_name,
+    time::{NEVER, after, end},
+    world::{GpuFault, MAINTENANCE_WINDOW, Machine, Notice, World},
+};
+
+impl World {
+    /// Returns the number of the machine that `target` selects among those that have registered and
+    /// match `predicate`. The next matching machine is taken, so that consecutive events with one
+    /// target reach the same machine whenever they can.
+    pub(crate) fn select(
+        &self,
+        target: usize,
+        predicate: impl Fn(&Machine) -> bool,
+    ) -> Option<usize> {
+        let all: Vec<_> = self.live().filter(|one| one.first_registered_at.is_some()).collect();
+        let (before, rest) = all.split_at(target.checked_rem(all.len())?);
+        rest.iter().chain(before).find(|machine| predicate(machine)).map(|machine| machine.number)
+    }
+
+    /// Injects a fault, and returns the number of the machine that it affects, if any.
+    pub(crate) fn inject(&mut self, fault: &Fault, target: usize) -> Option<usize> {
+        let now = self.now;
+        match *fault {
+            Fault::Orphan { has_agent } => return Some(self.launch_orphan(target, has_agent)),
+            Fault::BadLaunches { defect, count } => {
+                self.cloud.defects = vec![defect; count.min(100) as usize];
+            }
+            Fault::LaunchRefusals { error, lasts } => {
+                self.cloud.refusal = Some((error, after(now, lasts)));
+            }
+            Fault::RestartErrors { error, count } => {
+                self.cloud.restart_errors = vec![error; count.min(100) as usize];
+            }
+            Fault::SchedulerOutage { lasts } if self.has_scheduler() => {
+                self.scheduler_down_until = after(now, lasts);
+            }
+            Fault::SchedulerOutage { .. } | Fault::LeaderChange => {}
+            _ => {
+                let number = self.select(target, |machine| machine.is_running(now))?;
+                self.machines[number].inject(fault, now);
+                return Some(number);
+            }
+        }
+        None
+    }
+
+    fn launch_orphan(&mut self, target: usize, has_agent: bool) -> usize {
+        let pool = target % self.pools.len();
+        let labels = BTreeMap::from([
+            (labels::CLUSTER.to_owned(), CLUSTER.to_owned()),
+            (labels::POOL.to_owned(), pool_name(pool)),
+            (labels::PROVIDER.to_owned(), self.setup.provider_of(pool)),
+            (labels::INSTANCE.to_owned(), format!("i-orphan-{}", self.machines.len())),
+        ]);
+        let number = self.launch(pool, labels);
+        let machine = &mut self.machines[number];
+        (machine.is_orphan, machine.up_at) = (true, self.now);
+        if !has_agent {
+            machine.agent_dead_until = NEVER;
+        }
+        number
+    }
+}
+
+impl Machine {
+    fn inject(&mut self, fault: &Fault, now: u64) {
+        let gpu_fault = |xid, fixed_by, ends_at| GpuFault {
+            xid,
+            fixed_by,
+            ends_at,
+            reported_at: None,
+            is_overridden: false,
+        };
+        match *fault {
+            Fault::Xid { code, fixed_by } => {
+                self.faults.push(gpu_fault(Some(code), fixed_by, NEVER));
+            }
+            // A check that is already failing cannot report a further fault.
+            Fault::FailingCheck { lasts, fixed_by } if !self.fails_check(now) => {
+                self.faults.push(gpu_fault(None, fixed_by, end(now, lasts)));
+            }
+            Fault::Notice { notice, lead, withdrawn_after } => {
+                let at = after(now, lead);
+                self.notices.push(Notice {
+                    kind: notice,
+                    at,
+                    ends_at: end(now, withdrawn_after).min(at + MAINTENANCE_WINDOW),
+                    has_begun: false,
+                    reported_at: None,
+                    end_reported_at: None,
+                    is_overridden: false,
+                });
+            }
+            Fault::DeadAgent { lasts } => {
+                self.agent_dead_until = end(now, lasts);
+                (self.is_registered, self.task) = (false, None);
+            }
+            Fault::Partition { lasts } => self.partitioned_until = after(now, lasts),
+            Fault::DeadMachine { fixed_by } => {
+                (self.crash, self.job_until) = (Some(fixed_by), None)
+            }
+            Fault::Vanish => self.terminate(now),
+            Fault::FullDisk { lasts } => self.disk_full_until = after(now, lasts),
+            _ => {}
+        }
+        if !self.faults.is_empty() {
+            self.faulty_at = now;
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Draws scenarios. Each seed enables only some kinds of events, because rare combinations are more
+//! likely when fewer kinds compete (Groce et al., "Swarm Testing", ISSTA 2012).
+
+use navarch_host::SharedRng;
+
+use crate::{
+    scenario::{
+        Action, CloudError, Command, Defect, Event, Fault, Maintenance, NoticeKind, Remedy,
+        Scenario,
+    },
+    setup::{Autoscaling, PoolSetup, Preflight, Setup, Workloads},
+};
+
+const MINUTE: u32 = 60;
+const HOUR: u32 = 60 * MINUTE;
+/// The time in which the pools fill before the first event.
+const WARM_UP: u32 = 10 * MINUTE;
+/// One in this many seeds runs for days, with the default timeouts.
+const LONG_RUN_EVERY: u64 = 100;
+
+const FAULTS: &[fn(&Dice) -> Fault] = &[
+    xid,
+    xid,
+    notice,
+    notice,
+    |dice| Fault::FailingCheck {
+        lasts: dice.pick(&[Some(20), Some(5 * MINUTE), None, None]),
+        fixed_by: dice.pick(&[Remedy::Reboot, Remedy::RepairHost]),
+    },
+    |dice| Fault::DeadAgent { lasts: dice.pick(&[Some(3 * MINUTE), Some(30 * MINUTE), None]) },
+    |dice| Fault::Partition { lasts: dice.pick(&[2 * MINUTE, 10 * MINUTE, 40 * MINUTE]) },
+    |dice| Fault::DeadMachine { fixed_by: dice.pick(&[Remedy::Reboot, Remedy::Replace]) },
+    |_| Fault::Vanish,
+    |dice| Fault::FullDisk { lasts: dice.pick(&[5 * MINUTE, 30 * MINUTE, 90 * MINUTE]) },
+    |dice| Fault::Orphan { has_agent: dice.chance(70) },
+    |dice| Fault::BadLaunches {
+        defect: dice.pick(&[
+            Defect::SlowBoot,
+            Defect::NoAgent,
+            Defect::FailsPreflight,
+            Defect::InterruptsPreflight,
+        ]),
+        count: dice.between(1, 2),
+    },
+    |dice| Fault::LaunchRefusals {
+        error: dice.pick(&[
+            CloudError::Capacity,
+            CloudError::Unauthorized,
+            CloudError::RateLimited,
+            CloudError::ServerError,
+        ]),
+        lasts: dice.between(2, 40) * MINUTE,
+    },
+    |dice| Fault::RestartErrors {
+        error: dice.pick(&[CloudError::RateLimited, CloudError::ServerError]),
+        count: dice.pick(&[1, 1, 2, 8]),
+    },
+    |dice| Fault::SchedulerOutage { lasts: dice.between(1, 20) * MINUTE },
+    |_| Fault::LeaderChange,
+];
+
+const COMMANDS: &[fn(&Dice) -> Command] = &[
+    |dice| Command::Cordon { lasts: dice.period(), work: maintenance(dice) },
+    |dice| Command::SchedulerCordon { lasts: dice.period(), work: maintenance(dice) },
+    |dice| Command::Drain {
+        lasts: dice.period(),
+        deadline: dice.pick(&[None, Some(5 * MINUTE), Some(HOUR)]),
+    },
+    |_| Command::Uncordon,
+    |dice| Command::Repair { action: dice.pick(&Remedy::ALL) },
+    |dice| Command::Pause { lasts: dice.period() },
+    |dice| Command::OpenBreaker { lasts: dice.period() },
+    |dice| Command::Scale { by: dice.pick(&[-3, -2, -1, 1, 2, 3]) },
+    |dice| Command::Observe { lasts: dice.period() },
+    |dice| match dice.chance(50) {
+        true => Command::SetSpares { spares: dice.between(0, 2) },
+        false => Command::ToggleAutoReplace,
+    },
+    |dice| Command::Restore { age: dice.between(1, 20) * MINUTE },
+];
+
+impl Scenario {
+    /// Draws the scenario of `seed` for feature level `level`. Some seeds start one level lower,
+    /// and raise the level during the run.
+    pub fn generate(seed: u64, level: u32) -> Self {
+        let dice = Dice(SharedRng::seeded(seed));
+        let is_long = seed % LONG_RUN_EVERY == LONG_RUN_EVERY - 1;
+        let (duration, calm) = if is_long { (96 * HOUR, 80 * HOUR) } else { (4 * HOUR, 2 * HOUR) };
+        let setup = setup(&dice, is_long);
+        let mut events = events(&dice, duration - calm);
+        if level > 1 && dice.chance(40) {
+            let commands = (0..dice.between(1, 4)).map(|_| operation_command(&dice, &events));
+            events.extend(commands.collect::<Vec<_>>());
+        }
+        let is_upgrade = level > 1 && dice.chance(15);
+        if is_upgrade {
+            // The level is raised shortly after an event, while Navarch is still acting on it.
+            let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
+            events.push(Event { at, target: 0, action: Action::Command(Command::RaiseLevel) });
+        }
+        events.sort_by_key(|event| event.at);
+        Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
+    }
+}
+
+fn setup(dice: &Dice, is_long: bool) -> Setup {
+    let workloads = [Workloads::Absent, Workloads::Webhook, Workloads::Scheduler];
+    let workloads = dice.pick(&[&workloads[..], &[Workloads::Scheduler]].concat());
+    let pools = dice.between(1, 2);
+    let largest = if is_long || dice.chance(70) { 10 } else { 32 };
+    let sizes = (5_u32.div_ceil(pools), largest / pools);
+    Setup {
+        workloads,
+        observe: false,
+        two_providers: pools > 1 && dice.chance(50),
+        default_timeouts: is_long || dice.chance(10),
+        cloud_restarts: dice.chance(70),
+        agent_repairs: dice.chance(80),
+        old_agents_percent: dice.pick(&[0, 0, 50, 100]),
+        job_gap: dice.pick(&[60, 600, 3_600]),
+        pools: (0..pools).map(|_| pool(dice, dice.between(sizes.0, sizes.1))).collect(),
+    }
+}
+
+fn pool(dice: &Dice, nodes: u32) -> PoolSetup {
+    let spares = if dice.chance(30) { dice.between(1, 2) } else { 0 };
+    let reserved = dice.chance(15);
+    let mut repairs =
+        dice.pick(&[&Remedy::ALL[..2], &Remedy::ALL[..2], &Remedy::ALL[1..2], &[]]).to_vec();
+    repairs.extend((reserved || dice.chance(10)).then_some(Remedy::RepairHost));
+    let preflight = if dice.chance(10) { Preflight::Misspelled } else { Preflight::BurnIn };
+    PoolSetup {
+        min_nodes: dice.pick(&[1, nodes.div_ceil(2), nodes]),
+        nodes,
+        max_nodes: nodes + spares + dice.pick(&[0, 1, 2, 2]),
+        spares,
+        auto_replace: dice.chance(85),
+        repairs,
+        preflight: dice.chance(35).then_some(preflight),
+        reserved,
+        autoscaling: dice
+            .chance(25)
+            .then_some(dice.pick(&[Autoscaling::Reactive, Autoscaling::Scheduled])),
+        at_once_percent: dice.pick(&[10, 20, 50, 100]),
+        per_hour_percent: dice.pick(&[10, 50, 100, 100]),
+        has_cost_budget: dice.chance(10),
+        drain_deadline: dice.chance(25).then_some(dice.pick(&[10 * MINUTE, 90 * MINUTE])),
+    }
+}
+
+/// Draws events up to the time `end`. An event often follows the previous one closely and has the
+/// same target, because most bugs need two things to happen to one machine.
+fn events(dice: &Dice, end: u32) -> Vec<Event> {
+    let share = dice.pick(&[15, 30, 60]);
+    let mut faults: Vec<_> = FAULTS.iter().filter(|_| dice.chance(share)).collect();
+    faults.push(&FAULTS[dice.0.below(FAULTS.len())]);
+    let commands: Vec<_> = COMMANDS.iter().filter(|_| dice.chance(share)).collect();
+    let (mut events, mut at, mut target) = (Vec::new(), WARM_UP, 0);
+    for _ in 0..dice.between(3, 20) {
+        match dice.chance(50) {
+            true => at += dice.pick(&[0, 10, 40, 2 * MINUTE, 6 * MINUTE]),
+            false => (at, target) = (dice.between(WARM_UP, end), dice.0.below(40)),
+        }
+        let kind = dice.0.below(faults.len() + commands.len());
+        let action = match faults.get(kind) {
+            Some(fault) => Action::Fault(fault(dice)),
+            None => Action::Command(commands[kind - faults.len()](dice)),
+        };
+        let is_burst = matches!(action, Action::Fault(_)) && dice.chance(10);
+        for offset in 0..if is_burst { dice.between(2, 8) } else { 1 } {
+            let (at, target) = (at + offset * 4, target + offset as usize);
+            events.push(Event { at, target, action: action.clone() });
+        }
+    }
+    events
+}
+
+/// Draws a command for the operation that one of `events` may have caused.
+fn operation_command(dice: &Dice, events: &[Event]) -> Event {
+    let Event { at, target, .. } = events[dice.0.below(events.len())];
+    let command = match dice.chance(60) {
+        true => Command::CancelOperation { lasts: dice.period() },
+        false => Command::RetryOperation,
+    };
+    Event { at: at + dice.between(10, 8 * MINUTE), target, action: Action::Command(command) }
+}
+
+fn xid(dice: &Dice) -> Fault {
+    let (code, least) = dice.pick(&[
+        (48, Remedy::ResetGpu),
+        (119, Remedy::ResetGpu),
+        (79, Remedy::Reboot),
+        (54, Remedy::Replace),
+    ]);
+    let fixed_by = if dice.chance(70) { least } else { dice.pick(&Remedy::ALL).max(least) };
+    Fault::Xid { code, fixed_by: fixed_by.min(Remedy::RepairHost) }
+}
+
+fn notice(dice: &Dice) -> Fault {
+    let notice = dice.pick(&[NoticeKind::Reclaim, NoticeKind::Maintenance, NoticeKind::Reboot]);
+    let lead = match notice {
+        NoticeKind::Reclaim => 2 * MINUTE,
+        _ => dice.pick(&[20 * MINUTE, HOUR, 100 * MINUTE, 12 * HOUR, 14 * 24 * HOUR]),
+    };
+    let is_withdrawn = notice != NoticeKind::Reclaim && dice.chance(30);
+    let withdrawn_after = is_withdrawn.then_some(dice.pick(&[30, 3 * MINUTE, 15 * MINUTE]));
+    Fault::Notice { notice, lead, withdrawn_after }
+}
+
+fn maintenance(dice: &Dice) -> Option<Maintenance> {
+    dice.pick(&[None, Some(Maintenance::DriverUpgrade), Some(Maintenance::FirmwareUpdate)])
+}
+
+struct Dice(SharedRng);
+
+impl Dice {
+    fn chance(&self, percent: usize) -> bool {
+        self.0.below(100) < percent
+    }
+
+    fn between(&self, least: u32, most: u32) -> u32 {
+        let offset = self.0.below((most - least) as usize + 1);
+        least + u32::try_from(offset).unwrap_or(0)
+    }
+
+    fn pick<T: Copy>(&self, choices: &[T]) -> T {
+        choices[self.0.below(choices.len())]
+    }
+
+    /// Returns how long an operator's command stays in effect.
+    fn period(&self) -> u32 {
+        self.pick(&[5 * MINUTE, 20 * MINUTE, 45 * MINUTE, 80 * MINUTE])
+    }
+}

@@ -1,0 +1,355 @@
+//! The operator. Commands become the proposals that the API's handlers make of them.
+
+use navarch_fleet::{FleetState, InstanceState};
+use navarch_proto::{
+    api::{DecidingEvent, HealthStatus, NodeStatus},
+    fleet::{
+        BreakerForce, BreakerScope, CancelOperation, CordonNode, CreateOperation, DrainNode,
+        EndAdoption, OverrideBreaker, PausePool, RecordVerdict, RetryOperation, ScalePool,
+        UncordonNode, proposal::Kind,
+    },
+};
+use navarch_store::View;
+
+use crate::{
+    SwarmError,
+    control_plane::ControlPlane,
+    scenario::{Command, Maintenance, Remedy},
+    setup::{Workloads, pool_name},
+    time::{HOUR, MINUTE, NEVER, after},
+    world::{Hold, Machine, Request, World},
+};
+
+const REASON: &str = "by the scenario";
+
+#[derive(Default)]
+pub(crate) struct Operator {
+    /// What the operator still has to do, and when.
+    plans: Vec<(u64, Plan)>,
+    /// Whether a restore is under way. The operator gives no other command meanwhile, because the
+    /// restore would lose it.
+    is_restoring: bool,
+}
+
+enum Plan {
+    Release(usize),
+    Resume(usize),
+    StopObserving,
+    /// Restores the snapshot. The list has the machines that Navarch was acting on at that time.
+    Restore(View, Vec<usize>),
+    EndAdoption,
+}
+
+/// What a command works on.
+struct Context<'a> {
+    world: &'a mut World,
+    plane: &'a mut ControlPlane,
+    plans: &'a mut Vec<(u64, Plan)>,
+}
+
+impl Operator {
+    /// Gives a command unless it does not apply, and returns the number of its machine, if any.
+    pub(crate) fn command(
+        &mut self,
+        command: &Command,
+        target: usize,
+        world: &mut World,
+        plane: &mut ControlPlane,
+    ) -> Result<Option<usize>, SwarmError> {
+        if self.is_restoring && *command != Command::RaiseLevel {
+            return Ok(None);
+        }
+        self.is_restoring |= matches!(command, Command::Restore { .. });
+        let mut context = Context { world, plane, plans: &mut self.plans };
+        context.fleet_command(command, target)?;
+        Ok(context.node_command(command, target))
+    }
+
+    pub(crate) fn follow_up(
+        &mut self,
+        world: &mut World,
+        plane: &mut ControlPlane,
+    ) -> Result<(), SwarmError> {
+        while let Some(index) = self.plans.iter().position(|plan| self.due(plan) <= world.now) {
+            let (_, plan) = self.plans.remove(index);
+            self.is_restoring &= !matches!(plan, Plan::EndAdoption);
+            Context { world, plane, plans: &mut self.plans }.perform(plan)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn next_plan(&self) -> u64 {
+        self.plans.iter().map(|plan| self.due(plan)).min().unwrap_or(NEVER)
+    }
+
+    fn due(&self, (at, plan): &(u64, Plan)) -> u64 {
+        let waits = self.is_restoring && !matches!(plan, Plan::Restore(..) | Plan::EndAdoption);
+        if waits { NEVER } else { *at }
+    }
+}
+
+impl Context<'_> {
+    fn propose(&self, kind: Kind) -> bool {
+        self.plane.propose("operator", kind).is_ok()
+    }
+
+    fn apply(&mut self) -> Result<(), SwarmError> {
+        self.world.applied_at = self.world.now;
+        self.plane.apply(&self.world.setup)
+    }
+
+    fn fleet_command(&mut self, command: &Command, target: usize) -> Result<(), SwarmError> {
+        let (now, pool) = (self.world.now, target % self.world.pools.len());
+        let setup = &mut self.world.setup;
+        match *command {
+            Command::Pause { lasts } if self.world.pools[pool].paused_since.is_none() => {
+                self.pause(pool, true);
+                self.plans.push((after(now, lasts), Plan::Resume(pool)));
+            }
+            Command::OpenBreaker { lasts } => self.open_breaker(pool, after(now, lasts)),
+            Command::Scale { by } => self.scale(pool, by),
+            Command::Observe { lasts } if !setup.observe => {
+                setup.observe = true;
+                self.plans.push((after(now, lasts), Plan::StopObserving));
+                self.apply()?;
+            }
+            Command::SetSpares { spares } => {
+                let pool = &mut setup.pools[pool];
+                pool.spares = spares.min(pool.max_nodes.saturating_sub(pool.nodes));
+                self.apply()?;
+            }
+            Command::ToggleAutoReplace => {
+                setup.pools[pool].auto_replace ^= true;
+                self.apply()?;
+            }
+            Command::Restore { age } => {
+                let view = self.plane.view();
+                let is_affected = |one: &&Machine| {
+                    view.fleet.node(&one.id).is_some_and(|node| {
+                        node.wants_attention() && (one.hold.is_none() || !one.is_sound(now))
+                    })
+                };
+                let affected = self.world.live().filter(is_affected).map(|one| one.number);
+                let affected = affected.collect();
+                self.plans.push((after(now, age), Plan::Restore(view, affected)));
+            }
+            Command::RaiseLevel => self.plane.raise_level(self.plane.fleet().level() + 1)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
+        let (now, fleet) = (self.world.now, self.plane.fleet());
+        let hold = Hold { since: now, is_in_scheduler: false, drain_deadline: None };
+        let is_free = |one: &Machine| one.hold.is_none() && is_managed(one, &fleet);
+        let number = self.world.select(target, |machine| match command {
+            Command::Uncordon => is_free(machine) && is_unhealthy(machine, &fleet),
+            Command::Repair { .. } => is_managed(machine, &fleet),
+            Command::CancelOperation { .. } | Command::RetryOperation => {
+                is_free(machine) && operation_of(machine, &fleet).is_some()
+            }
+            _ => is_free(machine),
+        })?;
+        let (node_id, reason) = (self.world.machines[number].id.clone(), REASON.to_owned());
+        let is_done = match *command {
+            Command::Cordon { lasts, work } => {
+                let cordon = CordonNode { node_id, reason, ..CordonNode::default() };
+                self.propose(Kind::CordonNode(cordon)) && self.hold(number, hold, lasts, work)
+            }
+            Command::SchedulerCordon { lasts, work } => {
+                let is_up = self.world.scheduler_down_until <= now;
+                let hold = Hold { is_in_scheduler: true, ..hold };
+                self.world.has_scheduler() && is_up && self.hold(number, hold, lasts, work)
+            }
+            Command::Drain { lasts, deadline } => {
+                let drain_deadline = deadline.map(|deadline| after(now, deadline));
+                let deadline_ms = drain_deadline.unwrap_or(0);
+                let drain = DrainNode { node_id, reason, deadline_ms, ..DrainNode::default() };
+                self.propose(Kind::DrainNode(drain))
+                    && self.hold(number, Hold { drain_deadline, ..hold }, lasts, None)
+            }
+            Command::Uncordon => self.uncordon(number),
+            Command::Repair { action } => self.repair(number, action, &fleet),
+            Command::CancelOperation { lasts } => {
+                let operation_id = operation_of(&self.world.machines[number], &fleet)?;
+                let cancel = CancelOperation { operation_id, reason, by_operator: true };
+                let is_canceled = self.propose(Kind::CancelOperation(cancel));
+                if self.plane.fleet().node(&node_id)?.operator_hold().is_some() {
+                    self.hold(number, hold, lasts, None);
+                }
+                is_canceled
+            }
+            Command::RetryOperation => {
+                let operation_id = operation_of(&self.world.machines[number], &fleet)?;
+                self.propose(Kind::RetryOperation(RetryOperation { operation_id }))
+            }
+            _ => false,
+        };
+        is_done.then_some(number)
+    }
+
+    /// Records a hold and starts the work under it. The work ends two minutes before the hold.
+    fn hold(&mut self, number: usize, hold: Hold, lasts: u32, work: Option<Maintenance>) -> bool {
+        let (until, machine) = (after(hold.since, lasts), &mut self.world.machines[number]);
+        machine.hold = Some(hold);
+        match work {
+            Some(Maintenance::DriverUpgrade) => machine.driver_unloaded_until = until - 2 * MINUTE,
+            Some(Maintenance::FirmwareUpdate) => machine.reboot(until - 2 * MINUTE, Remedy::Reboot),
+            None => {}
+        }
+        self.plans.push((until, Plan::Release(number)));
+        true
+    }
+
+    fn uncordon(&mut self, number: usize) -> bool {
+        let (node_id, reason) = (self.world.machines[number].id.clone(), REASON.to_owned());
+        let uncordon = UncordonNode { node_id, reason, ..UncordonNode::default() };
+        if !self.propose(Kind::UncordonNode(uncordon)) {
+            return false;
+        }
+        self.world.machines[number].override_findings();
+        true
+    }
+
+    fn repair(&mut self, number: usize, action: Remedy, fleet: &FleetState) -> bool {
+        let (world, machine) = (&*self.world, &self.world.machines[number]);
+        let Some(node) = fleet.node(&machine.id) else { return false };
+        let is_possible = action > Remedy::Reboot || (world.setup.agent_repairs && !node.is_lost());
+        let (node_id, reason, name) = (machine.id.clone(), REASON.to_owned(), action.name());
+        let (action_name, cause) = (name.to_owned(), "operator".to_owned());
+        let kind = match fleet.level() {
+            2.. => Kind::CreateOperation(CreateOperation {
+                node_id,
+                cause,
+                action: action_name,
+                reason,
+            }),
+            _ => Kind::RecordVerdict(RecordVerdict {
+                node_id,
+                verdict: HealthStatus::Unhealthy.into(),
+                rule: format!("operator: {name}"),
+                reason,
+                policy_revision: fleet.policy_revision(),
+                node_incarnation: node.incarnation,
+                deciding_event: Some(DecidingEvent {
+                    gpu_index: -1,
+                    action: action_name,
+                    requested_by: cause,
+                    ..DecidingEvent::default()
+                }),
+                ..RecordVerdict::default()
+            }),
+        };
+        let is_paused = world.pools[machine.pool].paused_since.is_some();
+        if !is_possible || is_paused || machine.request.is_some() || !self.propose(kind) {
+            return false;
+        }
+        self.world.machines[number].request = Some(Request { action, at: self.world.now });
+        true
+    }
+
+    fn pause(&mut self, pool: usize, paused: bool) {
+        let (name, reason) = (pool_name(pool), REASON.to_owned());
+        let pause = PausePool { pool: name, paused, reason, ..PausePool::default() };
+        if self.propose(Kind::PausePool(pause)) {
+            self.world.pools[pool].paused_since = paused.then_some(self.world.now);
+        }
+    }
+
+    fn open_breaker(&mut self, pool: usize, until: u64) {
+        let open = OverrideBreaker {
+            scope: BreakerScope::Pool.into(),
+            name: pool_name(pool),
+            force: BreakerForce::Open.into(),
+            duration_ms: until - self.world.now,
+            reason: REASON.to_owned(),
+            breaker_revision: 0,
+        };
+        if self.propose(Kind::OverrideBreaker(open)) {
+            self.world.pools[pool].breaker_open = (self.world.now, until);
+        }
+    }
+
+    fn scale(&mut self, pool: usize, by: i32) {
+        let (name, setup) = (pool_name(pool), &self.world.setup.pools[pool]);
+        let target = self.plane.fleet().pool(&name).map_or(0, |pool| pool.target);
+        let scale = ScalePool {
+            pool: name,
+            target: target.saturating_add_signed(by).clamp(setup.min_nodes, setup.max_nodes),
+            hold_until_ms: self.world.now + HOUR,
+            reason: String::new(),
+        };
+        if self.propose(Kind::ScalePool(scale)) {
+            self.world.pools[pool].scaled_at = self.world.now;
+        }
+    }
+
+    fn perform(&mut self, plan: Plan) -> Result<(), SwarmError> {
+        match plan {
+            Plan::Release(number) => {
+                let hold = self.world.machines[number].hold.take();
+                if hold.is_some_and(|hold| !hold.is_in_scheduler) {
+                    self.uncordon(number);
+                }
+            }
+            Plan::Resume(pool) => self.pause(pool, false),
+            Plan::StopObserving => {
+                self.world.setup.observe = false;
+                self.apply()?;
+            }
+            Plan::Restore(backup, affected) => self.restore(&backup, &affected)?,
+            Plan::EndAdoption => {
+                self.plane.require("end adopt mode", Kind::EndAdoption(EndAdoption {}))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self, backup: &View, affected: &[usize]) -> Result<(), SwarmError> {
+        let level = self.plane.fleet().level();
+        self.plane.restore(backup)?;
+        self.plane.raise_level(level)?;
+        let has_webhook = self.world.setup.workloads == Workloads::Webhook;
+        for machine in &mut self.world.machines {
+            // A webhook cannot be asked which nodes it has cordoned (docs/runbook.md, "Adopt mode").
+            let is_cordon_forgotten = has_webhook
+                && machine.cordon.is_some()
+                && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());
+            machine.has_stale_record |= is_cordon_forgotten || affected.contains(&machine.number);
+            // Adopt mode records every machine that has the cluster's label.
+            machine.is_orphan = false;
+            machine.has_news = true;
+            machine.override_findings();
+        }
+        self.plans.push((self.world.now + 3 * MINUTE, Plan::EndAdoption));
+        Ok(())
+    }
+}
+
+impl Machine {
+    /// Records that Navarch is no longer expected to act on what has been reported so far.
+    fn override_findings(&mut self) {
+        for fault in &mut self.faults {
+            fault.is_overridden = fault.reported_at.is_some();
+        }
+        for notice in &mut self.notices {
+            notice.is_overridden = notice.reported_at.is_some();
+        }
+    }
+}
+
+/// Returns whether the machine has a running instance that is not being terminated.
+fn is_managed(machine: &Machine, fleet: &FleetState) -> bool {
+    let instance = fleet.node(&machine.id).and_then(|node| fleet.instance_of(node));
+    instance.is_some_and(|instance| instance.state == InstanceState::Running)
+}
+
+fn operation_of(machine: &Machine, fleet: &FleetState) -> Option<u64> {
+    Some(fleet.node(&machine.id)?.operation()?.id.0)
+}
+
+fn is_unhealthy(machine: &Machine, fleet: &FleetState) -> bool {
+    let is_out = |status| matches!(status, NodeStatus::Unhealthy | NodeStatus::Draining);
+    machine.faulty_at > 0 && fleet.node(&machine.id).is_some_and(|node| is_out(node.status()))
+}

@@ -1,0 +1,223 @@
+//! The invariants about what Navarch does to machines.
+
+use navarch_fleet::FleetState;
+use navarch_proto::fleet::FailureKind;
+
+use super::{Finding, Invariant, Oracle, REACTION, wanted};
+use crate::{
+    scenario::{NoticeKind, Remedy},
+    setup::{PoolSetup, Workloads},
+    time::{HOUR, MINUTE, SECOND},
+    world::{Act, Disruption, Machine, Notice, World},
+};
+
+/// How long an act may follow the end of its reason.
+const LAG: u64 = 5 * MINUTE;
+/// The number of attempts after which a step that cannot run is blocked (docs/repairs.md).
+const ATTEMPTS: u32 = 5;
+
+/// One act of Navarch, with what is needed to judge it.
+struct Case<'a> {
+    act: Act,
+    machine: &'a Machine,
+    sent_at: u64,
+    now: u64,
+    world: &'a World,
+    pool: &'a PoolSetup,
+    /// The reason that Navarch recorded for a termination.
+    failure: FailureKind,
+    /// When the node went out of service.
+    out_since: u64,
+    is_surplus: bool,
+    /// Whether the act was decided in adopt mode.
+    is_suspended: bool,
+}
+
+impl Oracle {
+    pub(super) fn judge(
+        &self,
+        disruption: &Disruption,
+        world: &World,
+        fleet: &FleetState,
+    ) -> Option<Finding> {
+        let Disruption { act, ref machine, sent_at } = *disruption;
+        let instance = fleet.find_instance(&machine.id);
+        let others = world.members(machine.pool).filter(|one| one.launched_at < world.now).count();
+        let case = Case {
+            act,
+            machine,
+            sent_at,
+            now: world.now,
+            world,
+            pool: &world.setup.pools[machine.pool],
+            failure: instance.map_or(FailureKind::Unspecified, |instance| instance.failure),
+            out_since: self.active_at.get(&machine.number).copied().unwrap_or(0),
+            is_suspended: fleet.adoption().is_some() && sent_at >= fleet.restored_ms(),
+            is_surplus: others >= wanted(world, fleet, machine.pool)
+                || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
+        };
+        let (invariant, problem) = case.problem()?;
+        let verb = match act {
+            Act::Launch => "launched",
+            Act::Evict => "evicted the job of",
+            Act::Repair(Remedy::ResetGpu) => "reset the GPUs of",
+            Act::Repair(Remedy::Reboot) => "rebooted",
+            Act::Repair(_) => "reported the host of",
+            Act::Restart => "restarted",
+            Act::Terminate => "terminated",
+        };
+        Some((invariant, format!("Navarch {verb} {} {problem}", machine.id)))
+    }
+}
+
+impl Case<'_> {
+    fn problem(&self) -> Option<(Invariant, &'static str)> {
+        let is_observing = self.world.setup.observe && self.is_configured();
+        if is_observing && self.act != Act::Evict {
+            return Some((Invariant::ObserveModeOnlyObserves, "in observe mode"));
+        }
+        if self.is_suspended && self.act != Act::Evict {
+            return Some((Invariant::SafeguardsApply, "in adopt mode"));
+        }
+        if self.act == Act::Launch || self.machine.has_stale_record {
+            return None;
+        }
+        if self.is_in_maintenance() {
+            return Some((Invariant::MaintenanceProtects, "while it was in maintenance"));
+        }
+        if self.machine.job_until.is_some() && !self.may_end_job() {
+            return Some((Invariant::JobsSurvive, "while it was healthy and ran a job"));
+        }
+        let safeguard = self.safeguard().map(|problem| (Invariant::SafeguardsApply, problem));
+        safeguard.or(self.missing_reason().map(|one| (Invariant::DisruptionsHaveReasons, one)))
+    }
+
+    /// Returns whether the configuration was already in effect when Navarch decided.
+    fn is_configured(&self) -> bool {
+        self.world.applied_at + REACTION <= self.sent_at
+    }
+
+    fn is_requested(&self) -> bool {
+        self.machine.request.is_some_and(|request| match self.act {
+            Act::Terminate => request.action >= Remedy::RepairHost,
+            _ => true,
+        })
+    }
+
+    fn notices(&self) -> impl Iterator<Item = &Notice> {
+        self.machine.notices.iter().filter(|notice| notice.is_expected(self.now))
+    }
+
+    /// Returns whether the cloud has announced that it takes the machine within `lead`.
+    fn is_leaving(&self, lead: u64) -> bool {
+        let is_final = |kind| kind != NoticeKind::Reboot || self.machine.has_old_agent;
+        self.notices().any(|notice| is_final(notice.kind) && notice.at <= self.now + lead)
+    }
+
+    fn is_in_maintenance(&self) -> bool {
+        let Some(hold) = self.machine.hold else { return false };
+        let is_scaled_down = self.act == Act::Terminate
+            && self.is_surplus
+            && self.world.pools[self.machine.pool].scaled_at >= hold.since;
+        // Navarch learns of a cordon in the scheduler only while the scheduler responds.
+        let is_known = !hold.is_in_scheduler || self.world.scheduler_down_until < hold.since;
+        let is_exempt = self.act == Act::Evict
+            || self.is_requested()
+            || is_scaled_down
+            || (self.act == Act::Terminate && self.is_leaving(0));
+        is_known && hold.since + REACTION <= self.now && !is_exempt
+    }
+
+    fn may_end_job(&self) -> bool {
+        let (machine, now) = (self.machine, self.now);
+        let has_passed = |deadline: u64| deadline <= now + REACTION;
+        let pool_deadline = self.pool.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
+        let repair_deadline = pool_deadline.unwrap_or(HOUR).min(HOUR);
+        let is_silent = now < machine.silent_at + REACTION;
+        let is_lost = match self.world.setup.workloads {
+            // Without a workload system, Navarch cannot know of the job.
+            Workloads::Absent => return true,
+            Workloads::Webhook => {
+                is_silent
+                    && machine.cordon.is_some()
+                    && has_passed(machine.cordoned_at + repair_deadline)
+            }
+            Workloads::Scheduler => has_passed(machine.reachable_at + 15 * MINUTE),
+        };
+        is_lost
+            || now < machine.faulty_at + LAG
+            || machine.hold.and_then(|hold| hold.drain_deadline).is_some_and(has_passed)
+            || machine.request.is_some_and(|request| has_passed(request.at + repair_deadline))
+            || pool_deadline.is_some_and(|deadline| has_passed(self.out_since + deadline))
+            || self.notices().any(|notice| notice.at <= now + LAG)
+    }
+
+    fn safeguard(&self) -> Option<&'static str> {
+        let controls = &self.world.pools[self.machine.pool];
+        let is_replaced = self.act == Act::Terminate
+            && matches!(self.failure, FailureKind::NodeLost | FailureKind::NodeUnhealthy);
+        let is_repair = matches!(self.act, Act::Repair(_) | Act::Restart);
+        if self.is_leaving(24 * HOUR) && !is_repair {
+            return None;
+        }
+        let is_scale_down = self.act == Act::Terminate && self.failure == FailureKind::Unspecified;
+        let is_paused = controls.paused_since.is_some_and(|at| at + REACTION <= self.sent_at);
+        if is_paused && (is_repair || is_replaced || is_scale_down) {
+            return Some("while its pool was paused");
+        }
+        if self.is_requested() {
+            return None;
+        }
+        let (opened, closes) = controls.breaker_open;
+        if (is_repair || is_replaced) && (opened + REACTION..closes).contains(&self.sent_at) {
+            return Some("while the breaker of its pool was open");
+        }
+        let is_allowed = match self.act {
+            Act::Repair(remedy) => self.pool.repairs.contains(&remedy),
+            Act::Restart => self.pool.repairs.contains(&Remedy::Reboot),
+            _ => !is_replaced || self.pool.auto_replace || self.world.applied_at >= self.out_since,
+        };
+        (!is_allowed).then_some("although its pool does not allow that")
+    }
+
+    fn missing_reason(&self) -> Option<&'static str> {
+        let machine = self.machine;
+        // An operation may run to its end after its reason is gone.
+        let was_faulty = machine.faulty_at > 0 && self.out_since < machine.faulty_at + LAG;
+        let was_silent = self.out_since < machine.silent_at + LAG;
+        if self.is_requested() {
+            return None;
+        }
+        match (self.act, self.failure) {
+            (Act::Launch | Act::Evict, _) => None,
+            (Act::Repair(_), _) => {
+                (!was_faulty && !was_silent).then_some("although it had no fault")
+            }
+            (Act::Restart, _) => (self.now >= machine.silent_at + REACTION)
+                .then_some("although its agent sent heartbeats"),
+            (Act::Terminate, _) if machine.is_orphan || self.is_leaving(24 * HOUR) => None,
+            (Act::Terminate, FailureKind::Unspecified) => {
+                (!self.is_surplus && !was_faulty).then_some("although its pool needed it")
+            }
+            (Act::Terminate, FailureKind::Stale) => machine
+                .first_registered_at
+                .is_some_and(|at| at + REACTION <= self.now && !was_silent)
+                .then_some("as never registered, although it had registered"),
+            (Act::Terminate, _) if !was_faulty && !was_silent => {
+                Some("as failed, although nothing was wrong with it")
+            }
+            (Act::Terminate, _) => self
+                .is_escalated_early()
+                .then_some("because a step could not run, without retrying it"),
+        }
+    }
+
+    /// Returns whether the machine is given up although the step that could not run would have
+    /// helped.
+    fn is_escalated_early(&self) -> bool {
+        let machine = self.machine;
+        let needs = machine.faults.iter().map(|fault| fault.fixed_by).chain(machine.crash).max();
+        (1..ATTEMPTS).contains(&machine.attempts_not_run)
+            && needs.is_none_or(|remedy| remedy <= Remedy::Reboot)
+    }
+}

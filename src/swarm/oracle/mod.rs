@@ -1,0 +1,134 @@
+//! Judges a run by the truth in the world and by the promises of the documentation. From the fleet
+//! state it reads only what Navarch displays, such as a node's status or the reason for a
+//! termination. It uses none of the code that decides what to do.
+
+mod acts;
+mod states;
+
+use std::{collections::BTreeMap, fmt};
+
+use navarch_fleet::FleetState;
+use navarch_proto::api::NodeStatus;
+use serde::Serialize;
+
+use crate::{
+    scenario::flow,
+    setup::pool_name,
+    time::{MINUTE, elapsed},
+    world::{Machine, World},
+};
+
+/// How long Navarch may take to react to something new.
+const REACTION: u64 = MINUTE;
+
+/// A promise that Navarch must keep in every run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Invariant {
+    /// No job on a healthy machine is ended, except at an operator's or the cloud's deadline.
+    JobsSurvive,
+    /// No machine in maintenance is reset, rebooted or terminated.
+    MaintenanceProtects,
+    /// Nothing is launched, reset, rebooted or terminated in observe mode.
+    ObserveModeOnlyObserves,
+    /// A pause, an open breaker, the disruption budget and the pool's settings stop repairs and
+    /// replacements.
+    SafeguardsApply,
+    /// A machine is repaired or terminated only for a reason that is true.
+    DisruptionsHaveReasons,
+    /// No GPU of a healthy machine is quarantined.
+    QuarantineNeedsFault,
+    /// Every announced interruption is drained before its time.
+    InterruptionsAreDrained,
+    /// No machine with a reported fault takes new work, unless an operator overrode the fault.
+    FaultsStopWork,
+    /// No healthy machine stays idle and unwanted.
+    MachinesAreUsed,
+    /// Every pool reaches its target, unless there is a true cause.
+    PoolsRecover,
+}
+
+/// A broken promise.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Violation {
+    /// The promise.
+    pub invariant: Invariant,
+    /// The time since the start of the run, as `H:MM:SS`.
+    pub at: String,
+    /// What happened.
+    pub message: String,
+}
+
+impl fmt::Display for Invariant {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&flow(self))
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} at {}: {}", self.invariant, self.at, self.message)
+    }
+}
+
+type Finding = (Invariant, String);
+
+/// What the oracle remembers between checks.
+#[derive(Default)]
+pub(crate) struct Oracle {
+    /// The last time at which each machine's node was active, by machine number.
+    active_at: BTreeMap<usize, u64>,
+    /// The last time at which each pool had more machines than it needs.
+    surplus_at: BTreeMap<usize, u64>,
+    /// The last time at which Navarch could not act, because of adopt mode or the scheduler.
+    impaired_at: u64,
+    /// Since when each state that must not last has been true.
+    since: BTreeMap<(Invariant, String), u64>,
+}
+
+impl Oracle {
+    /// Judges what Navarch did since the last check, and the resulting state. Returns the first
+    /// violation.
+    pub(crate) fn check(&mut self, world: &mut World, fleet: &FleetState) -> Option<Violation> {
+        let disruptions = std::mem::take(&mut world.disruptions);
+        let mut findings: Vec<_> =
+            disruptions.iter().filter_map(|one| self.judge(one, world, fleet)).collect();
+        self.remember(world, fleet);
+        findings.extend(self.judge_states(world, fleet));
+        let at = |(invariant, message)| Violation { invariant, at: elapsed(world.now), message };
+        findings.into_iter().next().map(at)
+    }
+
+    fn remember(&mut self, world: &mut World, fleet: &FleetState) {
+        let now = world.now;
+        if fleet.adoption().is_some() || world.scheduler_down_until > now {
+            self.impaired_at = now;
+        }
+        for machine in world.machines.iter_mut().filter(|one| one.terminated_at.is_none()) {
+            if status(machine, fleet) == NodeStatus::Active && machine.has_live_agent(now) {
+                self.active_at.insert(machine.number, now);
+                machine.request.take_if(|request| request.at + 5 * MINUTE < now);
+            }
+        }
+        for pool in 0..world.pools.len() {
+            let members = world.members(pool).filter(|one| one.launched_at + REACTION <= now);
+            if members.count() > wanted(world, fleet, pool) {
+                self.surplus_at.insert(pool, now);
+            }
+        }
+    }
+}
+
+fn status(machine: &Machine, fleet: &FleetState) -> NodeStatus {
+    fleet.node(&machine.id).map_or(NodeStatus::Unknown, |node| node.status())
+}
+
+fn target(fleet: &FleetState, pool: usize) -> usize {
+    fleet.pool(&pool_name(pool)).map_or(0, |pool| pool.target as usize)
+}
+
+/// Returns how many machines a pool needs for its target and its spares.
+fn wanted(world: &World, fleet: &FleetState, pool: usize) -> usize {
+    let setup = &world.setup.pools[pool];
+    (target(fleet, pool) + setup.spares as usize).min(setup.max_nodes as usize)
+}

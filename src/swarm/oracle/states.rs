@@ -1,0 +1,205 @@
+//! The invariants about states that must not occur, or must not last.
+
+use navarch_fleet::{FleetState, LogTime};
+use navarch_proto::api::NodeStatus;
+
+use super::{Finding, Invariant, Oracle, REACTION, status, target, wanted};
+use crate::{
+    scenario::Remedy,
+    setup::{Preflight, Workloads, pool_name},
+    time::{HOUR, MINUTE},
+    world::{ANNOUNCEMENT, Machine, World},
+};
+
+/// How long a machine may be unused, or a pool short, without a cause.
+const PATIENCE: u64 = 45 * MINUTE;
+
+impl Oracle {
+    pub(super) fn judge_states(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
+        let mut findings: Vec<_> = quarantined(world, fleet).collect();
+        let mut lasting = Vec::new();
+        if self.impaired_at + 2 * REACTION <= world.now {
+            for machine in world.live() {
+                findings.extend(takes_work_despite_fault(machine, world));
+                findings.extend(is_not_drained(machine, world, fleet));
+                findings.extend(is_drained_early(machine, world, fleet));
+                findings.extend(lacks_backoff(machine, world));
+                lasting.extend(is_unused(machine, world, fleet));
+            }
+            for pool in (0..world.pools.len()).filter(|pool| !is_stopped(world, fleet, *pool)) {
+                findings.extend(self.exceeds_budget(world, fleet, pool));
+                lasting.extend(has_surplus(world, fleet, pool));
+                lasting.extend(is_short(world, fleet, pool));
+            }
+        }
+        self.since.retain(|finding, _| lasting.contains(finding));
+        for finding in lasting {
+            if *self.since.entry(finding.clone()).or_insert(world.now) + PATIENCE <= world.now {
+                findings.push((finding.0, format!("{} for {} min", finding.1, PATIENCE / MINUTE)));
+            }
+        }
+        findings
+    }
+
+    /// Checks the number of machines that are drained for nothing but a fault.
+    fn exceeds_budget(&self, world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+        let setup = &world.setup.pools[pool];
+        let limit = (setup.max_nodes * setup.at_once_percent / 100).max(1) as usize;
+        let drained = world.members(pool).filter(|machine| {
+            let active_at = self.active_at.get(&machine.number).copied().unwrap_or(0);
+            let has_other_cause = machine.silent_at.max(machine.held_at) >= active_at
+                || self.surplus_at.get(&pool).is_some_and(|at| *at >= active_at)
+                || machine.disk_full_until > 0
+                || !machine.notices.is_empty()
+                || is_parked(machine, world);
+            !machine.faults.is_empty()
+                && !has_other_cause
+                && world.cloud.restart_errors.is_empty()
+                && status(machine, fleet) == NodeStatus::Draining
+        });
+        let (drained, name) = (drained.count(), pool_name(pool));
+        let message = || format!("{name} drains {drained} faulty nodes; its limit is {limit}");
+        (drained > limit).then(|| (Invariant::SafeguardsApply, message()))
+    }
+}
+
+fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Finding> {
+    fleet.given_up_gpus().filter_map(|(uuid, _)| {
+        let (id, _) = uuid.strip_prefix("GPU-")?.rsplit_once('-')?;
+        let machine = world.machines.iter().find(|machine| machine.id == id)?;
+        let message = format!("{uuid} is quarantined, although {id} never had a hardware fault");
+        (machine.faulty_at == 0).then_some((Invariant::QuarantineNeedsFault, message))
+    })
+}
+
+fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding> {
+    let is_new = machine.job_until.is_some() && machine.job_since == world.now;
+    let mut faults = machine.faults.iter().filter(|fault| is_new && !fault.is_overridden);
+    let fault =
+        faults.find(|fault| fault.reported_at.is_some_and(|at| at + REACTION <= world.now))?;
+    let name = fault.xid.map_or("a failing check".to_owned(), |code| format!("XID {code}"));
+    let message = format!("{} took a job, although it had reported {name}", machine.id);
+    Some((Invariant::FaultsStopWork, message))
+}
+
+fn is_not_drained(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    let now = world.now;
+    let notice = machine.notices.iter().find(|notice| {
+        let is_known = notice.reported_at.is_some_and(|at| at + REACTION <= now);
+        let is_near = now < notice.at && notice.at <= now + HOUR;
+        is_known && is_near && notice.is_active(now) && !notice.is_overridden
+    })?;
+    let is_cordoned = world.setup.workloads == Workloads::Absent
+        || machine.cordon.is_some()
+        || machine.hold.is_some();
+    let is_draining =
+        matches!(status(machine, fleet), NodeStatus::Draining | NodeStatus::Terminated);
+    let minutes = (notice.at - now).div_ceil(MINUTE);
+    let message = format!("{} is not drained {minutes} min before its interruption", machine.id);
+    (!is_cordoned || !is_draining).then_some((Invariant::InterruptionsAreDrained, message))
+}
+
+fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    let dates = machine.notices.iter().filter(|one| one.is_expected(world.now)).map(|one| one.at);
+    let is_far = dates.min()? > world.now + 70 * MINUTE;
+    let node = fleet.node(&machine.id)?;
+    let is_early = is_far
+        && machine.job_until.is_some()
+        && !is_parked(machine, world)
+        && node.status() == NodeStatus::Draining
+        && node.administrative_reason.contains(ANNOUNCEMENT);
+    let message = || format!("the job of {} is drained long before its interruption", machine.id);
+    is_early.then(|| (Invariant::JobsSurvive, message()))
+}
+
+/// A step that cannot run is retried every ten minutes, after each operation's first attempts.
+fn lacks_backoff(machine: &Machine, world: &World) -> Option<Finding> {
+    let attempts = u64::from(machine.attempts_not_run);
+    let limit = 40 + (world.now - machine.launched_at) / (10 * MINUTE);
+    let message =
+        || format!("a step for {} was tried {attempts} times without a pause", machine.id);
+    (attempts > limit).then(|| (Invariant::SafeguardsApply, message()))
+}
+
+/// Returns whether a notice keeps the machine out of service.
+fn is_interrupted(machine: &Machine, now: u64) -> bool {
+    let mut notices = machine.notices.iter();
+    notices.any(|notice| notice.is_expected(now) && notice.at <= now + 24 * HOUR)
+}
+
+/// Returns whether the machine is out of service for a reason that the operator must resolve.
+fn is_parked(machine: &Machine, world: &World) -> bool {
+    let is_misspelled = world.setup.pools[machine.pool].preflight == Some(Preflight::Misspelled);
+    machine.hold.is_some()
+        || machine.request.is_some()
+        || machine.has_stale_record
+        || machine.disk_full_until > world.now
+        || is_misspelled
+}
+
+fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    let is_idle = machine.is_sound(world.now) && machine.job_until.is_none();
+    // More than three orphans may be held for an operator (docs/clouds.md, "Orphaned machines").
+    let is_held =
+        machine.is_orphan && world.machines.iter().filter(|one| one.is_orphan).count() > 3;
+    let is_unused = is_idle
+        && !is_held
+        && (machine.is_orphan || !world.accepts_work(machine, fleet))
+        && !is_parked(machine, world)
+        && !is_interrupted(machine, world.now)
+        && !is_stopped(world, fleet, machine.pool)
+        && fleet.node(&machine.id).is_none_or(|node| node.spare_since.is_none());
+    let message = || format!("{} has been healthy, idle and out of service", machine.id);
+    is_unused.then(|| (Invariant::MachinesAreUsed, message()))
+}
+
+/// Returns whether the operator or a breaker has stopped Navarch from changing the pool.
+fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
+    let now = LogTime::from_ms(world.now);
+    world.setup.observe
+        || world.pools[pool].paused_since.is_some()
+        || fleet.breakers().any(|(_, breaker)| breaker.is_open(now))
+}
+
+fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    let is_idle = |machine: &&Machine| machine.job_until.is_none();
+    let usable = world.members(pool).filter(|machine| {
+        machine.is_sound(world.now)
+            && !is_parked(machine, world)
+            && !is_interrupted(machine, world.now)
+            && (is_idle(machine) || world.accepts_work(machine, fleet))
+    });
+    let message = || format!("{} has had more machines in service than it needs", pool_name(pool));
+    (usable.count() > wanted(world, fleet, pool)).then(|| (Invariant::MachinesAreUsed, message()))
+}
+
+fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    let (now, setup, name) = (world.now, &world.setup.pools[pool], pool_name(pool));
+    let state = fleet.pool(&name)?;
+    // A failed launch starts a backoff, which grows to at most two hours.
+    let cannot_launch = now < world.cloud.launch_failed_at + 2 * HOUR
+        || setup.preflight == Some(Preflight::Misspelled)
+        || (!state.held_reason.is_empty() && (setup.has_cost_budget || has_losses(world, pool)));
+    let is_accounted_for = |machine: &&Machine| {
+        let is_broken = !machine.is_sound(now) || is_interrupted(machine, now);
+        let is_kept = !setup.auto_replace
+            || !state.replacement_held.is_empty()
+            || machine.job_until.is_some()
+            || machine.up_at > now
+            || machine.attempts_not_run > 0
+            || is_interrupted(machine, now)
+            || machine.faults.iter().any(|fault| fault.is_overridden)
+            || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
+        is_parked(machine, world)
+            || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
+    };
+    let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);
+    let message = || format!("{name} has been below its target without a cause");
+    (is_short && !cannot_launch).then(|| (Invariant::PoolsRecover, message()))
+}
+
+/// Returns whether the pool has lost machines recently, which limits its relaunches.
+fn has_losses(world: &World, pool: usize) -> bool {
+    let is_recent = |at: u64| world.now < at + 2 * HOUR;
+    world.machines.iter().any(|one| one.pool == pool && one.terminated_at.is_some_and(is_recent))
+}

@@ -1,0 +1,144 @@
+use navarch_health::HealthEvaluator;
+use navarch_proto::fleet::{ScalePool, proposal::Kind};
+
+use crate::{
+    Coverage, SwarmError,
+    control_plane::ControlPlane,
+    operator::Operator,
+    oracle::{Oracle, Violation},
+    scenario::{Action, Command, Event, Fault, Scenario, flow},
+    setup::pool_name,
+    time::{MINUTE, NEVER, SECOND, START, after, elapsed},
+    world::{AgentLink, SharedWorld},
+};
+
+/// The time between two steps while things happen. It doubles with each step in which nothing does.
+const SHORTEST_STEP: u64 = 5 * SECOND;
+const LONGEST_STEP: u64 = MINUTE;
+
+/// Runs scenarios. It keeps the compiled health policy between runs.
+#[derive(Default)]
+pub struct Swarm {
+    evaluator: HealthEvaluator,
+}
+
+/// The result of one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// The violation at which the run stopped.
+    pub violation: Option<Violation>,
+    /// The scenario's events and the fleet's event log, one line each, in order.
+    pub log: Vec<String>,
+    /// The cells of the gate's table that the run reached.
+    pub coverage: Coverage,
+}
+
+struct Run<'a> {
+    evaluator: &'a HealthEvaluator,
+    world: SharedWorld,
+    plane: ControlPlane,
+    operator: Operator,
+    oracle: Oracle,
+    /// The events that are still to come.
+    events: &'a [Event],
+    /// The index of the last fleet event in the log.
+    logged: u64,
+    outcome: Outcome,
+}
+
+impl Swarm {
+    /// Runs a scenario to its end or to its first violation. A violation before the scenario
+    /// raises the feature level ends the run, but does not count.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the control plane rejects the scenario's configuration or feature level.
+    pub fn run(&self, scenario: &Scenario) -> Result<Outcome, SwarmError> {
+        let mut run = Run::start(scenario, &self.evaluator)?;
+        let (end, mut step) = (after(START, scenario.duration), SHORTEST_STEP);
+        while run.plane.now() < end && run.outcome.violation.is_none() {
+            let lines = run.outcome.log.len();
+            run.step()?;
+            let is_quiet = run.outcome.log.len() == lines;
+            step = if is_quiet { LONGEST_STEP.min(step * 2) } else { SHORTEST_STEP };
+            run.plane.advance_to(run.next_change().min(run.plane.now() + step));
+        }
+        let raises_level = |event: &Event| event.action == Action::Command(Command::RaiseLevel);
+        run.outcome.violation.take_if(|_| run.events.iter().any(raises_level));
+        Ok(run.outcome)
+    }
+}
+
+impl<'a> Run<'a> {
+    fn start(scenario: &'a Scenario, evaluator: &'a HealthEvaluator) -> Result<Self, SwarmError> {
+        let world = SharedWorld::new(scenario.seed, scenario.setup.clone());
+        let mut plane = ControlPlane::new(&world, scenario.seed);
+        plane.open_session()?;
+        plane.raise_level(scenario.level)?;
+        plane.apply(&scenario.setup)?;
+        for (index, pool) in scenario.setup.pools.iter().enumerate() {
+            let (pool, target) = (pool_name(index), pool.nodes);
+            let scale = ScalePool { pool, target, ..ScalePool::default() };
+            plane.require("set a pool's target", Kind::ScalePool(scale))?;
+        }
+        Ok(Self {
+            evaluator,
+            world,
+            plane,
+            operator: Operator::default(),
+            oracle: Oracle::default(),
+            events: &scenario.events,
+            logged: 0,
+            outcome: Outcome::default(),
+        })
+    }
+
+    fn step(&mut self) -> Result<(), SwarmError> {
+        let now = self.plane.now();
+        self.world.lock().advance_to(now, &self.plane.fleet());
+        while let Some(event) = self.events.first().filter(|event| after(START, event.at) <= now) {
+            self.events = &self.events[1..];
+            self.perform(event)?;
+        }
+        self.operator.follow_up(&mut self.world.lock(), &mut self.plane)?;
+        let agents = AgentLink { plane: &self.plane, evaluator: self.evaluator };
+        agents.exchange(&mut self.world.lock());
+        self.plane.reconcile();
+        self.log_fleet_events();
+        self.outcome.coverage.observe(&self.world.lock(), &self.plane.fleet());
+        self.outcome.violation = self.oracle.check(&mut self.world.lock(), &self.plane.fleet());
+        Ok(())
+    }
+
+    fn perform(&mut self, Event { target, action, .. }: &Event) -> Result<(), SwarmError> {
+        let mut world = self.world.lock();
+        let machine = match action {
+            Action::Fault(Fault::LeaderChange) => self.plane.open_session().map(|()| None)?,
+            Action::Fault(fault) => world.inject(fault, *target),
+            Action::Command(command) => {
+                self.operator.command(command, *target, &mut world, &mut self.plane)?
+            }
+        };
+        let subject = machine.map_or("-", |number| &world.machines[number].id);
+        self.outcome.log.push(format!(
+            "{} scenario {subject} {}",
+            elapsed(world.now),
+            flow(action)
+        ));
+        Ok(())
+    }
+
+    fn log_fleet_events(&mut self) {
+        let (fleet, at) = (self.plane.fleet(), self.plane.now());
+        for event in fleet.events_since(self.logged, usize::MAX) {
+            let (subject, kind, reason) = (&event.subject, &event.kind, &event.reason);
+            self.outcome.log.push(format!("{} {kind} {subject} {reason}", elapsed(at)));
+        }
+        self.logged = fleet.last_event_index();
+    }
+
+    fn next_change(&self) -> u64 {
+        let event = self.events.first().map_or(NEVER, |event| after(START, event.at));
+        event.min(self.operator.next_plan()).min(self.world.lock().next_change())
+    }
+}

@@ -1,0 +1,239 @@
+use serde::{Deserialize, Serialize};
+
+use crate::{SwarmError, setup::Setup};
+
+/// The complete input of one run. All durations are in seconds.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Scenario {
+    /// Determines the jobs, the agents' versions and the instance IDs.
+    pub(crate) seed: u64,
+    /// The feature level at the start.
+    pub(crate) level: u32,
+    pub(crate) duration: u32,
+    pub(crate) setup: Setup,
+    pub(crate) events: Vec<Event>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Event {
+    /// The time since the start of the run.
+    pub(crate) at: u32,
+    /// Selects the machine or pool, modulo the number of those that the action can apply to.
+    pub(crate) target: usize,
+    #[serde(flatten)]
+    pub(crate) action: Action,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Action {
+    Fault(Fault),
+    Command(Command),
+}
+
+/// Something that goes wrong. If `lasts` is absent, it does not end by itself.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub(crate) enum Fault {
+    Xid {
+        code: u32,
+        fixed_by: Remedy,
+    },
+    FailingCheck {
+        lasts: Option<u32>,
+        fixed_by: Remedy,
+    },
+    Notice {
+        notice: NoticeKind,
+        lead: u32,
+        withdrawn_after: Option<u32>,
+    },
+    /// The agent stops, and the machine and its job keep running.
+    DeadAgent {
+        lasts: Option<u32>,
+    },
+    /// Neither Navarch nor the workload system can reach the machine, and its job keeps running.
+    Partition {
+        lasts: u32,
+    },
+    DeadMachine {
+        fixed_by: Remedy,
+    },
+    /// The cloud terminates the machine without a notice.
+    Vanish,
+    /// The agent cannot start commands.
+    FullDisk {
+        lasts: u32,
+    },
+    /// A machine with the cluster's label appears that Navarch did not launch.
+    Orphan {
+        has_agent: bool,
+    },
+    /// The next machines that are launched have a defect.
+    BadLaunches {
+        defect: Defect,
+        count: u32,
+    },
+    LaunchRefusals {
+        error: CloudError,
+        lasts: u32,
+    },
+    /// The cloud fails the next requests for a restart or a host repair.
+    RestartErrors {
+        error: CloudError,
+        count: u32,
+    },
+    SchedulerOutage {
+        lasts: u32,
+    },
+    LeaderChange,
+}
+
+/// Something that an operator does. A command with `lasts` is undone after that time.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case")]
+pub(crate) enum Command {
+    Cordon {
+        lasts: u32,
+        work: Option<Maintenance>,
+    },
+    Drain {
+        lasts: u32,
+        deadline: Option<u32>,
+    },
+    /// An administrator cordons the node in the scheduler.
+    SchedulerCordon {
+        lasts: u32,
+        work: Option<Maintenance>,
+    },
+    /// Uncordons a node that Navarch took out of service.
+    Uncordon,
+    Repair {
+        action: Remedy,
+    },
+    Pause {
+        lasts: u32,
+    },
+    OpenBreaker {
+        lasts: u32,
+    },
+    Scale {
+        by: i32,
+    },
+    /// Applies `mode: observe` to every provider.
+    Observe {
+        lasts: u32,
+    },
+    SetSpares {
+        spares: u32,
+    },
+    ToggleAutoReplace,
+    /// Saves a snapshot, and restores it after `age`.
+    Restore {
+        age: u32,
+    },
+    RaiseLevel,
+    /// Cancels an operation. If that puts its node into maintenance, the node is uncordoned later.
+    CancelOperation {
+        lasts: u32,
+    },
+    RetryOperation,
+}
+
+/// The repairs, from the least to the most disruptive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Remedy {
+    ResetGpu,
+    Reboot,
+    RepairHost,
+    Replace,
+}
+
+impl Remedy {
+    pub(crate) const ALL: [Self; 4] =
+        [Self::ResetGpu, Self::Reboot, Self::RepairHost, Self::Replace];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::ResetGpu => "reset-gpu",
+            Self::Reboot => "reboot",
+            Self::RepairHost => "repair-host",
+            Self::Replace => "replace",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum NoticeKind {
+    Reclaim,
+    Maintenance,
+    Reboot,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Defect {
+    SlowBoot,
+    NoAgent,
+    /// The preflight check finds a hardware fault.
+    FailsPreflight,
+    /// The agent restarts during its first preflight check.
+    InterruptsPreflight,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum CloudError {
+    Capacity,
+    Unauthorized,
+    RateLimited,
+    ServerError,
+}
+
+/// What an operator does to a machine under a cordon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Maintenance {
+    /// The GPU check fails while the driver is unloaded.
+    DriverUpgrade,
+    /// The machine is down.
+    FirmwareUpdate,
+}
+
+impl Scenario {
+    /// Parses the text that [`Scenario::to_yaml`] returns.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the text is not such a scenario.
+    pub fn from_yaml(text: &str) -> Result<Self, SwarmError> {
+        let mut scenario: Self =
+            serde_saphyr::from_str(text).map_err(|error| SwarmError::File(error.to_string()))?;
+        if scenario.setup.pools.is_empty() {
+            return Err(SwarmError::File("`setup.pools` is empty; add a pool".to_owned()));
+        }
+        scenario.events.sort_by_key(|event| event.at);
+        Ok(scenario)
+    }
+
+    /// Returns the scenario as YAML, with one line for each event.
+    pub fn to_yaml(&self) -> String {
+        let Self { seed, level, duration, setup, events } = self;
+        let mut text = format!("seed: {seed}\nlevel: {level}\nduration: {duration}\n");
+        text += &format!("setup: {}\nevents: [\n", flow(setup));
+        for event in events {
+            text += &format!("  {},\n", flow(event));
+        }
+        text + "  ]\n"
+    }
+}
+
+/// Formats a value in YAML's flow style. No text in a scenario needs quotes.
+pub(crate) fn flow(value: &impl Serialize) -> String {
+    // Serializing structs, lists and unit variants cannot fail.
+    let json = serde_json::to_string(value).unwrap_or_default();
+    json.replace('"', "").replace(':', ": ").replace(',', ", ")
+}

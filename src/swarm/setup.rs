@@ -1,0 +1,158 @@
+use navarch_proto::fleet::FleetSpec;
+use serde::{Deserialize, Serialize};
+
+use crate::{SwarmError, scenario::Remedy};
+
+/// The features of a run, from which its configuration file is written.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Setup {
+    pub(crate) workloads: Workloads,
+    pub(crate) observe: bool,
+    /// Whether each pool has a provider of its own. All providers share one cloud account.
+    pub(crate) two_providers: bool,
+    pub(crate) default_timeouts: bool,
+    pub(crate) cloud_restarts: bool,
+    /// Whether the agents are configured to reset GPUs and to reboot.
+    pub(crate) agent_repairs: bool,
+    /// The share of agents that behave like those of release 0.2.0.
+    pub(crate) old_agents_percent: u64,
+    /// The longest time that a machine in service waits for its next job, in seconds.
+    pub(crate) job_gap: u64,
+    pub(crate) pools: Vec<PoolSetup>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Workloads {
+    Absent,
+    Webhook,
+    Scheduler,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PoolSetup {
+    pub(crate) min_nodes: u32,
+    /// The target at the start.
+    pub(crate) nodes: u32,
+    pub(crate) max_nodes: u32,
+    pub(crate) spares: u32,
+    pub(crate) auto_replace: bool,
+    /// The repairs before a replacement.
+    pub(crate) repairs: Vec<Remedy>,
+    pub(crate) preflight: Option<Preflight>,
+    /// Whether the machines fill a reservation, so that the cloud has no further ones.
+    pub(crate) reserved: bool,
+    pub(crate) autoscaling: Option<Autoscaling>,
+    /// The disruption budget.
+    pub(crate) at_once_percent: u32,
+    pub(crate) per_hour_percent: u32,
+    pub(crate) has_cost_budget: bool,
+    /// The pool's `workload.drain_deadline`, in seconds.
+    pub(crate) drain_deadline: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Preflight {
+    BurnIn,
+    /// The pool names a diagnostic that no agent defines.
+    Misspelled,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Autoscaling {
+    Reactive,
+    Scheduled,
+}
+
+/// The preflight diagnostic that the agents define.
+pub(crate) const BURN_IN: &str = "burn-in";
+pub(crate) const INSTANCE_TYPE: &str = "h100-8x";
+
+pub(crate) fn pool_name(index: usize) -> String {
+    format!("pool-{index}")
+}
+
+impl Setup {
+    /// Writes the configuration file and parses it as `navarch apply` does. No URL is ever called.
+    pub(crate) fn spec(&self) -> Result<FleetSpec, SwarmError> {
+        let notifier = match self.workloads {
+            Workloads::Absent => "{type: noop}",
+            Workloads::Webhook => {
+                "{type: webhook, webhook: {cordon_url: 'https://jobs.invalid/cordon', \
+                 uncordon_url: 'https://jobs.invalid/uncordon', drain_url: \
+                 'https://jobs.invalid/drain', drain_status_url: 'https://jobs.invalid/drained'}}"
+            }
+            Workloads::Scheduler => {
+                "{type: slurm, slurm: {url: 'https://jobs.invalid', token_env: SLURM_JWT}}"
+            }
+        };
+        let mut text = format!("server:\n  notifier: {notifier}\n");
+        if !self.default_timeouts {
+            text += "  heartbeat_interval: 20s\n  breaker: {window: 3m}\ninstance_manager: \
+                     {registration_timeout: 6m, min_ready_time: 1m, launch_backoff: 30s, \
+                     orphan_min_age: 2m, retain_terminated: 1h}\n";
+        }
+        text += "providers:\n";
+        let mode = if self.observe { ", mode: observe" } else { "" };
+        for index in 0..=usize::from(self.two_providers) {
+            text += &format!(
+                "  cloud-{index}: {{type: http, url: 'https://cloud.invalid', region: eu{mode}}}\n"
+            );
+        }
+        text += "pools:\n";
+        for (index, pool) in self.pools.iter().enumerate() {
+            text += &format!("  {}:\n", pool_name(index));
+            for line in pool.lines(&self.provider_of(index)) {
+                text += &format!("    {line}\n");
+            }
+        }
+        Ok(navarch_config::parse_fleet(&text, "")?)
+    }
+
+    pub(crate) fn provider_of(&self, pool: usize) -> String {
+        format!("cloud-{}", if self.two_providers { pool % 2 } else { 0 })
+    }
+}
+
+impl PoolSetup {
+    fn lines(&self, provider: &str) -> Vec<String> {
+        let Self { min_nodes, nodes, max_nodes, spares, auto_replace, .. } = self;
+        let market = if self.reserved { ", market: reserved, reservation: r-1" } else { "" };
+        let mut repairs: Vec<_> = self.repairs.iter().map(|repair| repair.name()).collect();
+        repairs.extend(auto_replace.then_some(Remedy::Replace.name()));
+        let mut lines = vec![
+            format!("providers: [{{name: {provider}{market}}}]"),
+            format!("instance_type: {INSTANCE_TYPE}"),
+            "user_data: none".to_owned(),
+            format!("min_nodes: {min_nodes}"),
+            format!("max_nodes: {max_nodes}"),
+            format!("spares: {spares}"),
+            "health:".to_owned(),
+            format!("  auto_replace: {auto_replace}"),
+            format!("  repair: [{}]", repairs.join(", ")),
+            format!("  replace_at_once_percent: {}", self.at_once_percent),
+            format!("  replace_per_hour_percent: {}", self.per_hour_percent),
+        ];
+        lines.extend(self.preflight.map(|preflight| match preflight {
+            Preflight::BurnIn => format!("  preflight: {BURN_IN}"),
+            Preflight::Misspelled => "  preflight: burnin".to_owned(),
+        }));
+        lines.extend(self.autoscaling.map(|autoscaling| match autoscaling {
+            Autoscaling::Reactive => "autoscaling: {type: reactive}".to_owned(),
+            Autoscaling::Scheduled => format!(
+                "autoscaling: {{type: scheduled, schedule: [{{start: 9, end: 10, min_nodes: \
+                 {max_nodes}, max_nodes: {max_nodes}}}, {{start: 10, end: 24, min_nodes: \
+                 {min_nodes}, max_nodes: {nodes}}}]}}"
+            ),
+        }));
+        if self.has_cost_budget {
+            lines.push(format!("budget: {{dollars_a_month: {}, then: hold}}", nodes * 3));
+        }
+        lines.extend(self.drain_deadline.map(|s| format!("workload: {{drain_deadline: {s}s}}")));
+        lines
+    }
+}

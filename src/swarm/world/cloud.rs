@@ -1,0 +1,187 @@
+//! One cloud account. Every provider lists all of its machines.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_provider::{
+    HostFault, InstanceType, Machine as CloudMachine, MachineState, Order, Provider, ProviderError,
+    Restart, Termination, labels,
+};
+
+use super::{Act, Machine, SharedWorld, World, machine::GPUS, mix};
+use crate::{
+    scenario::{CloudError, Defect, Remedy},
+    setup::{INSTANCE_TYPE, pool_name},
+    time::{MINUTE, NEVER},
+};
+
+const PRICE_PER_HOUR: f64 = 2.0;
+/// How long a terminated machine stays in listings.
+const LISTED_FOR: u64 = 15 * MINUTE;
+
+#[derive(Default)]
+pub(crate) struct Cloud {
+    /// The error for launch requests, and when it ends.
+    pub(crate) refusal: Option<(CloudError, u64)>,
+    pub(crate) restart_errors: Vec<CloudError>,
+    pub(crate) defects: Vec<Defect>,
+    /// The last time at which a launch was refused or produced a defective machine.
+    pub(crate) launch_failed_at: u64,
+}
+
+impl World {
+    /// Creates a machine and returns its number.
+    pub(crate) fn launch(&mut self, pool: usize, labels: BTreeMap<String, String>) -> usize {
+        let (number, now, defect) = (self.machines.len(), self.now, self.cloud.defects.pop());
+        if defect.is_some() {
+            self.cloud.launch_failed_at = now;
+        }
+        let is_slow = defect == Some(Defect::SlowBoot);
+        self.machines.push(Machine {
+            number,
+            id: format!("m-{number}"),
+            pool,
+            labels: Arc::new(labels),
+            defect,
+            launched_at: now,
+            up_at: now + if is_slow { 15 * MINUTE } else { 2 * MINUTE },
+            has_old_agent: mix(!self.seed, number as u64) % 100 < self.setup.old_agents_percent,
+            agent_dead_until: if defect == Some(Defect::NoAgent) { NEVER } else { 0 },
+            ..Machine::default()
+        });
+        // Machines join Slurm cordoned, as docs/spares.md recommends.
+        self.machines[number].cordon = self.has_scheduler().then(|| "joining".to_owned());
+        number
+    }
+
+    fn order(&mut self, order: &Order) -> Result<usize, ProviderError> {
+        let is_same = |one: &&Machine| one.labels.get(labels::INSTANCE) == Some(&order.instance_id);
+        if let Some(machine) = self.machines.iter().find(is_same) {
+            return Ok(machine.number);
+        }
+        let labels = order.spec()?.labels;
+        let pool = (0..self.pools.len())
+            .find(|pool| labels.get(labels::POOL) == Some(&pool_name(*pool)))
+            .ok_or_else(|| ProviderError::Invalid("the request names no pool".to_owned()))?;
+        let setup = &self.setup.pools[pool];
+        let is_full =
+            setup.reserved && self.members(pool).count() >= (setup.nodes + setup.spares) as usize;
+        let refusal = self.cloud.refusal.filter(|(_, until)| *until > self.now);
+        if let Some(error) = refusal.map(|one| one.0).or(is_full.then_some(CloudError::Capacity)) {
+            self.cloud.launch_failed_at = self.now;
+            return Err(provider_error(error));
+        }
+        let number = self.launch(pool, labels);
+        self.disrupt(number, Act::Launch, self.now);
+        Ok(number)
+    }
+
+    fn reboot(&mut self, id: &str, act: Act, takes: u64) -> Result<Restart, ProviderError> {
+        let live = |number: &usize| self.machines[*number].terminated_at.is_none();
+        let Some(number) = self.number_of(id).filter(live) else {
+            return Ok(Restart::NeverExisted);
+        };
+        if let Some(error) = self.cloud.restart_errors.pop() {
+            self.machines[number].attempts_not_run += 1;
+            return Err(provider_error(error));
+        }
+        self.disrupt(number, act, self.now);
+        let remedy = if let Act::Repair(remedy) = act { remedy } else { Remedy::Reboot };
+        self.machines[number].reboot(self.now + takes, remedy);
+        Ok(Restart::Begun)
+    }
+
+    fn describe(&self, machine: &Machine) -> CloudMachine {
+        let instance = machine.labels.get(labels::INSTANCE).cloned().unwrap_or_default();
+        let state = match machine.terminated_at {
+            Some(_) => MachineState::Terminated,
+            None if machine.boots == 0 && machine.up_at > self.now => MachineState::Provisioning,
+            None => MachineState::Running,
+        };
+        CloudMachine {
+            id: machine.id.clone(),
+            name: instance.clone(),
+            idempotency_key: instance,
+            instance_type: INSTANCE_TYPE.to_owned(),
+            region: "eu".to_owned(),
+            zone: String::new(),
+            state,
+            ip: None,
+            ssh_port: None,
+            gpu_count: GPUS,
+            gpu_type: String::new(),
+            price_per_hour: PRICE_PER_HOUR,
+            labels: BTreeMap::clone(&machine.labels),
+            created_at_ms: Some(machine.launched_at),
+            terminated_at_ms: machine.terminated_at,
+        }
+    }
+}
+
+fn provider_error(error: CloudError) -> ProviderError {
+    let message = "simulated".to_owned();
+    match error {
+        CloudError::Capacity => ProviderError::Capacity(message),
+        CloudError::Unauthorized => ProviderError::Unauthorized(message),
+        CloudError::RateLimited => {
+            ProviderError::RateLimited { message, retry_after: Duration::from_secs(1) }
+        }
+        CloudError::ServerError => ProviderError::Ambiguous(message),
+    }
+}
+
+#[async_trait]
+impl Provider for SharedWorld {
+    async fn order(&self, order: &Order, _: u64) -> Result<CloudMachine, ProviderError> {
+        let mut world = self.lock();
+        let number = world.order(order)?;
+        Ok(world.describe(&world.machines[number]))
+    }
+
+    async fn get(&self, id: &str) -> Result<Option<CloudMachine>, ProviderError> {
+        let world = self.lock();
+        Ok(world.number_of(id).map(|number| world.describe(&world.machines[number])))
+    }
+
+    async fn list(&self, _: (&str, &str)) -> Result<Vec<CloudMachine>, ProviderError> {
+        let world = self.lock();
+        let is_listed =
+            |one: &&Machine| one.terminated_at.is_none_or(|at| world.now < at + LISTED_FOR);
+        let mut machines: Vec<_> =
+            world.machines.iter().filter(is_listed).map(|one| world.describe(one)).collect();
+        machines.sort_by(|left, right| left.id.cmp(&right.id));
+        Ok(machines)
+    }
+
+    async fn terminate(&self, id: &str, _: u64) -> Result<Termination, ProviderError> {
+        let mut world = self.lock();
+        let Some(number) = world.number_of(id) else { return Ok(Termination::NeverExisted) };
+        if world.machines[number].terminated_at.is_none() {
+            let now = world.now;
+            world.disrupt(number, Act::Terminate, now);
+            world.machines[number].terminate(now);
+        }
+        Ok(Termination::Gone)
+    }
+
+    async fn restart(&self, id: &str, _: u64) -> Result<Restart, ProviderError> {
+        let mut world = self.lock();
+        match world.setup.cloud_restarts {
+            true => world.reboot(id, Act::Restart, 3 * MINUTE),
+            false => Ok(Restart::NotOffered),
+        }
+    }
+
+    async fn repair_host(&self, id: &str, _: &HostFault, _: u64) -> Result<Restart, ProviderError> {
+        let mut world = self.lock();
+        let is_down = |number: usize| world.machines[number].up_at > world.now;
+        match world.number_of(id).is_some_and(is_down) {
+            true => Ok(Restart::Begun),
+            false => world.reboot(id, Act::Repair(Remedy::RepairHost), 20 * MINUTE),
+        }
+    }
+
+    async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
+        Ok(Vec::new())
+    }
+}

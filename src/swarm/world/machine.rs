@@ -1,0 +1,199 @@
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::agent::Task;
+use crate::{
+    scenario::{Defect, NoticeKind, Remedy},
+    time::MINUTE,
+};
+
+pub(super) const GPUS: u32 = 2;
+
+/// The truth about one machine. A time of 0 means never.
+#[derive(Clone, Default)]
+pub(crate) struct Machine {
+    pub(crate) number: usize,
+    /// The provider's ID for the machine, which is also its node ID.
+    pub(crate) id: String,
+    pub(crate) pool: usize,
+    pub(crate) labels: Arc<BTreeMap<String, String>>,
+    pub(crate) is_orphan: bool,
+    pub(crate) defect: Option<Defect>,
+    pub(crate) launched_at: u64,
+    pub(crate) terminated_at: Option<u64>,
+    /// When the current boot finishes.
+    pub(crate) up_at: u64,
+    pub(crate) boots: u32,
+    /// If the machine has crashed, the repair that it needs.
+    pub(crate) crash: Option<Remedy>,
+    pub(crate) partitioned_until: u64,
+    pub(crate) faults: Vec<GpuFault>,
+    pub(crate) notices: Vec<Notice>,
+
+    pub(crate) has_old_agent: bool,
+    pub(crate) agent_dead_until: u64,
+    pub(crate) disk_full_until: u64,
+    pub(crate) is_registered: bool,
+    pub(crate) first_registered_at: Option<u64>,
+    pub(crate) reported_at: u64,
+    /// Whether the next health report is sent without waiting for the interval.
+    pub(crate) has_news: bool,
+    pub(crate) task: Option<Task>,
+
+    /// Navarch's reason for cordoning the machine in the workload system.
+    pub(crate) cordon: Option<String>,
+    /// When the workload system last began to keep work off the machine for Navarch.
+    pub(crate) cordoned_at: u64,
+    pub(crate) is_removed_from_scheduler: bool,
+    pub(crate) job_since: u64,
+    pub(crate) job_until: Option<u64>,
+    pub(crate) next_job_at: u64,
+    pub(crate) jobs: u64,
+
+    pub(crate) hold: Option<Hold>,
+    pub(crate) driver_unloaded_until: u64,
+    pub(crate) request: Option<Request>,
+
+    /// The last times at which the machine had a fault, and at which its agent was silent.
+    pub(crate) faulty_at: u64,
+    pub(crate) silent_at: u64,
+    /// The last time at which an operator held the machine.
+    pub(crate) held_at: u64,
+    /// The last time at which the workload system could reach the machine.
+    pub(crate) reachable_at: u64,
+    /// How many attempts in a row to repair or check the machine could not run.
+    pub(crate) attempts_not_run: u32,
+    /// Whether a restore brought back or lost a state in which Navarch was acting on the machine.
+    pub(crate) has_stale_record: bool,
+}
+
+#[derive(Clone)]
+pub(crate) struct GpuFault {
+    /// The XID that the fault causes. Without one, it makes a check fail.
+    pub(crate) xid: Option<u32>,
+    pub(crate) fixed_by: Remedy,
+    pub(crate) ends_at: u64,
+    pub(crate) reported_at: Option<u64>,
+    /// Whether an operator returned the node to service despite the fault, or a restore made
+    /// Navarch forget it.
+    pub(crate) is_overridden: bool,
+}
+
+#[derive(Clone)]
+pub(crate) struct Notice {
+    pub(crate) kind: NoticeKind,
+    pub(crate) at: u64,
+    /// When the cloud stops listing the notice.
+    pub(crate) ends_at: u64,
+    pub(crate) has_begun: bool,
+    pub(crate) reported_at: Option<u64>,
+    /// When an agent reported that the notice had ended.
+    pub(crate) end_reported_at: Option<u64>,
+    pub(crate) is_overridden: bool,
+}
+
+/// An operator's cordon or drain.
+#[derive(Clone, Copy)]
+pub(crate) struct Hold {
+    pub(crate) since: u64,
+    pub(crate) is_in_scheduler: bool,
+    pub(crate) drain_deadline: Option<u64>,
+}
+
+/// An operator's `node repair`.
+#[derive(Clone, Copy)]
+pub(crate) struct Request {
+    pub(crate) action: Remedy,
+    pub(crate) at: u64,
+}
+
+impl Machine {
+    pub(crate) fn is_running(&self, now: u64) -> bool {
+        self.terminated_at.is_none() && self.crash.is_none() && self.up_at <= now
+    }
+
+    pub(crate) fn is_reachable(&self, now: u64) -> bool {
+        self.is_running(now) && self.partitioned_until <= now
+    }
+
+    pub(crate) fn has_live_agent(&self, now: u64) -> bool {
+        self.is_reachable(now) && self.agent_dead_until <= now
+    }
+
+    /// Returns whether nothing is wrong with the machine or its agent.
+    pub(crate) fn is_sound(&self, now: u64) -> bool {
+        self.has_live_agent(now) && self.faults.is_empty() && self.driver_unloaded_until <= now
+    }
+
+    pub(crate) fn fails_check(&self, now: u64) -> bool {
+        self.driver_unloaded_until > now || self.faults.iter().any(|fault| fault.xid.is_none())
+    }
+
+    pub(super) fn advance_to(&mut self, now: u64) {
+        if !self.faults.is_empty() {
+            self.faulty_at = now;
+        }
+        self.faults.retain(|fault| fault.ends_at > now);
+        if !self.has_live_agent(now) {
+            self.silent_at = now;
+        }
+        if self.hold.is_some() {
+            self.held_at = now;
+        }
+        if self.is_reachable(now) {
+            self.reachable_at = now;
+        }
+    }
+
+    /// Removes the faults that `remedy` fixes. An XID recurs if the repair that it calls for does
+    /// not help.
+    pub(super) fn repair(&mut self, remedy: Remedy) {
+        self.attempts_not_run = 0;
+        self.faults.retain(|fault| fault.fixed_by > remedy);
+        for fault in &mut self.faults {
+            if fault.xid.is_some_and(|code| remedy_for(code) <= remedy) {
+                (fault.reported_at, fault.is_overridden) = (None, false);
+            }
+        }
+    }
+
+    pub(crate) fn reboot(&mut self, up_at: u64, remedy: Remedy) {
+        self.repair(remedy);
+        self.crash = self.crash.filter(|needed| *needed > remedy);
+        self.up_at = self.up_at.max(up_at);
+        self.boots += 1;
+        (self.job_until, self.task, self.is_registered) = (None, None, false);
+        if self.defect != Some(Defect::NoAgent) {
+            self.agent_dead_until = 0;
+        }
+    }
+
+    pub(crate) fn terminate(&mut self, now: u64) {
+        self.terminated_at.get_or_insert(now);
+        self.job_until = None;
+    }
+
+    pub(super) fn gpu_uuid(&self, index: u32) -> String {
+        format!("GPU-{}-{index}", self.id)
+    }
+}
+
+impl Notice {
+    pub(crate) fn is_active(&self, now: u64) -> bool {
+        now < self.ends_at
+    }
+
+    /// Returns whether Navarch had reason to expect the interruption in the five minutes before
+    /// `now`. An old agent never reports that a notice has ended.
+    pub(crate) fn is_expected(&self, now: u64) -> bool {
+        self.reported_at.is_some() && self.end_reported_at.is_none_or(|at| now < at + 5 * MINUTE)
+    }
+}
+
+/// Returns the repair that NVIDIA's XID catalog recommends, for the XIDs that scenarios use.
+fn remedy_for(xid: u32) -> Remedy {
+    match xid {
+        54 => Remedy::RepairHost,
+        79 => Remedy::Reboot,
+        _ => Remedy::ResetGpu,
+    }
+}

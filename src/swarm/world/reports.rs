@@ -1,0 +1,114 @@
+//! The requests that a machine's agent sends.
+
+use navarch_fleet::REPAIR_LABEL;
+use navarch_proto::api::{
+    GpuInfo, GpuMetrics, HealthCheckResult, HealthEvent, HealthEventType, HealthStatus,
+    NodeMetadata, NodeMetrics, NoticeSet, RegisterNodeRequest, ReportHealthRequest,
+};
+use navarch_provider::labels;
+
+use super::{ANNOUNCEMENT, MAINTENANCE_WINDOW, Machine, Notice, machine::GPUS};
+use crate::{scenario::NoticeKind, setup::INSTANCE_TYPE, time::SECOND};
+
+impl Machine {
+    pub(super) fn registration(&self, allows_repairs: bool) -> RegisterNodeRequest {
+        let gpu = |index: u32| GpuInfo {
+            index: index.cast_signed(),
+            uuid: self.gpu_uuid(index),
+            ..GpuInfo::default()
+        };
+        let mut labels = (*self.labels).clone();
+        if allows_repairs {
+            labels.insert(REPAIR_LABEL.to_owned(), "reset-gpu,reboot".to_owned());
+        }
+        RegisterNodeRequest {
+            node_id: self.id.clone(),
+            provider: labels.get(labels::PROVIDER).cloned().unwrap_or_default(),
+            region: "eu".to_owned(),
+            instance_type: INSTANCE_TYPE.to_owned(),
+            gpus: (0..GPUS).map(gpu).collect(),
+            metadata: Some(NodeMetadata {
+                hostname: self.id.clone(),
+                boot_id: self.boots.to_string(),
+                labels,
+                ..NodeMetadata::default()
+            }),
+            ..RegisterNodeRequest::default()
+        }
+    }
+
+    pub(super) fn metrics(&self) -> NodeMetrics {
+        let utilization_percent = if self.job_until.is_some() { 95.0 } else { 0.0 };
+        let gpu = GpuMetrics { utilization_percent, ..GpuMetrics::default() };
+        NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() }
+    }
+
+    /// Returns whether there is a fault or a change of the notices that Navarch does not know.
+    pub(super) fn has_unreported(&self, now: u64) -> bool {
+        let has_changed = |notice: &Notice| match notice.reported_at {
+            None => notice.is_active(now),
+            Some(_) => {
+                !self.has_old_agent && !notice.is_active(now) && notice.end_reported_at.is_none()
+            }
+        };
+        self.faults.iter().any(|fault| fault.reported_at.is_none())
+            || self.notices.iter().any(has_changed)
+    }
+
+    /// Builds a health report. XIDs and notices are events, which are sent once. A new agent also
+    /// lists all current notices.
+    pub(super) fn report(&mut self, now: u64) -> ReportHealthRequest {
+        let fails = self.fails_check(now);
+        let status = if fails { HealthStatus::Unhealthy } else { HealthStatus::Healthy };
+        let check = HealthCheckResult {
+            check_name: "nvml".to_owned(),
+            status: status.into(),
+            message: if fails { "a GPU does not respond" } else { "" }.to_owned(),
+            ..HealthCheckResult::default()
+        };
+        let (mut events, mut notices, gpu) = (Vec::new(), Vec::new(), self.gpu_uuid(0));
+        for fault in self.faults.iter_mut().filter(|fault| fault.reported_at.is_none()) {
+            fault.reported_at = Some(now);
+            events.extend(fault.xid.map(|code| HealthEvent {
+                gpu_uuid: gpu.clone(),
+                event_type: HealthEventType::Xid.into(),
+                metrics: [("xid_code".to_owned(), code.to_string())].into(),
+                message: format!("XID {code}"),
+                event_id: format!("{code}-{now}"),
+                ..HealthEvent::default()
+            }));
+        }
+        for notice in &mut self.notices {
+            if notice.is_active(now) {
+                notices.push(notice.event(self.has_old_agent));
+                if notice.reported_at.is_none() {
+                    notice.reported_at = Some(now);
+                    events.push(notice.event(self.has_old_agent));
+                }
+            } else if !self.has_old_agent {
+                notice.end_reported_at.get_or_insert(now);
+            }
+        }
+        (self.reported_at, self.has_news) = (now, false);
+        let notices = (!self.has_old_agent).then_some(NoticeSet { events: notices });
+        ReportHealthRequest { node_id: self.id.clone(), results: vec![check], events, notices }
+    }
+}
+
+impl Notice {
+    fn event(&self, is_from_old_agent: bool) -> HealthEvent {
+        let kind = if self.kind == NoticeKind::Reclaim { "reclaim" } else { "maintenance" };
+        let mut metrics =
+            vec![("notice", kind.to_owned()), ("notice_at", (self.at / SECOND).to_string())];
+        if self.kind == NoticeKind::Reboot && !is_from_old_agent {
+            metrics.push(("notice_kind", "reboot".to_owned()));
+            metrics.push(("notice_until", ((self.at + MAINTENANCE_WINDOW) / SECOND).to_string()));
+        }
+        HealthEvent {
+            gpu_index: -1,
+            message: format!("{ANNOUNCEMENT} {kind}"),
+            metrics: metrics.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
+            ..HealthEvent::default()
+        }
+    }
+}

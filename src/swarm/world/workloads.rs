@@ -1,0 +1,117 @@
+//! The workload system, as a scheduler or behind webhooks. A job runs to its end unless it is
+//! evicted or its machine stops.
+
+use async_trait::async_trait;
+use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
+use navarch_scheduler::{Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, Work};
+
+use super::{Act, Machine, SharedWorld, World};
+use crate::setup::{Workloads, pool_name};
+
+impl World {
+    pub(crate) fn has_scheduler(&self) -> bool {
+        self.setup.workloads == Workloads::Scheduler
+    }
+
+    fn set_cordon(&mut self, id: &str, reason: Option<&str>) {
+        let Some(number) = self.number_of(id) else { return };
+        let machine = &mut self.machines[number];
+        if machine.cordon.is_none() {
+            machine.cordoned_at = self.now;
+        }
+        machine.cordon = reason.map(str::to_owned);
+    }
+
+    fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
+        let job = |_| Work { id: format!("job {}", machine.jobs), ..Work::default() };
+        let is_held = machine.hold.is_some_and(|hold| hold.is_in_scheduler);
+        SchedulerNode {
+            name: machine.id.clone(),
+            machine_ids: vec![machine.id.clone()],
+            partitions: vec![pool_name(machine.pool)],
+            is_there: true,
+            is_responding: machine.is_reachable(self.now),
+            is_dynamic: true,
+            cordoned_by_us: machine.cordon.clone(),
+            cordoned_by_others: is_held.then(|| "maintenance".to_owned()),
+            work: machine.job_until.map(job).into_iter().collect(),
+            ..SchedulerNode::default()
+        }
+    }
+}
+
+impl SharedWorld {
+    fn call_scheduler<T>(&self, call: impl FnOnce(&mut World) -> T) -> Result<T, SchedulerError> {
+        let mut world = self.lock();
+        if world.scheduler_down_until > world.now {
+            return Err(SchedulerError::Failed("the scheduler does not respond".to_owned()));
+        }
+        Ok(call(&mut world))
+    }
+}
+
+#[async_trait]
+impl Scheduler for SharedWorld {
+    fn name(&self) -> &'static str {
+        "Slurm"
+    }
+
+    async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
+        self.call_scheduler(|world| {
+            let has_joined = |one: &&Machine| one.reachable_at > 0;
+            let listed = world.machines.iter().filter(|one| !one.is_removed_from_scheduler);
+            let nodes = listed.filter(has_joined).map(|one| world.scheduler_node(one)).collect();
+            Snapshot { nodes, waiting: Vec::new() }
+        })
+    }
+
+    async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| world.set_cordon(node, Some(reason)))
+    }
+
+    async fn release(&self, node: &str) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| world.set_cordon(node, None))
+    }
+
+    async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| {
+            let is_busy = |number: &usize| world.machines[*number].job_until.is_some();
+            if let Some(number) = world.number_of(node).filter(is_busy)
+                && eviction == Eviction::Everything
+            {
+                world.disrupt(number, Act::Evict, world.now);
+            }
+        })
+    }
+
+    async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| {
+            if let Some(number) = world.number_of(node) {
+                world.machines[number].is_removed_from_scheduler = true;
+            }
+        })
+    }
+}
+
+#[async_trait]
+impl Notifier for SharedWorld {
+    async fn cordon(&self, notice: &Notice) -> Result<(), NotifyError> {
+        self.lock().set_cordon(&notice.node_id, Some(&notice.reason));
+        Ok(())
+    }
+
+    async fn uncordon(&self, notice: &Notice) -> Result<(), NotifyError> {
+        self.lock().set_cordon(&notice.node_id, None);
+        Ok(())
+    }
+
+    async fn drain(&self, notice: &Notice) -> Result<(), NotifyError> {
+        self.cordon(notice).await
+    }
+
+    async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
+        let world = self.lock();
+        let job = world.number_of(node_id).and_then(|number| world.machines[number].job_until);
+        Ok(DrainStatus { drained: job.is_none(), message: String::new() })
+    }
+}

@@ -1,0 +1,233 @@
+//! Records a reference log with this build, so that later builds can be checked against its state
+//! hashes: `cargo run -p navarch-fleet-tests --example record_log -- FOLDER`.
+//!
+//! | file in FOLDER | contents |
+//! |---|---|
+//! | `log.zst` | length-prefixed log entries 1, 2, 3, ..., as replicas store them |
+//! | `hashes.txt` | the state hash after every 100th entry |
+//! | `events.txt` | all event kinds |
+//!
+//! Entries come from the property tests' generator (`steps.rs`), with a fixed seed, at
+//! level 1. Only a sample of rejected entries is kept. Each kind of proposal is accepted at least
+//! once.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    reason = "a development tool may fail by panicking"
+)]
+
+#[path = "../breaker_steps.rs"]
+mod breaker_steps;
+#[path = "../details.rs"]
+mod details;
+#[path = "../harness.rs"]
+#[allow(dead_code, reason = "tests need more of it")]
+mod harness;
+#[path = "../level_one_steps.rs"]
+mod level_one_steps;
+#[path = "../level_two_steps.rs"]
+mod level_two_steps;
+#[path = "../steps.rs"]
+mod steps;
+#[path = "../verdict_steps.rs"]
+mod verdict_steps;
+
+use std::{collections::BTreeMap, env, fs, path::PathBuf};
+
+use navarch_fleet::{Applied, EventKind, INSTANCE_LABEL};
+use navarch_proto::{
+    DESCRIPTORS,
+    api::{HealthStatus, RegisterNodeRequest},
+    fleet::{
+        ActivateSpare, ApplyFleetSpec, Envelope, FailInstance, FailureKind, ForgiveGpu,
+        PoolProvider, PoolSpec, RecordTermination, RemovePool, RemoveProvider, RequestInstance,
+        ReserveSpare, ScalePool, SetLevel, StandDown, TerminateInstance,
+        outcome::Result as OutcomeResult, proposal::Kind,
+    },
+};
+use proptest::{
+    strategy::{Strategy as _, ValueTree as _},
+    test_runner::TestRunner,
+};
+use prost::Message as _;
+use prost_types::FileDescriptorSet;
+
+use crate::harness::{
+    Fleet, apply_spec, launch_request, launch_result, node_request, open_session, pool_spec,
+    provider_spec, register, spec, verdict,
+};
+
+/// The number of entries to record.
+const ENTRIES: usize = 8_000;
+/// The interval between recorded state hashes, in entries.
+const HASHED: u64 = 100;
+/// One in this many rejected entries is kept.
+const REFUSALS: usize = 12;
+
+fn main() {
+    let folder = PathBuf::from(env::args_os().nth(1).expect("usage: record_log FOLDER"));
+    let mut log = Log::new();
+    let (mut runner, steps) = (TestRunner::deterministic(), steps::step());
+    let mut refusals = 0;
+    while log.fleet.index < ENTRIES as u64 - 1 {
+        let step = steps.new_tree(&mut runner).unwrap().current();
+        let mut fleet = log.fleet.clone();
+        let envelope = step.envelope(&mut fleet);
+        let applied = fleet.apply_envelope(&envelope);
+        refusals += usize::from(!is_accepted(&applied));
+        if is_accepted(&applied) || refusals.is_multiple_of(REFUSALS) {
+            log.keep(fleet, &envelope, &applied);
+        }
+    }
+    // This entry comes last, because a replica group that another group has taken over from rejects
+    // most proposals.
+    log.accept(Kind::StandDown(StandDown {
+        restored_ms: log.fleet.now_ms + 1,
+        machine: "m".to_owned(),
+    }));
+    log.write(&folder);
+}
+
+fn is_accepted(applied: &Applied) -> bool {
+    matches!(applied.outcome.result, Some(OutcomeResult::Accepted(_)))
+}
+
+/// The recorded entries and the resulting state.
+struct Log {
+    fleet: Fleet,
+    entries: Vec<u8>,
+    hashes: String,
+    /// Accepted entries by the kind of their proposal.
+    accepted: BTreeMap<String, usize>,
+}
+
+impl Log {
+    /// Creates a log that starts with the entries of [`beginning`] and [`spares`].
+    fn new() -> Self {
+        let accepted = kinds().map(|kind| (kind, 0)).collect();
+        let (entries, hashes) = (Vec::new(), String::new());
+        let mut log = Self { fleet: Fleet::empty(), entries, hashes, accepted };
+        for kind in beginning().into_iter().chain(spares()) {
+            log.accept(kind);
+        }
+        log
+    }
+
+    /// Appends an entry that must be accepted.
+    fn accept(&mut self, kind: Kind) {
+        let mut fleet = self.fleet.clone();
+        let envelope = fleet.envelope(kind);
+        let applied = fleet.apply_envelope(&envelope);
+        assert!(is_accepted(&applied), "{applied:?}");
+        self.keep(fleet, &envelope, &applied);
+    }
+
+    /// Appends the entry that led to `fleet`.
+    fn keep(&mut self, fleet: Fleet, envelope: &Envelope, applied: &Applied) {
+        self.fleet = fleet;
+        envelope.encode_length_delimited(&mut self.entries).unwrap();
+        if self.fleet.index.is_multiple_of(HASHED) {
+            let hash = blake3::Hash::from_bytes(self.fleet.state.hash());
+            self.hashes += &format!("{} {hash}\n", self.fleet.index);
+        }
+        if is_accepted(applied) {
+            let kind = envelope.proposal.as_ref().and_then(|proposal| proposal.kind.as_ref());
+            let kind = format!("{:?}", kind.unwrap());
+            let name = kind.split('(').next().unwrap_or_default();
+            *self.accepted.get_mut(name).unwrap() += 1;
+        }
+    }
+
+    fn write(self, folder: &std::path::Path) {
+        let missing: Vec<_> = self.accepted.iter().filter(|(_, count)| **count == 0).collect();
+        assert!(missing.is_empty(), "`steps.rs` never has these accepted: {missing:?}");
+        let accepted: usize = self.accepted.values().sum();
+        println!("{accepted} of {ENTRIES} entries are accepted: {:?}", self.accepted);
+        let events = EventKind::ALL.iter().map(|kind| format!("{}\n", kind.as_str()));
+        fs::create_dir_all(folder).unwrap();
+        fs::write(folder.join("log.zst"), zstd::encode_all(&*self.entries, 19).unwrap()).unwrap();
+        fs::write(folder.join("hashes.txt"), self.hashes).unwrap();
+        fs::write(folder.join("events.txt"), events.collect::<String>()).unwrap();
+    }
+}
+
+/// Returns a sequence that random steps rarely produce: a machine fails, its GPUs are quarantined,
+/// and its pool and provider are removed.
+fn beginning() -> Vec<Kind> {
+    let mut with_old = spec();
+    with_old.providers.push(provider_spec("old"));
+    with_old.pools.push(PoolSpec {
+        providers: vec![PoolProvider { name: "old".to_owned(), ..PoolProvider::default() }],
+        ..pool_spec("old", 1, 1)
+    });
+    let id = || "i".to_owned();
+    let order = RequestInstance {
+        instance_id: id(),
+        pool: "old".to_owned(),
+        provider: "old".to_owned(),
+        ..RequestInstance::default()
+    };
+    let node = RegisterNodeRequest {
+        provider: "old".to_owned(),
+        ..node_request("m", &[(INSTANCE_LABEL, "i")])
+    };
+    let gpu = node.gpus[0].uuid.clone();
+    let reason = || "XID 79".to_owned();
+    let without = ApplyFleetSpec { spec: Some(spec()), force: true, ..ApplyFleetSpec::default() };
+    let failure = FailInstance {
+        instance_id: id(),
+        kind: FailureKind::NodeUnhealthy.into(),
+        reason: reason(),
+        ..FailInstance::default()
+    };
+    vec![
+        open_session(),
+        apply_spec(with_old),
+        Kind::RequestInstance(order),
+        launch_result("i", "m"),
+        register(node, ""),
+        Kind::RecordVerdict(verdict("m", HealthStatus::Unknown, HealthStatus::Unhealthy)),
+        Kind::ApplyFleetSpec(without),
+        Kind::FailInstance(failure),
+        Kind::ForgiveGpu(ForgiveGpu { uuid: gpu, reason: reason() }),
+        Kind::TerminateInstance(TerminateInstance { instance_id: id(), ..Default::default() }),
+        Kind::RecordTermination(RecordTermination { instance_id: id(), ended_ms: 0 }),
+        Kind::RemovePool(RemovePool { pool: "old".to_owned() }),
+        Kind::RemoveProvider(RemoveProvider { provider: "old".to_owned() }),
+    ]
+}
+
+/// Returns proposals that raise the level, shrink a pool, reserve a spare and then activate it.
+fn spares() -> Vec<Kind> {
+    let mut with_spare = spec();
+    with_spare.pools = vec![PoolSpec { spares: 1, ..pool_spec("a", 1, 3) }];
+    let (node_id, pool) = (|| "m1".to_owned(), || "a".to_owned());
+    let scale = |target| Kind::ScalePool(ScalePool { pool: pool(), target, ..Default::default() });
+    let mut kinds = vec![Kind::SetLevel(SetLevel { level: 1 }), apply_spec(with_spare), scale(2)];
+    for (instance, node) in [("s0", "m0"), ("s1", "m1")] {
+        // The default test GPUs are already quarantined at this point.
+        let request = RegisterNodeRequest { gpus: Vec::new(), ..node_request(node, &[]) };
+        kinds.extend([
+            launch_request(instance, "a"),
+            launch_result(instance, node),
+            register(request, ""),
+        ]);
+    }
+    kinds.extend([
+        scale(1),
+        Kind::ReserveSpare(ReserveSpare { node_id: node_id() }),
+        scale(2),
+        Kind::ActivateSpare(ActivateSpare { node_id: node_id(), pool: pool() }),
+    ]);
+    kinds
+}
+
+/// Returns the names of all proposal kinds.
+fn kinds() -> impl Iterator<Item = String> {
+    let files = FileDescriptorSet::decode(DESCRIPTORS).unwrap().file;
+    let mut messages = files.into_iter().flat_map(|file| file.message_type);
+    let proposal = messages.find(|message| message.name() == "Proposal").unwrap();
+    let types = proposal.field.into_iter().map(|field| field.type_name.unwrap_or_default());
+    types.map(|name| name.rsplit('.').next().unwrap_or_default().to_owned())
+}
