@@ -58,6 +58,9 @@ pub(super) fn accepts_gzip(list: &str) -> bool {
 /// bytes.
 pub(super) fn unpack(packed: &[u8], limit: usize, out: &mut BytesMut) -> Result<(), Status> {
     let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
+    // A buffer that doubles leaves its earlier copies with the allocator, which takes twice the
+    // memory of the message.
+    out.reserve(declared_size(packed).min(limit.saturating_add(1)));
     let mut writer = out.writer();
     let unpacked =
         io::copy(&mut MultiGzDecoder::new(packed).take(most), &mut writer).map_err(|error| {
@@ -79,6 +82,15 @@ pub(super) fn pack(plain: &[u8]) -> io::Result<Bytes> {
     Ok(encoder.finish()?.into())
 }
 
+/// Returns the uncompressed size that the trailer declares (ISIZE in RFC 1952, section 2.3.1), or
+/// the most that `packed` can hold if that is less.
+fn declared_size(packed: &[u8]) -> usize {
+    // Source: https://zlib.net/zlib_tech.html, "Maximum Compression Factor".
+    const MAX_RATIO: usize = 1032;
+    let declared = packed.last_chunk().map_or(0, |size| u32::from_le_bytes(*size));
+    usize::try_from(declared).unwrap_or(usize::MAX).min(packed.len().saturating_mul(MAX_RATIO))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -93,6 +105,22 @@ mod tests {
             assert_eq!(result.err().map(|status| status.code()), code, "limit {limit}");
             assert!(out.len() <= limit + 1);
         }
+    }
+
+    #[test]
+    fn decompression_allocates_only_the_size_of_the_message() {
+        let mut out = BytesMut::new();
+        unpack(&pack(&vec![0; 600_000]).unwrap(), usize::MAX, &mut out).unwrap();
+        assert_eq!((out.len(), out.capacity()), (600_000, 600_000));
+    }
+
+    #[test]
+    fn false_size_in_the_trailer_causes_no_large_allocation() {
+        let mut packed = pack(b"hello").unwrap().to_vec();
+        packed.last_chunk_mut::<4>().unwrap().fill(0xff);
+        let mut out = BytesMut::new();
+        unpack(&packed, usize::MAX, &mut out).unwrap_err();
+        assert!(out.capacity() < 100_000, "{}", out.capacity());
     }
 
     #[test]

@@ -112,7 +112,7 @@ impl Core {
             } else {
                 body
             };
-            let mut out = frame::open(body.len());
+            let mut out = frame::open(0);
             match codec {
                 Codec::Proto => out.extend_from_slice(body),
                 Codec::Json => json::to_protobuf(body, &input, &mut out)?,
