@@ -13,7 +13,9 @@ use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::FleetState;
 use navarch_host::{Clock, FakeClock, SharedRng};
 use navarch_notify::{NotificationTargets, Observers};
-use navarch_proto::fleet::{ApplyFleetSpec, BeginAdoption, OpenSession, SetLevel, proposal::Kind};
+use navarch_proto::fleet::{
+    ApplyFleetSpec, BeginAdoption, OpenSession, SetLevel, TerminateInstance, proposal::Kind,
+};
 use navarch_scaling::{
     Autoscalers,
     metrics_source::{Heartbeats, Sources},
@@ -151,14 +153,29 @@ impl ControlPlane {
         }
     }
 
+    /// Proposes a machine's termination as a controller, without asking the gate. From level 2 on,
+    /// apply must refuse it.
+    pub(crate) fn terminate_undrained(&self, machine: &str) {
+        let fleet = self.fleet();
+        let instance = fleet.find_instance(machine).filter(|_| fleet.has_operations());
+        let Some((instance, first)) = instance.zip(self.controllers.first()) else { return };
+        let instance_id = instance.id.to_string();
+        let kind = Kind::TerminateInstance(TerminateInstance { instance_id, ..Default::default() });
+        let _ = self.submit(kind, &Author::controller("scale-down", first.session.session()));
+    }
+
     pub(crate) fn advance_to(&self, at: u64) {
         let step = Duration::from_millis(at.saturating_sub(self.now()));
         self.finish(self.time.advance(step));
     }
 
     pub(crate) fn propose(&self, actor: &str, kind: Kind) -> Result<Committed, ProposeError> {
+        self.submit(kind, &Author::caller(actor))
+    }
+
+    fn submit(&self, kind: Kind, author: &Author) -> Result<Committed, ProposeError> {
         let deadline = self.store.clock().now() + Duration::from_secs(10);
-        self.finish(self.store.propose(kind, &Author::caller(actor), deadline))
+        self.finish(self.store.propose(kind, author, deadline))
     }
 
     /// Submits an operator's proposal without which the run cannot continue.

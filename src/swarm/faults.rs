@@ -43,7 +43,7 @@ impl World {
             Fault::SchedulerOutage { lasts } if self.has_scheduler() => {
                 self.scheduler_down_until = after(now, lasts);
             }
-            Fault::SchedulerOutage { .. } | Fault::LeaderChange => {}
+            Fault::SchedulerOutage { .. } | Fault::LeaderChange | Fault::WrongTermination => {}
             _ => {
                 let number = self.select(target, |machine| machine.is_running(now))?;
                 self.machines[number].inject(fault, now);

@@ -98,6 +98,10 @@ impl Scenario {
             let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
             events.push(Event { at, target: 0, action: Action::Command(Command::RaiseLevel) });
         }
+        if level > 1 && dice.chance(10) {
+            let (at, target) = (dice.between(WARM_UP, duration - calm), dice.0.below(40));
+            events.push(Event { at, target, action: Action::Fault(Fault::WrongTermination) });
+        }
         events.sort_by_key(|event| event.at);
         Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
     }

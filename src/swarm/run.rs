@@ -114,6 +114,11 @@ impl<'a> Run<'a> {
         let mut world = self.world.lock();
         let machine = match action {
             Action::Fault(Fault::LeaderChange) => self.plane.open_session().map(|()| None)?,
+            Action::Fault(Fault::WrongTermination) => {
+                let machine = world.select(*target, |machine| !machine.is_orphan);
+                machine
+                    .inspect(|number| self.plane.terminate_undrained(&world.machines[*number].id))
+            }
             Action::Fault(fault) => world.inject(fault, *target),
             Action::Command(command) => {
                 self.operator.command(command, *target, &mut world, &mut self.plane)?

@@ -88,6 +88,8 @@ pub(crate) enum Fault {
         lasts: u32,
     },
     LeaderChange,
+    /// A controller proposes to terminate a machine without a drain, as a bug in its planner would.
+    WrongTermination,
 }
 
 /// Something that an operator does. A command with `lasts` is undone after that time.

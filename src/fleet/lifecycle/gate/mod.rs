@@ -2,6 +2,7 @@
 //! may start now. Controllers ask it when they plan, and apply asks it again.
 
 mod orphans;
+mod removal;
 mod rules;
 mod usage;
 
@@ -60,6 +61,13 @@ pub struct Denial {
     pub reason: String,
     /// The time at which the rule stops applying, if that is known.
     pub until: Option<LogTime>,
+}
+
+impl GateRule {
+    /// Returns this rule's denial.
+    fn deny(self, reason: String, until: Option<LogTime>) -> Option<Denial> {
+        self.is_enforced().then_some(Denial { rule: self, reason, until })
+    }
 }
 
 impl fmt::Display for Denial {
@@ -132,14 +140,12 @@ impl Gate<'_> {
             return Ok(Permit(()));
         }
         rules::observed(self.fleet, instance).map_or(Ok(()), Err)?;
-        match self.fleet.node_of_instance(instance.id.as_str()) {
-            Some(node) if !by_operator && !node.is_gone() => Err(Denial {
-                rule: GateRule::NotDrained,
-                reason: format!("node {} runs on the machine, and may have work", node.id),
-                until: None,
-            }),
-            _ => Ok(Permit(())),
-        }
+        let node = self.fleet.node_of_instance(instance.id.as_str());
+        let denial = node.filter(|node| !by_operator && !node.is_gone()).and_then(|node| {
+            let reason = format!("node {} runs on the machine, and may have work", node.id);
+            GateRule::NotDrained.deny(reason, None)
+        });
+        denial.map_or(Ok(Permit(())), Err)
     }
 
     /// Decides whether the provider may be called now for a step that the log has recorded.

@@ -32,19 +32,16 @@ pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
         GateRule::NotDrained => request.not_drained(),
         GateRule::Witness => request.witness(),
     }?;
-    Some(Denial { rule, reason, until })
+    rule.deny(reason, until)
 }
 
 pub(super) fn observed(fleet: &FleetState, instance: &Instance) -> Option<Denial> {
-    fleet.is_observed(instance).then(|| Denial {
-        rule: GateRule::Observe,
-        reason: format!(
-            "provider {} is in observe mode, in which Navarch launches, repairs and terminates \
-             nothing",
-            instance.provider
-        ),
-        until: None,
-    })
+    let provider = fleet.is_observed(instance).then_some(&instance.provider)?;
+    let reason = format!(
+        "provider {provider} is in observe mode, in which Navarch launches, repairs and terminates \
+         nothing"
+    );
+    GateRule::Observe.deny(reason, None)
 }
 
 fn objection(applies: bool, reason: &str) -> Option<Objection> {
