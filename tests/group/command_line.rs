@@ -2,7 +2,7 @@ use std::process::Command;
 
 use navarch::client::{
     CallOptions,
-    rpc::{RegisterNode, SendHeartbeat},
+    rpc::{RegisterNode, SendHeartbeat, TerminateInstance},
 };
 use navarch_chaos::proc::{FleetFile, Group, GroupOptions};
 use navarch_proto::api;
@@ -156,6 +156,11 @@ async fn cli_can_scale_a_pool_and_cordon_uncordon_and_terminate_its_machines() {
     running(3).await;
     let instance = expect_output("instance list --state running -o name", "i-");
     let instance = instance.lines().next().unwrap();
+    let request =
+        api::TerminateInstanceRequest { instance_id: instance.to_owned(), ..Default::default() };
+    let client = group.client().unwrap();
+    let refused = client.call::<TerminateInstance>(request, &CallOptions::default()).await;
+    assert!(refused.unwrap_err().to_string().contains("is not drained"));
     let cli_output =
         expect_output(&format!("instance terminate {instance} --reason noisy"), "is terminating");
     assert!(cli_output.contains("is draining"), "{cli_output}");

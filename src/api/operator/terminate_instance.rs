@@ -22,7 +22,8 @@ pub(crate) async fn terminate_instance(
     let author = call.operator_once("TerminateInstance", &request);
     let fleet = call.api.store.view().fleet;
     let instance = require_instance(&fleet, &request.instance_id)?;
-    if !request.force && !call.context.may_be_retry {
+    // A retry of a request that took effect finds the instance terminating.
+    if !request.force && instance.is_live() {
         require_no_work(&fleet, instance)?;
     }
     let instance_id = instance.id.to_string();
