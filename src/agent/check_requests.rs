@@ -17,6 +17,7 @@ pub(super) struct CheckRequests {
 #[derive(Default)]
 struct State {
     is_requested: bool,
+    has_notice_change: bool,
     /// The number of the latest repair, counted from 1.
     repair: u64,
     /// The number of the latest repair after which the event sources have been polled.
@@ -33,6 +34,18 @@ impl CheckRequests {
     /// Returns whether a report was requested since the last call.
     pub(super) fn take_request(&self) -> bool {
         std::mem::take(&mut self.lock().is_requested)
+    }
+
+    /// Requests a report of the cloud notices. It has no check results, because every failed check
+    /// counts toward `unhealthy_after`.
+    pub(super) fn request_notices(&self) {
+        self.lock().has_notice_change = true;
+        self.changed.notify_one();
+    }
+
+    /// Returns whether a report of the cloud notices was requested since the last call.
+    pub(super) fn take_notice_request(&self) -> bool {
+        std::mem::take(&mut self.lock().has_notice_change)
     }
 
     /// Delays check results until [`Self::polled_after`] is called for this repair, and waits for

@@ -52,6 +52,12 @@ impl Reporter {
         if shared.check_requests.take_request() {
             self.due = shared.clock.now();
         }
+        if shared.check_requests.take_notice_request() {
+            let request =
+                ReportHealthRequest { notices: shared.notice_set(), ..Default::default() };
+            // If this fails, the next report of the checks lists the notices.
+            let _ = report(shared, request, None).await;
+        }
         let released = shared.check_requests.released_repair();
         if let Some(repair) = released.filter(|repair| *repair != self.repair)
             && shared.clock.now() >= self.not_before

@@ -171,7 +171,7 @@ impl Shared {
     /// Replaces the current cloud notices, and requests a report that contains them.
     pub(super) fn set_notice_set(&self, notices: NoticeSet) {
         *self.notice_set.lock().unwrap_or_else(PoisonError::into_inner) = Some(notices);
-        self.check_requests.request();
+        self.check_requests.request_notices();
     }
 
     /// Returns the error that prevents listing GPU processes, if that error is blocking a repair.

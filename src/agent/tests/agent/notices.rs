@@ -36,10 +36,15 @@ async fn notice_is_sent_once_as_an_event_and_listed_until_it_is_canceled() {
     let config = AgentConfig::new("n1");
     let agent = start_with(&[&mock], config, Clock::system(), |agent| agent.with_notices(source));
     script.until("the notice", |state| listed(state) == Some(1)).await;
+    script
+        .until("the checks", |state| state.reports.iter().any(|one| !one.results.is_empty()))
+        .await;
     *scheduled.lock().unwrap() = REBOOT.replace("active", "canceled");
     script.until("the withdrawal", |state| listed(state) == Some(0)).await;
     agent.end().await;
     let state = script.lock();
+    let checks = state.reports.iter().filter(|report| !report.results.is_empty());
+    assert_eq!(checks.count(), 1, "a change of the notices must not repeat the checks");
     let events: Vec<_> = state.reports.iter().flat_map(|report| &report.events).collect();
     let [event] = &*events else { panic!("{events:?}") };
     let metrics = ["notice", "notice_at", "notice_kind", "notice_until"];
