@@ -22,6 +22,8 @@ struct State {
     repair: u64,
     /// The number of the latest repair after which the event sources have been polled.
     polled: u64,
+    /// When the latest repair took effect, in Unix milliseconds.
+    repaired_ms: Option<u64>,
 }
 
 impl CheckRequests {
@@ -53,6 +55,15 @@ impl CheckRequests {
     pub(super) async fn hold_for_repair(&self) {
         self.lock().repair += 1;
         drop(self.sending.lock().await);
+    }
+
+    /// Sets the time from which a fault shows that the current repair did not help, if it is known.
+    pub(super) fn set_repaired_ms(&self, repaired_ms: Option<u64>) {
+        self.lock().repaired_ms = repaired_ms;
+    }
+
+    pub(super) fn repaired_ms(&self) -> Option<u64> {
+        self.lock().repaired_ms
     }
 
     /// Sends check results, unless a repair after number `repair` has made them outdated.

@@ -8,6 +8,7 @@ use tonic::Code;
 use super::{
     checks::check_all,
     outbox::Batch,
+    recent_events::RecentEvents,
     shared::{Shared, jittered},
 };
 
@@ -35,6 +36,7 @@ struct Reporter {
     first: bool,
     /// The number of the latest repair whose events have been reported.
     repair: u64,
+    recent: RecentEvents,
 }
 
 /// Reports health until the agent stops. Checks are reported once per interval and on request, and
@@ -42,7 +44,9 @@ struct Reporter {
 pub(super) async fn run(shared: &Shared) {
     let now = shared.clock.now();
     let backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
-    let mut reporter = Reporter { due: now, not_before: now, backoff, first: true, repair: 0 };
+    let recent = RecentEvents::default();
+    let mut reporter =
+        Reporter { due: now, not_before: now, backoff, first: true, repair: 0, recent };
     while shared.until_stopped(reporter.next(shared)).await.is_some() {}
 }
 
@@ -88,8 +92,19 @@ impl Reporter {
         }
     }
 
-    /// Reports the events that have been collected so far. Returns `false` if a report failed.
+    /// Reports the events since the latest repair, and all others that have been collected so far.
+    /// Returns `false` if a report failed.
     async fn report_all_events(&mut self, shared: &Shared) -> bool {
+        let repaired_ms = shared.check_requests.repaired_ms();
+        let events = repaired_ms.map(|at| self.recent.after(at)).unwrap_or_default();
+        if !events.is_empty() {
+            let request = ReportHealthRequest { events, ..Default::default() };
+            let delivered = report(shared, request, None).await.is_ok();
+            if !self.pace(shared, delivered) {
+                return false;
+            }
+        }
+        shared.check_requests.set_repaired_ms(None);
         let _ = shared.clock.timeout(WRITE_TIMEOUT, shared.outbox.written()).await;
         // The first batch may be a smaller one that is being retried.
         for _ in 0..=shared.outbox.counts().0.div_ceil(MAX_BATCH) {
@@ -102,7 +117,12 @@ impl Reporter {
 
     /// Reports one batch of events. After a failure, backs off and returns `false`.
     async fn report_batch(&mut self, shared: &Shared) -> bool {
-        let delivered = report_events(shared).await;
+        let delivered = report_events(shared, &mut self.recent).await;
+        self.pace(shared, delivered)
+    }
+
+    /// Sets the time of the next event report, and returns `delivered`.
+    fn pace(&mut self, shared: &Shared, delivered: bool) -> bool {
         self.not_before = match delivered {
             true => {
                 self.backoff.reset();
@@ -117,12 +137,13 @@ impl Reporter {
 /// Reports the oldest queued events. Returns `true` if they were acknowledged or the queue is
 /// empty. Events are sent without check results, because the group deduplicates a retry by request
 /// ID and would discard any new results in it.
-async fn report_events(shared: &Shared) -> bool {
+async fn report_events(shared: &Shared, recent: &mut RecentEvents) -> bool {
     let Some(batch) = shared.outbox.batch(MAX_BATCH) else { return true };
     let request = ReportHealthRequest { events: batch.events.clone(), ..Default::default() };
     match report(shared, request, Some(batch.request_id.clone())).await {
         Ok(()) => {
             shared.outbox.acknowledged(&batch);
+            recent.extend(&batch.events);
             true
         }
         Err(error) => {

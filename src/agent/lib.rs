@@ -47,6 +47,7 @@ mod notice_dates;
 mod notice_reader;
 mod notices;
 mod outbox;
+mod recent_events;
 mod registration;
 mod renewal;
 mod repair;

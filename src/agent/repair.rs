@@ -6,7 +6,11 @@ use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
 use navarch_reports::driver_report::DRIVER_GRACE;
 
 use super::{
-    Diagnostic, command_history::Outcome, gpu::DriverFaultKind, shared::Shared, system::boot_id,
+    Diagnostic,
+    command_history::Outcome,
+    gpu::DriverFaultKind,
+    shared::Shared,
+    system::{boot_id, uptime},
 };
 
 /// Polling interval while waiting for the GPUs to become idle or to respond again.
@@ -49,6 +53,9 @@ pub(super) async fn after_restart(shared: &Shared, command: &NodeCommand) -> Opt
     if now == *requested_boot_id {
         return Some(Outcome::failed("the machine is reachable again, but was not restarted"));
     }
+    let uptime_ms = uptime(&shared.config.proc_dir).and_then(|one| one.as_millis().try_into().ok());
+    let booted_ms = uptime_ms.map(|uptime_ms| shared.clock.wall_ms().saturating_sub(uptime_ms));
+    shared.check_requests.set_repaired_ms(booted_ms);
     Some(match wait_for_gpus(shared, command).await {
         Ok(gpus) => Outcome::succeeded(format!("the machine has restarted, and {gpus}")),
         Err(why) => Outcome::failed(format!("the machine has restarted, but {why}")),
@@ -87,6 +94,7 @@ pub(super) async fn execute(
         let waited = LONGEST_SHUTDOWN.as_secs() / 60;
         outcome = Outcome::failed(format!("the machine did not shut down within {waited} min"));
     }
+    shared.check_requests.set_repaired_ms(outcome.succeeded.then(|| shared.clock.wall_ms()));
     shared.probe.source().resume();
     shared.resets_gpus.store(false, Ordering::Release);
     if outcome.succeeded

@@ -16,7 +16,13 @@ use navarch_agent::{
 };
 use navarch_client::Client;
 use navarch_host::{Clock, Spawner, SystemSpawner, TaskHandle};
-use navarch_proto::api::{GpuInfo, GpuMetrics, HealthEvent, HealthEventType, HealthStatus};
+use navarch_proto::{
+    api::{
+        GpuInfo, GpuMetrics, HealthEvent, HealthEventType, HealthStatus, NodeCommand,
+        NodeCommandType,
+    },
+    timestamp::from_unix_ms,
+};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -357,4 +363,35 @@ async fn agent_exits_with_error_when_it_cannot_persist_events() {
     let ended = Clock::system().timeout(Duration::from_secs(20), agent.task).await;
     let error = ended.expect("the agent must exit").unwrap().unwrap_err();
     assert!(matches!(error, AgentError::EventsNotKept), "{error}");
+}
+
+#[tokio::test]
+async fn xid_of_the_new_boot_is_reported_again_after_the_reboot_is_acknowledged() {
+    let proc_dir = tempfile::tempdir().unwrap();
+    let random = proc_dir.path().join("sys/kernel/random");
+    fs::create_dir_all(&random).unwrap();
+    fs::write(random.join("boot_id"), "boot-2").unwrap();
+    fs::write(proc_dir.path().join("uptime"), "600.00 0.00").unwrap();
+    let (script, gpus) = (Script::new(), Arc::new(FakeGpus::new("n1", 1)));
+    let mock = MockReplica::start(&script);
+    let config = AgentConfig { proc_dir: proc_dir.path().to_owned(), ..with(&gpus, None) };
+    let agent = Running::start(&mock, config);
+    for (code, age_ms) in [(48, 900_000), (79, 300_000)] {
+        let timestamp = Some(from_unix_ms(Clock::system().wall_ms() - age_ms));
+        gpus.inject(HealthEvent { timestamp, ..xid(code) });
+    }
+    script.until("the XIDs", |state| reported_events(state).len() == 2).await;
+    let parameters = [("name", "reboot"), ("boot_id", "boot-1")];
+    script.lock().commands.push(NodeCommand {
+        command_id: "reboot".to_owned(),
+        r#type: NodeCommandType::RunDiagnostic.into(),
+        parameters: parameters.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        ..NodeCommand::default()
+    });
+    script.queued.notify_waiters();
+    script.until("the repeated XID", |state| reported_events(state).len() > 2).await;
+    agent.end().await;
+    let state = script.lock();
+    let reported: Vec<_> = reported_events(&state).iter().map(|one| &*one.message).collect();
+    assert_eq!((reported, state.acknowledged.len()), (vec!["XID 48", "XID 79", "XID 79"], 1));
 }
