@@ -16,7 +16,7 @@ use std::{
 
 use navarch_host::run_program;
 use navarch_proto::{api::HealthEvent, timestamp::from_unix_ms};
-use navarch_reports::dcgm::Incident;
+use navarch_reports::{dcgm::Incident, driver_report::DRIVER_GRACE};
 use serde::Deserialize;
 use tokio::process::Command;
 
@@ -24,7 +24,7 @@ use self::monitor::Monitor;
 use super::{
     outbox::{EventBatch, EventSource, GpuItem},
     shared::Shared,
-    system::boot_id,
+    system::{boot_id, uptime},
 };
 
 /// Polling interval for DCGM, which itself samples the GPUs every 30 s by default.
@@ -109,6 +109,7 @@ async fn poll(shared: &Shared, program: &Path, monitor: &mut Monitor) -> Result<
         return Ok(());
     }
     let mut next = monitor.clone();
+    next.is_booting = uptime(&shared.config.proc_dir).is_some_and(|uptime| uptime < DRIVER_GRACE);
     let timestamp = Some(from_unix_ms(shared.clock.wall_ms()));
     let event = |incident: &Incident| {
         let gpu_uuid = shared.gpus.uuid_of(incident.gpu).unwrap_or_default();

@@ -14,15 +14,19 @@ pub(super) struct Monitor {
     pub(super) state: DcgmState,
     /// The incidents of the last poll, other than XIDs.
     reported: BTreeSet<Incident>,
+    /// Whether the machine booted so recently that its NVLinks may still be initializing.
+    pub(super) is_booting: bool,
 }
 
 impl Monitor {
     /// Continues from the saved state if it belongs to this boot. An empty boot ID is unknown and
     /// matches nothing.
     pub(super) fn resume(saved: Option<DcgmState>, boot: String) -> Self {
-        let saved = saved.filter(|saved| !boot.is_empty() && saved.boot == boot);
-        let state = saved.unwrap_or(DcgmState { boot, ..DcgmState::default() });
-        Self { state, reported: BTreeSet::new() }
+        let state = match saved.unwrap_or_default() {
+            saved if !boot.is_empty() && saved.boot == boot => saved,
+            DcgmState { links_lost, .. } => DcgmState { boot, links_lost, ..DcgmState::default() },
+        };
+        Self { state, reported: BTreeSet::new(), is_booting: false }
     }
 
     /// Makes the next poll report every failure that a repair did not fix. XIDs are exempt, because
@@ -79,14 +83,19 @@ impl Monitor {
         }
         match state.has_report {
             true => state.links_always_down.retain(|link| down.contains(link)),
-            false => (state.links_always_down, state.has_report) = (down, true),
+            false => (state.links_always_down, state.has_report) = (down.clone(), true),
         }
+        let mut lost: BTreeSet<_> = down.into_iter().filter(|link| self.was_up(*link)).collect();
+        lost.extend(self.state.links_lost.iter().filter(|_| self.is_booting));
+        self.state.links_lost = lost.into_iter().collect();
     }
 
-    /// Returns whether an NVLink was up earlier in this boot. Link states are preferred to health
-    /// reports, which also omit disabled links (as with MIG).
+    /// Returns whether an NVLink was up earlier in this boot, or went down before it and has had
+    /// time to come back. Link states are preferred to health reports, which also omit disabled
+    /// links (as with MIG).
     fn was_up(&self, link: GpuItem) -> bool {
         match self.state.has_link_states {
+            _ if !self.is_booting && self.state.links_lost.contains(&link) => true,
             true => self.state.links_up.contains(&link),
             false => self.state.has_report && !self.state.links_always_down.contains(&link),
         }
@@ -98,7 +107,7 @@ impl Monitor {
         let Problem::LinksDown(down) = &incident.problem else { return Some(incident) };
         let was_up = |&number: &u32| self.was_up(GpuItem { gpu: incident.gpu, number });
         let lost: BTreeSet<u32> = down.iter().copied().filter(was_up).collect();
-        let text = format!("NVLinks that were up earlier in this boot are down: {}", list(&lost));
+        let text = format!("NVLinks that were up earlier are down: {}", list(&lost));
         (!lost.is_empty()).then_some(Incident { problem: Problem::Failure, text, ..incident })
     }
 }
@@ -137,6 +146,20 @@ mod tests {
         assert!(lost[0].text.ends_with("are down: 3"), "{lost:?}");
         assert_eq!(problems(lost), [Problem::Failure]);
         assert_eq!(restart(&monitor, "boot-2").poll(up(&[2]), down([0, 1, 3])), []);
+    }
+
+    #[test]
+    fn lost_nvlink_that_stays_down_after_a_reboot_is_a_failure_once_the_boot_is_over() {
+        let mut before = monitor();
+        before.poll(up(&[1, 2]), down([0]));
+        assert_eq!(problems(before.poll(up(&[]), down([0, 1, 2]))), [Problem::Failure]);
+        let mut after = Monitor { is_booting: true, ..restart(&before, "boot-2") };
+        assert_eq!(after.poll(up(&[]), down([0, 1, 2])), []);
+        after.is_booting = false;
+        let lost = after.poll(up(&[1]), down([0, 2]));
+        assert!(lost[0].text.ends_with("are down: 2"), "{lost:?}");
+        assert_eq!(after.poll(up(&[1, 2]), down([0])), []);
+        assert_eq!(after.state.links_lost, []);
     }
 
     #[test]

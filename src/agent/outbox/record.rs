@@ -89,6 +89,9 @@ pub(crate) struct DcgmState {
     /// The NVLinks that every complete health report listed as down.
     #[prost(message, repeated, tag = "6")]
     pub(crate) links_always_down: Vec<GpuItem>,
+    /// The NVLinks that went down and have not come back. Only this field outlasts a reboot.
+    #[prost(message, repeated, tag = "7")]
+    pub(crate) links_lost: Vec<GpuItem>,
 }
 
 /// Identifies an NVLink or an XID on a GPU.

@@ -14,7 +14,7 @@ use crate::fake_replica::{MockReplica, Script, State};
 const XID_94: &str = "Detected XID 94 for GPU 0";
 const LINK_0: &str = "GPU 0's NvLink link 0 is currently down";
 const LINK_1: &str = "GPU 0's NvLink link 1 is currently down";
-const LOST: &str = "DCGM: NVLINK system: NVLinks that were up earlier in this boot are down: 1";
+const LOST: &str = "DCGM: NVLINK system: NVLinks that were up earlier are down: 1";
 
 struct Machine {
     directory: tempfile::TempDir,
