@@ -20,15 +20,20 @@ const AGENT_ERRORS: [&str; 11] = [
 const PATH_ERRORS: [&str; 3] =
     [" ran longer than ", " cannot be asked: ", " did not answer within "];
 
-/// `EX_TEMPFAIL` (sysexits.h), and the statuses of a shell that cannot execute or find a program
-/// (POSIX, "Exit Status for Commands").
-const EXIT_STATUSES: [u32; 3] = [75, 126, 127];
+/// `EX_USAGE`, `EX_TEMPFAIL`, `EX_NOPERM` and `EX_CONFIG` (sysexits.h), and the statuses of a shell
+/// that cannot execute or find a program (POSIX, "Exit Status for Commands").
+const EXIT_STATUSES: [u32; 6] = [64, 75, 77, 78, 126, 127];
 
 /// `SIGKILL` and `SIGTERM`. They come from outside the program, for example from systemd when it
 /// stops the agent's unit.
 const SIGNALS: [u32; 2] = [9, 15];
 
-const TOOL_MESSAGES: [&str; 6] = [
+const TOOL_MESSAGES: [&str; 10] = [
+    // A mistyped argument, as reported by getopt(3), Python's argparse, and TCLAP, which `dcgmi` uses.
+    ": unrecognized option ",
+    ": invalid option -- ",
+    "error: unrecognized arguments: ",
+    "PARSE ERROR: ",
     // `nvidia-smi --gpu-reset`, as quoted in NVIDIA/NVSentinel#1690 and NVIDIA/gpu-operator#118.
     "In use by another client",
     "is currently in use by another process",
@@ -63,6 +68,16 @@ fn number_after(text: &str, prefix: &str) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mistyped_argument_of_a_diagnostic_says_nothing_about_the_machine() {
+        for program in ["ls --burn-in", "ls -9"] {
+            let mut shell = std::process::Command::new("sh");
+            let ended = shell.args(["-c", program]).env("LC_ALL", "C").output().unwrap();
+            let printed = String::from_utf8_lossy(&ended.stderr);
+            assert!(could_not_run(&ended.status.to_string(), &printed), "{printed}");
+        }
+    }
 
     #[test]
     fn errors_of_released_agents_that_say_nothing_about_the_machine_are_recognized() {
