@@ -137,6 +137,13 @@ async fn lost_machine_is_kept_until_the_webhook_reports_it_as_drained() {
         (fleet.progress(NODE), fleet.instance_state(NODE)),
         ("unreachable drain running".to_owned(), InstanceState::Running)
     );
+    fleet.run(2 * HOUR).await;
+    assert_eq!(
+        (fleet.progress(NODE), fleet.deadline(NODE), fleet.requested().len()),
+        ("unreachable drain blocked".to_owned(), None, 1),
+        "only an operator may set a deadline for jobs that may be alive"
+    );
+    assert!(fleet.alerts().iter().any(|key| key.starts_with("operation-blocked")));
     fleet.find(NODE).await;
     assert_eq!(fleet.status(NODE), NodeStatus::Active);
 }

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// How long work may continue on a broken machine, unless its pool sets a limit: one hour.
-const DRAIN_LIMIT_MS: u64 = 3_600_000;
+pub(super) const DRAIN_LIMIT_MS: u64 = 3_600_000;
 
 /// The derived fields of a node.
 pub(crate) struct Projection {
@@ -92,7 +92,10 @@ impl FleetState {
         match operation.cause {
             Cause::Interruption => node.interruption(&self.settings, now)?.interrupts_at(),
             Cause::Fault => own.filter(|_| node.faults().next().is_some()),
-            Cause::Unreachable => own.filter(|_| fault.is_some() || !self.has_scheduler(node)),
+            Cause::Unreachable => {
+                let is_limited = !self.has_scheduler(node) && self.drain_limit_ms(node).is_some();
+                own.filter(|_| fault.is_some() || is_limited)
+            }
             Cause::ScaleDown if self.offers(node, Step::Terminate) => {
                 own.or(fault.map(|fault| fault.first_seen.plus_ms(DRAIN_LIMIT_MS)))
             }
@@ -107,10 +110,7 @@ impl FleetState {
         cause: Cause,
         now: LogTime,
     ) -> Option<LogTime> {
-        let spec = self.spec_of(node);
-        let configured =
-            spec.and_then(|spec| spec.workload.as_ref()).map(|one| one.drain_deadline_ms);
-        let configured = configured.filter(|limit_ms| *limit_ms > 0);
+        let (spec, configured) = (self.spec_of(node), self.drain_limit_ms(node));
         let limit_ms = match cause {
             Cause::Interruption | Cause::Orphan | Cause::Preflight => None,
             // Work on a healthy machine may run for weeks.
@@ -118,6 +118,11 @@ impl FleetState {
             _ => configured.or(Some(DRAIN_LIMIT_MS)),
         };
         limit_ms.map(|limit_ms| now.plus_ms(limit_ms))
+    }
+
+    /// Returns the `drain_deadline` of the node's pool, if it has one.
+    fn drain_limit_ms(&self, node: &Node) -> Option<u64> {
+        Some(self.spec_of(node)?.workload.as_ref()?.drain_deadline_ms).filter(|ms| *ms > 0)
     }
 
     /// Returns the health in which the conditions that hold the node are its unhealthy verdicts.

@@ -3,7 +3,7 @@
 
 use super::{
     Cause, Condition, ConditionClass, ConditionSource, Need, Operation, OperationState, Step,
-    StepResult,
+    StepResult, projection::DRAIN_LIMIT_MS,
 };
 use crate::{
     gpu_driver::GPU_DRIVER_CHECK,
@@ -243,14 +243,7 @@ impl FleetState {
                 }
                 None => None,
             },
-            Step::Drain => match node.administrative {
-                SchedulingState::Draining(drain)
-                    if drain.drained && operation.started_at.is_some() =>
-                {
-                    conclude(StepResult::Succeeded, "")
-                }
-                _ => None,
-            },
+            Step::Drain => drain_result(node, operation, now),
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
                 // Otherwise the notice was withdrawn before anything happened.
                 let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
@@ -303,6 +296,24 @@ impl FleetState {
         (is_overdue && operation.state != OperationState::Blocked)
             .then_some(Transition::Block(reason))
     }
+}
+
+/// Concludes a finished drain. A lost node's drain without a deadline is blocked after an hour, so
+/// that a person decides whether its jobs are alive.
+fn drain_result(node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+    let SchedulingState::Draining(drain) = node.administrative else { return None };
+    let is_long = operation.started_at?.plus_ms(DRAIN_LIMIT_MS) <= now;
+    if drain.drained {
+        return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+    }
+    let is_stuck = operation.cause == Cause::Unreachable && is_long && drain.deadline.is_none();
+    (is_stuck && operation.state != OperationState::Blocked).then(|| {
+        Transition::Block(
+            "the workload system has not reported the lost node as drained for an hour; if its \
+             jobs are dead, run `navarch instance terminate --force`"
+                .to_owned(),
+        )
+    })
 }
 
 /// Returns the transition of an operation whose machine is terminated or about to be.

@@ -133,15 +133,10 @@ impl Case<'_> {
         let has_passed = |deadline: u64| deadline <= now + REACTION;
         let pool_deadline = self.pool.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
         let repair_deadline = pool_deadline.unwrap_or(HOUR).min(HOUR);
-        let is_silent = now < machine.silent_at + REACTION;
         let is_lost = match self.world.setup.workloads {
             // Without a workload system, Navarch cannot know of the job.
             Workloads::Absent => return true,
-            Workloads::Webhook => {
-                is_silent
-                    && machine.cordon.is_some()
-                    && has_passed(machine.cordoned_at + repair_deadline)
-            }
+            Workloads::Webhook => false,
             Workloads::Scheduler => has_passed(machine.reachable_at + 15 * MINUTE),
         };
         is_lost

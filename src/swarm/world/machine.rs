@@ -41,8 +41,6 @@ pub(crate) struct Machine {
 
     /// Navarch's reason for cordoning the machine in the workload system.
     pub(crate) cordon: Option<String>,
-    /// When the workload system last began to keep work off the machine for Navarch.
-    pub(crate) cordoned_at: u64,
     pub(crate) is_removed_from_scheduler: bool,
     pub(crate) job_since: u64,
     pub(crate) job_until: Option<u64>,

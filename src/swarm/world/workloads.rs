@@ -15,11 +15,7 @@ impl World {
 
     fn set_cordon(&mut self, id: &str, reason: Option<&str>) {
         let Some(number) = self.number_of(id) else { return };
-        let machine = &mut self.machines[number];
-        if machine.cordon.is_none() {
-            machine.cordoned_at = self.now;
-        }
-        machine.cordon = reason.map(str::to_owned);
+        self.machines[number].cordon = reason.map(str::to_owned);
     }
 
     fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
