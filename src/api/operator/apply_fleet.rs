@@ -1,14 +1,14 @@
 use std::collections::BTreeSet;
 
-use navarch_fleet::{FleetState, Node, Step};
+use navarch_fleet::FleetState;
 use navarch_health::Policy;
 use navarch_proto::{
-    api::{ApplyFleetRequest, ApplyFleetResponse, OperationInfo, TokenRole},
+    api::{ApplyFleetRequest, ApplyFleetResponse, TokenRole},
     fleet::{ApplyFleetSpec, Bootstrap, FleetSpec, NotifierSpec, ProviderSpec, proposal::Kind},
 };
-use navarch_store::View;
 use tonic::Status;
 
+use super::observe_mode;
 use crate::call::{Answer, Call};
 
 /// The provider options that the operator role may change. All others require the admin role, so
@@ -52,8 +52,10 @@ pub(crate) async fn apply_fleet(
     let present = view.fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
     require_admin_for_new_destinations(&call, &present, &wanted)?;
     let left = |block: &str, name: &str| left(&view.fleet, block, name, request.force);
-    let changes = navarch_config::diff_with_removal_notes(&present, &wanted, left);
-    let released_operations = released_operations(&call, &view, &wanted);
+    let mut changes = navarch_config::diff_with_removal_notes(&present, &wanted, left);
+    changes.extend(observe_mode::pending_terminations(&view.fleet, &wanted));
+    let released_operations =
+        observe_mode::released_operations(&view.fleet, &wanted, &mut call.api.gate(&view));
     // A retried request is proposed even if nothing would change, because the first attempt may
     // have applied the changes already.
     if request.dry_run || (changes.is_empty() && !call.context.may_be_retry) {
@@ -70,21 +72,6 @@ pub(crate) async fn apply_fleet(
     let committed = call.propose(Kind::ApplyFleetSpec(apply), &author).await?;
     let message = ApplyFleetResponse { changes, applied: true, released_operations };
     Ok(Answer { message, index: committed.index })
-}
-
-/// Returns the operations on machines whose provider leaves observe mode in `wanted`. A preflight
-/// check also runs in observe mode.
-fn released_operations(call: &Call, view: &View, wanted: &FleetSpec) -> Vec<OperationInfo> {
-    let (fleet, mut gate) = (&view.fleet, call.api.gate(view));
-    let acts = |spec: &ProviderSpec| spec.options.get("mode").is_none_or(|mode| mode != "observe");
-    let is_released = |node: &Node| {
-        fleet.instance_of(node).filter(|one| fleet.is_observed(one)).is_some_and(|one| {
-            wanted.providers.iter().any(|spec| spec.name == one.provider.as_str() && acts(spec))
-        })
-    };
-    let released =
-        fleet.operations().filter(|(node, one)| one.goal != Step::Preflight && is_released(node));
-    released.map(|(_, one)| fleet.operation_info(one, &mut gate)).collect()
 }
 
 /// Requires the admin role to add an endpoint, a credential, or anything that runs on machines.

@@ -22,6 +22,7 @@ mod list_events;
 mod list_given_up_gpus;
 mod list_pools;
 mod long_maintenance;
+mod observe_mode;
 mod operations;
 mod override_breaker;
 mod pause_pool;

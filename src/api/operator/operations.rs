@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use navarch_fleet::{Operation, OperationId, PoolName};
+use navarch_fleet::{FleetState, Operation, OperationId, PoolName};
 use navarch_proto::{
     api::{
         CancelOperationRequest, CancelOperationResponse, GetOperationRequest, GetOperationResponse,
@@ -44,6 +44,9 @@ pub(crate) async fn list_operations(
     let finished = fleet.finished_operations().map(|one| &**one);
     let finished = finished.filter(|one| request.all && matches(one.pool.as_ref(), one));
     let mut all: Vec<_> = current.map(|(_, one)| one).chain(finished).collect();
+    if all.is_empty() {
+        require_known(fleet, &request)?;
+    }
     all.sort_by_key(|one| Reverse(one.id));
     let mut gate = call.api.gate(&view);
     let (operations, next_page_token) = page(
@@ -56,6 +59,20 @@ pub(crate) async fn list_operations(
         message: ListOperationsResponse { operations, next_page_token },
         index: view.index,
     })
+}
+
+/// Rejects a misspelled pool or node, which would otherwise seem to have no operations.
+fn require_known(fleet: &FleetState, request: &ListOperationsRequest) -> Result<(), Status> {
+    let ListOperationsRequest { pool, node_id, .. } = request;
+    if !pool.is_empty() && fleet.nodes_in_pool(pool).next().is_none() {
+        super::get_pool::pool_info(fleet, pool)?;
+    }
+    match node_id.is_empty() || fleet.node(node_id).is_some() {
+        true => Ok(()),
+        false => Err(Status::not_found(format!(
+            "there is no node {node_id:?}; `navarch list` shows all nodes"
+        ))),
+    }
 }
 
 /// Returns one current or finished operation.

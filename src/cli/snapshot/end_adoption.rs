@@ -96,8 +96,9 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
         ("Will be terminated:", &forecast.terminations),
         ("Will be terminated unless their agents register in time:", &forecast.unregistered),
         (
-            "Nodes that have sent no heartbeat to this leader yet (they will be marked lost \
-             after the heartbeat timeout, and replaced if their pool replaces lost nodes):",
+            "Nodes that have sent no heartbeat to this leader yet. They count in Size, even if their \
+             machines are gone.\nIf they stay silent, they are marked lost, and are the first to \
+             be terminated or replaced:",
             &forecast.silent_nodes,
         ),
         ("Sending heartbeats but not registered; restart these agents:", &unknown),

@@ -200,3 +200,19 @@ async fn pool_whose_faults_opened_the_circuit_breaker_can_still_be_scaled_down()
     fleet.finish_drain("m-i5").await;
     assert_eq!(fleet.instance_state("m-i5"), InstanceState::Terminating);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_without_a_configured_pool_is_repaired_only_if_standalone_repair_allows_it() {
+    let mut fleet = Fixture::new().await;
+    fleet.register_in("", "own", "boot-1");
+    fleet.event("own", xid(48, "reset-gpu", "own-gpu0")).await;
+    assert_eq!(fleet.progress("own"), "none");
+    fleet.configure(|spec| {
+        spec.settings.as_mut().unwrap().standalone_repairs = vec!["reset-gpu".to_owned()];
+    });
+    fleet.run(1).await;
+    fleet.finish_drain("own").await;
+    fleet.answer("own", "reset-gpu", "").await;
+    fleet.report("own", vec![]).await;
+    assert_eq!(fleet.status("own"), NodeStatus::Active);
+}

@@ -118,10 +118,16 @@ impl Fixture {
     }
 
     pub(super) fn register(&self, node: &str, boot_id: &str) {
+        self.register_in("a", node, boot_id);
+    }
+
+    /// Registers a node with a `pool` label, which is left out if it is empty.
+    pub(super) fn register_in(&self, pool: &str, node: &str, boot_id: &str) {
         let gpu =
             |index| GpuInfo { index, uuid: format!("{node}-gpu{index}"), ..Default::default() };
-        let labels = [(REPAIR_LABEL, "reset-gpu,reboot"), ("pool", "a")];
-        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let labels = [(REPAIR_LABEL, "reset-gpu,reboot"), ("pool", pool)];
+        let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
+        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let request = Some(RegisterNodeRequest {
             node_id: node.to_owned(),
             provider: "cloud".to_owned(),

@@ -188,3 +188,26 @@ async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status() {
     scale(&world, 3);
     assert_eq!(planned(&world), [""; 0]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_after_a_restore_waits_for_silent_nodes_and_removes_them_first() {
+    use navarch_proto::fleet::{BeginAdoption, DeclareLost, EndAdoption};
+
+    let world = running(3);
+    world.advance(1).await;
+    let (machine_tag, restored_ms) = ("cluster-1".to_owned(), world.now_ms());
+    world.accept(Kind::BeginAdoption(BeginAdoption {
+        machine_tag,
+        snapshot_index: 1,
+        restored_ms,
+    }));
+    world.accept(Kind::EndAdoption(EndAdoption {}));
+    world.advance(1).await;
+    world.heartbeat("m-i1", 0.0);
+    world.heartbeat("m-i2", 0.0);
+    scale(&world, 2);
+    assert_eq!(planned(&world), [""; 0], "the machine of m-i3 may be gone");
+    let (node_id, node_revision) = ("m-i3".to_owned(), world.node("m-i3").revision.0);
+    world.accept(Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
+    assert_eq!(planned(&world), ["drain m-i3"]);
+}

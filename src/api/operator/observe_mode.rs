@@ -1,0 +1,42 @@
+//! Tells what a configuration sets in motion by ending a provider's observe mode.
+
+use navarch_fleet::{FleetState, Gate, Instance, InstanceState, Step};
+use navarch_proto::{
+    api::OperationInfo,
+    fleet::{FleetSpec, ProviderSpec},
+};
+
+/// Returns the operations that observe mode holds back. It does not hold back a preflight check.
+pub(super) fn released_operations(
+    fleet: &FleetState,
+    wanted: &FleetSpec,
+    gate: &mut Gate<'_>,
+) -> Vec<OperationInfo> {
+    let released = fleet.operations().filter(|(node, operation)| {
+        operation.goal != Step::Preflight
+            && fleet.instance_of(node).is_some_and(|one| is_released(fleet, wanted, one))
+    });
+    released.map(|(_, operation)| fleet.operation_info(operation, gate)).collect()
+}
+
+/// Returns a line for each machine that was marked for termination and is still there, because of
+/// observe mode. Release 0.2.0 marks machines in that mode.
+pub(super) fn pending_terminations(fleet: &FleetState, wanted: &FleetSpec) -> Vec<String> {
+    let is_marked = |one: &Instance| match one.state {
+        InstanceState::Failed => one.may_have_machine(),
+        state => state == InstanceState::Terminating,
+    };
+    let pending = fleet.instances().filter(|one| is_marked(one) && is_released(fleet, wanted, one));
+    let line = |Instance { id, provider, state, .. }: &Instance| {
+        format!(
+            "providers.{provider}: ending observe mode terminates instance {id}, which is {state}"
+        )
+    };
+    pending.map(|one| line(one)).collect()
+}
+
+fn is_released(fleet: &FleetState, wanted: &FleetSpec, instance: &Instance) -> bool {
+    let acts = |spec: &ProviderSpec| spec.options.get("mode").is_none_or(|mode| mode != "observe");
+    fleet.is_observed(instance)
+        && wanted.providers.iter().any(|spec| spec.name == instance.provider.as_str() && acts(spec))
+}
