@@ -9,7 +9,7 @@
 //! | `registration` | Registers, and re-registers (rate-limited) if the registration is lost or outdated |
 //! | [`heartbeat`] | Heartbeats at the interval that the group sets |
 //! | `collector` | Moves GPU events into the outbox |
-//! | `health`, `checks`, `check_requests` | Reports health events and, separately, the configured health checks |
+//! | `health`, `checks`, `check_requests`, `recent_events` | Reports health events and, separately, the configured health checks |
 //! | `outbox/` | Stores health events until the group acknowledges them |
 //! | `kernel_log/` | Reads XIDs from the kernel log |
 //! | [`NoticeSource`] (`notices`), `notice_reader`, `notice_dates` | Polls the cloud for interruption notices |

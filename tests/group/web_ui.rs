@@ -136,3 +136,36 @@ async fn cli_uncordon_of_a_draining_node_prints_the_cleared_gpu_fault_and_does_n
         assert_eq!(status(&client).await, api::NodeStatus::Active);
     }
 }
+
+#[tokio::test]
+async fn operation_is_shown_in_the_web_ui_and_the_metrics_and_can_be_canceled_there() {
+    let turn = Turn::take().await;
+    let (group, client, follower) = start(&turn).await;
+    let labels = [("navarch.repair".to_owned(), "reset-gpu".to_owned())].into();
+    let metadata = Some(api::NodeMetadata { labels, ..Default::default() });
+    let register =
+        api::RegisterNodeRequest { node_id: "n".to_owned(), metadata, ..Default::default() };
+    client.call::<RegisterNode>(register, &CallOptions::default()).await.unwrap();
+    report_xid(&client, 119).await;
+    let (code, text) = run(&follower, "node repair n --action reset-gpu");
+    assert_eq!(code, 0, "{text}");
+    let (_, page) = post(&follower, "do=cordon").await;
+    for part in ["XID 119", "op-1 (operator)", "Cancel op-1"] {
+        assert!(page.contains(part), "{part}: {page}");
+    }
+    let metrics = get(group.address(group.leader(LIMIT).await.unwrap()), "/metrics").await;
+    for part in [
+        r#"navarch_operations{pool="",cause="operator""#,
+        r#"navarch_node_conditions{pool="",class="fault"} 1"#,
+        r#"navarch_node_holds{pool="",owner="operator"} 1"#,
+    ] {
+        assert!(metrics.contains(part), "{part}: {metrics}");
+    }
+    assert_eq!(post(&follower, "do=cancel&operation=op-1").await.0, 200);
+    let (_, text) = run(&follower, "operation get op-1");
+    assert!(text.contains("canceled operation op-1: ticket 4417"), "{text}");
+    for (filter, error) in [("--pool nope", "no pool \"nope\""), ("--node m", "no node \"m\"")] {
+        let (code, text) = run(&follower, &format!("operation list {filter}"));
+        assert!(code != 0 && text.contains(error), "{text}");
+    }
+}

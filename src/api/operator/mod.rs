@@ -16,6 +16,8 @@ mod get_fleet_status;
 mod get_gpu_history;
 mod get_node_metrics;
 mod get_pool;
+#[cfg(test)]
+mod held_machines_test;
 mod list_breakers;
 mod list_commands;
 mod list_events;

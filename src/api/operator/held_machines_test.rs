@@ -1,0 +1,100 @@
+//! Tests of what the API reports about machines that maintenance or observe mode holds.
+
+use bytes::Bytes;
+use navarch_fleet::LogTime;
+use navarch_proto::{
+    api::RegisterNodeRequest,
+    fleet::{
+        ApplyFleetSpec, CordonNode, CreateOperation, FleetSpec, RecordPurchase, RegisterNode,
+        RequestInstance, SetLevel, TerminateInstance, proposal::Kind,
+    },
+};
+use navarch_store::{
+    Author, FleetStore,
+    testing::{TestGroup, propose},
+};
+
+use super::{long_maintenance::long_maintenance, observe_mode};
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn spec(mode: &str) -> FleetSpec {
+    let yaml = format!(
+        "providers:\n  cloud: {{type: http, url: 'https://cloud.invalid', region: eu{mode}}}\n\
+         pools:\n  a: {{provider: cloud, instance_type: h100-8x, min_nodes: 2, max_nodes: 2}}\n"
+    );
+    navarch_config::parse_fleet(&yaml, "").unwrap()
+}
+
+fn accept(store: &FleetStore, kind: Kind) {
+    propose(store, kind, &Author::caller("ada")).unwrap();
+}
+
+fn apply(store: &FleetStore, spec: FleetSpec) {
+    accept(store, Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..Default::default() }));
+}
+
+/// Returns a fleet with the instances `i1` and `i2`, at $2 per hour, and their nodes `m1` and `m2`.
+fn fleet() -> FleetStore {
+    let (store, _) = TestGroup::new().leading(1);
+    for level in [1, 2] {
+        accept(&store, Kind::SetLevel(SetLevel { level }));
+    }
+    apply(&store, spec(""));
+    for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
+        let launch = RequestInstance {
+            instance_id: id.to_owned(),
+            pool: "a".to_owned(),
+            provider: "cloud".to_owned(),
+            region: "eu".to_owned(),
+            instance_type: "h100-8x".to_owned(),
+            request_body: Bytes::from_static(b"{}"),
+            ..Default::default()
+        };
+        accept(&store, Kind::RequestInstance(launch));
+        let launched = RecordPurchase {
+            instance_id: id.to_owned(),
+            provider_ref: machine.to_owned(),
+            price_per_hour: 2.0,
+            ..Default::default()
+        };
+        accept(&store, Kind::RecordPurchase(launched));
+        let (node_id, provider) = (machine.to_owned(), "cloud".to_owned());
+        let request = Some(RegisterNodeRequest { node_id, provider, ..Default::default() });
+        accept(&store, Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+    }
+    store
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn maintenance_is_listed_with_its_cost_once_it_has_lasted_a_day() {
+    let store = fleet();
+    accept(&store, Kind::CordonNode(CordonNode { node_id: "m1".to_owned(), ..Default::default() }));
+    let after = |hours: u64| {
+        let now = LogTime::from_ms(store.log_time_ms() + hours * HOUR_MS);
+        let listed = long_maintenance(&store.view().fleet, now).into_iter();
+        listed.map(|one| (one.node_id, one.dollars)).collect::<Vec<_>>()
+    };
+    assert_eq!((after(23), after(30)), (vec![], vec![("m1".to_owned(), Some(60.0))]));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn end_of_observe_mode_names_the_operations_and_terminations_that_follow() {
+    let (store, observing) = (fleet(), spec(", mode: observe"));
+    let terminate = TerminateInstance { instance_id: "i1".to_owned(), ..Default::default() };
+    accept(&store, Kind::TerminateInstance(terminate));
+    let (node_id, cause, action) = ("m2".to_owned(), "operator".to_owned(), "replace".to_owned());
+    let replace = CreateOperation { node_id, cause, action, ..Default::default() };
+    accept(&store, Kind::CreateOperation(replace));
+    apply(&store, observing.clone());
+    let fleet = store.view().fleet;
+    let released = |wanted: &FleetSpec| {
+        let mut gate = fleet.gate(fleet.log_time());
+        let operations = observe_mode::released_operations(&fleet, wanted, &mut gate).into_iter();
+        let nodes = operations.map(|one| one.node_id);
+        nodes.chain(observe_mode::pending_terminations(&fleet, wanted)).collect::<Vec<_>>()
+    };
+    assert_eq!(released(&observing), [""; 0]);
+    let line = "providers.cloud: ending observe mode terminates instance i1, which is terminating";
+    assert_eq!(released(&spec("")), ["m2", line]);
+}
