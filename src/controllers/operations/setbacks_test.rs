@@ -147,3 +147,17 @@ async fn lost_machine_is_kept_until_the_webhook_reports_it_as_drained() {
     fleet.find(NODE).await;
     assert_eq!(fleet.status(NODE), NodeStatus::Active);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn restarted_machine_becomes_the_spare_instead_of_a_node_that_has_work() {
+    let mut fleet = Fixture::new().await;
+    fleet.world.cloud().offer_restarts();
+    fleet.lose(NODE).await;
+    fleet.configure(|spec| spec.pools[0].spares = 1);
+    fleet.scale(4);
+    fleet.register(NODE, "boot-2");
+    fleet.find(NODE).await;
+    fleet.answer(NODE, "reboot", "").await;
+    fleet.report(NODE, vec![]).await;
+    assert!(fleet.world.node(NODE).is_ready_spare(), "{:?}", fleet.world.events(""));
+}

@@ -26,7 +26,7 @@ use navarch_proto::fleet::{FailureKind, proposal::Kind};
 use super::{keep_instance, shared, spares};
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    lifecycle::{Cause, Lifecycle, Operation, OperationState, Projection, Transition},
+    lifecycle::{Cause, Lifecycle, Operation, OperationState, Projection, Step, Transition},
     limits::MAX_REASON_BYTES,
     model::{Node, SchedulingState, verdict_word},
     outcome::Refusal,
@@ -222,9 +222,12 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
     let explains = note.kind.is_some() && !note.reason.is_empty();
     announce(state, context, &node, kind, if explains { &note.reason } else { &reason });
     // These nodes have no jobs, so they can become spares before any scheduler sees them as active.
-    let was_repaired = matches!(before.administrative, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
+    let was_drained = matches!(before.administrative, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
+    let was_restarted =
+        |one: &Operation| one.has_done(Step::Restart) || one.has_done(Step::RepairHost);
     if is_active
-        && (was_repaired
+        && (was_drained
+            || before.operation().is_some_and(was_restarted)
             || before.awaits_preflight
             || before.spare_since.is_some()
             || before.spare_before_drain)
