@@ -288,9 +288,7 @@ fn step(node: &Node, by_operator: bool) -> Option<RepairStep> {
 impl Node {
     /// Returns whether the node's agent is allowed to perform `action`.
     pub fn allows_repair(&self, action: RepairAction) -> bool {
-        let inventory = self.inventory();
-        let labels = inventory.metadata.as_ref().map(|metadata| &metadata.labels);
-        let allowed = labels.and_then(|labels| labels.get(REPAIR_LABEL));
+        let allowed = self.metadata().labels.remove(REPAIR_LABEL);
         allowed.is_some_and(|allowed| allowed.split(',').any(|one| one.trim() == action.name()))
     }
 }

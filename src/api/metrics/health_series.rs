@@ -76,8 +76,7 @@ mod tests {
 
     use super::*;
 
-    fn verdict(rule: &str) -> Verdict {
-        let policy = Policy::compile("", 1).unwrap();
+    fn verdict(policy: &Policy, rule: &str) -> Verdict {
         let report = ReportHealthRequest::default();
         let failure = RuleFailure { rule: rule.to_owned(), error: String::new(), events: 2 };
         let shadowed = ShadowedRule {
@@ -92,11 +91,11 @@ mod tests {
 
     #[test]
     fn health_rule_counters_have_bounded_label_cardinality() {
-        let series = HealthSeries::default();
+        let (series, policy) = (HealthSeries::default(), Policy::compile("", 1).unwrap());
         for number in 0..=MAX_RULES {
-            series.record(&verdict(&format!("rule-{number}")));
+            series.record(&verdict(&policy, &format!("rule-{number}")));
         }
-        series.record(&verdict("rule-0"));
+        series.record(&verdict(&policy, "rule-0"));
         let mut registry = Registry::with_prefix("navarch");
         series.register(&mut registry);
         let mut text = String::new();

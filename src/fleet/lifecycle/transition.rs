@@ -85,7 +85,8 @@ impl FleetState {
         {
             return most_urgent.map(Transition::Create);
         }
-        let own = self.need_of(node, operation.cause, now);
+        let own = most_urgent.clone().filter(|need| need.cause == operation.cause);
+        let own = own.or_else(|| self.need_of(node, operation.cause, now));
         let Some(step) = operation.step() else {
             return Some(self.after_last_step(node, operation, own, now));
         };

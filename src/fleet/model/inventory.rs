@@ -1,7 +1,10 @@
 //! Packed storage of a node's GPUs and metadata. The decoded form takes several times the memory,
 //! and a machine's GPUs share most field values.
 
-use navarch_proto::{api::GpuInfo, fleet::NodeInventory};
+use navarch_proto::{
+    api::{GpuInfo, NodeMetadata},
+    fleet::NodeInventory,
+};
 use prost::{DecodeError, Message as _};
 
 /// Encodes an inventory, storing the fields common to all GPUs once.
@@ -59,6 +62,14 @@ pub(crate) fn uuids(packed: &[u8]) -> Result<impl Iterator<Item = String> + use<
     Ok(Gpus::decode(packed)?.0.into_iter().map(|uuid| uuid.0))
 }
 
+/// Decodes only the metadata from the output of [`pack`].
+pub(crate) fn metadata(packed: &[u8]) -> Result<NodeMetadata, DecodeError> {
+    /// The `metadata` field of `NodeInventory`.
+    #[derive(prost::Message)]
+    struct Metadata(#[prost(message, optional, tag = "2")] Option<NodeMetadata>);
+    Ok(Metadata::decode(packed)?.0.unwrap_or_default())
+}
+
 /// Copies a field from `common` to `gpu`, if it is set. A value is never stored in both.
 fn fill<T: Clone + Default + PartialEq>(
     gpu: &mut GpuInfo,
@@ -73,8 +84,6 @@ fn fill<T: Clone + Default + PartialEq>(
 
 #[cfg(test)]
 mod tests {
-    use navarch_proto::api::NodeMetadata;
-
     use super::*;
 
     fn gpu(index: i32, name: &str, memory_total: i64) -> GpuInfo {

@@ -180,7 +180,12 @@ impl Node {
 
     /// Returns the id of the machine's current boot, or an empty string if the agent reports none.
     pub fn boot_id(&self) -> String {
-        self.inventory().metadata.map(|metadata| metadata.boot_id).unwrap_or_default()
+        self.metadata().boot_id
+    }
+
+    /// Decodes the node's metadata, which is faster than decoding its whole inventory.
+    pub(crate) fn metadata(&self) -> navarch_proto::api::NodeMetadata {
+        inventory::metadata(&self.inventory).unwrap_or_default()
     }
 
     /// Decodes the node's GPUs and metadata.
