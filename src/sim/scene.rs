@@ -227,10 +227,12 @@ impl Scene {
         let fleet = self.fleet();
         if let Some(workload) = &mut self.workload {
             let proposals = workload.advance(&fleet, self.start_ms + self.now_ms);
+            let has_acted = !proposals.is_empty();
             for (kind, actor) in proposals {
                 self.propose_as(kind, actor).await?;
             }
-            return Ok(());
+            // An agent reports its health as soon as it has acknowledged a repair.
+            return if has_acted { self.deliver_agent_messages().await } else { Ok(()) };
         }
         let nodes =
             fleet.inactive_nodes().filter(|node| self.agents.is_responsive(node.id.as_str()));

@@ -32,6 +32,8 @@ mod level;
 pub mod liveness;
 mod local;
 mod machine;
+#[doc(hidden)]
+pub mod refused_agents;
 mod session_clock;
 mod snapshot_file;
 #[cfg(any(test, feature = "testing"))]

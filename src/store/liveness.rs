@@ -14,7 +14,7 @@ use navarch_proto::{
     fleet::Settings,
 };
 
-use crate::held_orphans::HeldOrphans;
+use crate::{held_orphans::HeldOrphans, refused_agents::RefusedAgents};
 
 /// Maximum number of nodes per digest entry, which amounts to about 200 KiB.
 const DIGEST_CHUNK: usize = 20_000;
@@ -34,6 +34,7 @@ pub const UTILIZATION_UNKNOWN: u8 = u8::MAX;
 pub struct Liveness {
     inner: Mutex<Memory>,
     held_orphans: HeldOrphans,
+    refused_agents: RefusedAgents,
 }
 
 #[derive(Debug, Default)]
@@ -107,6 +108,12 @@ impl Liveness {
     #[doc(hidden)]
     pub fn held_orphans(&self) -> &HeldOrphans {
         &self.held_orphans
+    }
+
+    /// Returns the nodes whose agent this replica has refused for lack of their secret.
+    #[doc(hidden)]
+    pub fn refused_agents(&self) -> &RefusedAgents {
+        &self.refused_agents
     }
 
     /// Records a heartbeat and the interval assigned to the node in the response.

@@ -80,6 +80,8 @@ impl Machine {
             reported_at: None,
             is_overridden: false,
         };
+        // A new fault is a new reason to act, whatever could not run before.
+        self.attempts_not_run = 0;
         match *fault {
             Fault::Xid { code, fixed_by } => {
                 self.faults.push(gpu_fault(Some(code), fixed_by, NEVER));
@@ -108,7 +110,10 @@ impl Machine {
             Fault::DeadMachine { fixed_by } => {
                 (self.crash, self.job_until) = (Some(fixed_by), None)
             }
-            Fault::Vanish => self.terminate(now),
+            Fault::Vanish => {
+                self.has_vanished = true;
+                self.terminate(now);
+            }
             Fault::FullDisk { lasts } => self.disk_full_until = after(now, lasts),
             _ => {}
         }

@@ -133,10 +133,23 @@ impl Context<'_> {
                 let affected = affected.collect();
                 self.plans.push((after(now, age), Plan::Restore(view, affected)));
             }
-            Command::RaiseLevel => self.plane.raise_level(self.plane.fleet().level() + 1)?,
+            Command::RaiseLevel => self.raise_level()?,
             _ => {}
         }
         Ok(())
+    }
+
+    /// Raises the feature level. The new level is not blamed for the faults that the old one has
+    /// forgotten, or for the steps that it has counted as failed.
+    fn raise_level(&mut self) -> Result<(), SwarmError> {
+        let fleet = self.plane.fleet();
+        for machine in &mut self.world.machines {
+            machine.attempts_not_run = 0;
+            // Level 1 keeps only the first finding of each rule.
+            let kept = fleet.node(&machine.id).is_some_and(|node| node.health.latched);
+            machine.override_findings_from(usize::from(kept));
+        }
+        self.plane.raise_level(fleet.level() + 1)
     }
 
     fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
@@ -195,7 +208,7 @@ impl Context<'_> {
         machine.hold = Some(hold);
         match work {
             Some(Maintenance::DriverUpgrade) => machine.driver_unloaded_until = until - 2 * MINUTE,
-            Some(Maintenance::FirmwareUpdate) => machine.reboot(until - 2 * MINUTE, Remedy::Reboot),
+            Some(Maintenance::FirmwareUpdate) => machine.reboot_unseen(until - 2 * MINUTE),
             None => {}
         }
         self.plans.push((until, Plan::Release(number)));
@@ -316,7 +329,10 @@ impl Context<'_> {
             let is_cordon_forgotten = has_webhook
                 && machine.cordon.is_some()
                 && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());
-            machine.has_stale_record |= is_cordon_forgotten || affected.contains(&machine.number);
+            let node = backup.fleet.node(&machine.id);
+            let has_rebooted = node.is_some_and(|node| node.boot_id() != machine.boots.to_string());
+            machine.has_stale_record |=
+                is_cordon_forgotten || has_rebooted || affected.contains(&machine.number);
             // Adopt mode records every machine that has the cluster's label.
             machine.is_orphan = false;
             machine.has_news = true;
@@ -330,10 +346,14 @@ impl Context<'_> {
 impl Machine {
     /// Records that Navarch is no longer expected to act on what has been reported so far.
     fn override_findings(&mut self) {
-        for fault in &mut self.faults {
+        self.override_findings_from(0);
+    }
+
+    fn override_findings_from(&mut self, first: usize) {
+        for fault in self.faults.iter_mut().skip(first) {
             fault.is_overridden = fault.reported_at.is_some();
         }
-        for notice in &mut self.notices {
+        for notice in self.notices.iter_mut().skip(first) {
             notice.is_overridden = notice.reported_at.is_some();
         }
     }

@@ -119,6 +119,7 @@ fn accepts_secret(
     if let (Principal::Agent | Principal::Machine(_), Some(node)) = (principal, other)
         && liveness.is_live(fleet.settings(), node.number, now_ms)
     {
+        liveness.refused_agents().record(node.id.as_str(), now_ms);
         let last = liveness.of(node.number);
         return Err(lacks_secret(node.id.as_str(), fleet.settings(), last, now_ms));
     }

@@ -32,7 +32,7 @@ impl Operations {
         }
         let launches = LaunchPlanner::new(fleet, &self.providers, LogTime::from_ms(now_ms));
         let breakers = BreakerCheck::new(fleet, &self.liveness, &self.missing_instances, now_ms);
-        Planner::new(&launches, &breakers, &self.schedulers, new_id).plan()
+        Planner::new(&launches, &breakers, &self.schedulers, &self.liveness, new_id).plan()
     }
 }
 

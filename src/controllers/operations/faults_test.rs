@@ -216,3 +216,14 @@ async fn node_without_a_configured_pool_is_repaired_only_if_standalone_repair_al
     fleet.report("own", vec![]).await;
     assert_eq!(fleet.status("own"), NodeStatus::Active);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn reboot_that_waits_for_idle_gpus_is_canceled_once_its_check_passes() {
+    let mut fleet = Fixture::new().await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    fleet.report(NODE, vec![check(Unhealthy)]).await;
+    fleet.finish_drain(NODE).await;
+    assert_eq!(fleet.progress(NODE), "fault reboot running");
+    fleet.report(NODE, vec![]).await;
+    assert_eq!((fleet.command(NODE), fleet.status(NODE)), (None, NodeStatus::Active));
+}

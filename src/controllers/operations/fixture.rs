@@ -221,8 +221,6 @@ impl Fixture {
             ..Default::default()
         }));
         self.run(1).await;
-        assert!(self.world.fleet().level() < 2 || self.command(node).is_none(), "no grace");
-        self.run(9).await;
     }
 
     pub(super) async fn find(&mut self, node: &str) {

@@ -9,6 +9,7 @@ use navarch_proto::fleet::{
     advance_operation::Change, proposal::Kind, refresh_nodes::Entry,
 };
 use navarch_scaling::LaunchHold;
+use navarch_store::liveness::Liveness;
 
 use crate::{
     breaker::breaker_check::BreakerCheck,
@@ -27,6 +28,7 @@ pub(super) struct Planner<'a, N> {
     launches: &'a LaunchPlanner<'a>,
     breakers: &'a BreakerCheck<'a>,
     schedulers: &'a Schedulers,
+    liveness: &'a Liveness,
     /// Generates instance IDs for launch requests.
     new_id: N,
     /// For each pool, where this pass has launched so far, and how many more instances fit.
@@ -79,11 +81,23 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         launches: &'a LaunchPlanner<'a>,
         breakers: &'a BreakerCheck<'a>,
         schedulers: &'a Schedulers,
+        liveness: &'a Liveness,
         new_id: N,
     ) -> Self {
         let (fleet, now) = (launches.fleet, launches.now);
         let (gate, placements, steps) = (fleet.gate(now), BTreeMap::new(), Vec::new());
-        Self { fleet, now, gate, launches, breakers, schedulers, new_id, placements, steps }
+        Self {
+            fleet,
+            now,
+            gate,
+            launches,
+            breakers,
+            schedulers,
+            liveness,
+            new_id,
+            placements,
+            steps,
+        }
     }
 
     pub(super) fn plan(mut self) -> Vec<Kind> {
@@ -141,6 +155,14 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         if self.is_being_exchanged(node, operation) {
             return Err(Wait::Brief(
                 "the machine is being exchanged for a spare machine from another pool".to_owned(),
+            ));
+        }
+        if operation.cause == Cause::Unreachable
+            && operation.started_at.is_none()
+            && self.liveness.refused_agents().is_expected(node.id.as_str(), self.now.as_ms())
+        {
+            return Err(Wait::Brief(
+                "an agent that lacks the node's secret is about to register again".to_owned(),
             ));
         }
         let launch =

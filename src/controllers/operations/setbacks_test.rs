@@ -161,3 +161,15 @@ async fn restarted_machine_becomes_the_spare_instead_of_a_node_that_has_work() {
     fleet.report(NODE, vec![]).await;
     assert!(fleet.world.node(NODE).is_ready_spare(), "{:?}", fleet.world.events(""));
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_is_not_restarted_while_its_refused_agent_is_about_to_register_again() {
+    let mut fleet = Fixture::new().await;
+    fleet.world.cloud().offer_restarts();
+    fleet.world.liveness.refused_agents().record(NODE, fleet.world.now_ms());
+    fleet.lose(NODE).await;
+    fleet.run(60).await;
+    assert_eq!((fleet.command(NODE), fleet.requested()), (None, vec![]));
+    fleet.run(30).await;
+    assert_eq!(fleet.progress(NODE), "unreachable restart running");
+}

@@ -184,7 +184,7 @@ impl FleetState {
         notifier.is_some_and(|spec| spec.slurm.is_some() || spec.kubernetes.is_some())
     }
 
-    fn has_webhook(&self, node: &Node) -> bool {
+    pub(super) fn has_webhook(&self, node: &Node) -> bool {
         let notifier = self.notifier_of(node.pool.as_ref());
         notifier.is_some_and(|spec| matches!(spec.r#type.as_str(), "webhook" | "custom"))
     }

@@ -212,12 +212,17 @@ impl Operation {
         self.drain.is_some() || self.command.is_some()
     }
 
+    /// Returns whether a repair has run, whether or not it helped.
+    pub(crate) fn has_tried_repair(&self) -> bool {
+        self.done.iter().any(|one| one.step.ends_work() && one.result != StepResult::Skipped)
+    }
+
     /// Returns whether the operation keeps new work away from its node.
     pub fn holds_node(&self) -> bool {
         match self.cause {
             // These may wait for a long time or end by themselves, and the node may be healthy.
             Cause::ScaleDown | Cause::Orphan | Cause::Unreachable => {
-                self.is_disrupting() || self.step() == Some(Step::Verify)
+                self.is_disrupting() || self.has_tried_repair()
             }
             Cause::Interruption | Cause::Operator | Cause::Fault | Cause::Preflight => true,
         }

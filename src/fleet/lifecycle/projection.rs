@@ -54,6 +54,7 @@ impl FleetState {
                 match operation.map(|one| &one.reason).or(health.latched.then_some(&health.reason))
                 {
                     Some(reason) => (SchedulingState::Cordoned, Some(reason)),
+                    None if node.awaits_preflight => (SchedulingState::Cordoned, None),
                     None => (SchedulingState::Active, None),
                 }
             }
@@ -103,7 +104,8 @@ impl FleetState {
         }
     }
 
-    /// Returns the deadline for a drain that starts now.
+    /// Returns the deadline for a drain that starts now. An interruption's drain has one only if the
+    /// interruption is near.
     pub(crate) fn new_drain_deadline(
         &self,
         node: &Node,
@@ -112,7 +114,11 @@ impl FleetState {
     ) -> Option<LogTime> {
         let (spec, configured) = (self.spec_of(node), self.drain_limit_ms(node));
         let limit_ms = match cause {
-            Cause::Interruption | Cause::Orphan | Cause::Preflight => None,
+            Cause::Interruption => {
+                let is_near = node.is_interruption_near(&self.settings, now);
+                return node.interruption(&self.settings, now)?.interrupts_at().filter(|_| is_near);
+            }
+            Cause::Orphan | Cause::Preflight => None,
             // Work on a healthy machine may run for weeks.
             Cause::ScaleDown if !spec.is_some_and(|spec| spec.retiring) => configured,
             _ => configured.or(Some(DRAIN_LIMIT_MS)),

@@ -103,6 +103,13 @@ impl FleetState {
                 None => Transition::Finish(OperationState::Canceled, reason.to_owned()),
             });
         }
+        // The notice that called for the drain is withdrawn, and another is still far away.
+        if self.rank(node, operation.cause, now) == (true, Cause::Interruption)
+            && operation.drain.is_some_and(|drain| drain.deadline.is_some())
+            && own.is_some()
+        {
+            return own.map(Transition::Create);
+        }
         let is_open = operation.command.is_none() && step != Step::Verify;
         let is_firm = operation.cause == Cause::Fault && self.is_committed(node, operation);
         let differs = |need: &Need| {
@@ -121,8 +128,12 @@ impl FleetState {
             && match cause {
                 Cause::Interruption => true,
                 Cause::Unreachable => !self.expects_silence(operation, now),
-                // A surplus machine's repair need not finish, but its replacement is left to do so.
-                Cause::ScaleDown => operation.goal != Step::Terminate || operation.drain.is_none(),
+                Cause::ScaleDown => match operation.goal {
+                    Step::Terminate => operation.drain.is_none(),
+                    // The scale-down may be undone, and the result of the repair would be lost.
+                    Step::ResetGpu | Step::Reboot => operation.command.is_none(),
+                    _ => true,
+                },
                 _ => !is_busy,
             }
     }
@@ -151,6 +162,15 @@ impl FleetState {
     fn is_committed(&self, node: &Node, operation: &Operation) -> bool {
         operation.has_done(Step::Drain)
             || self.instance_of(node).is_some_and(|instance| instance.is_being_replaced())
+    }
+
+    /// Returns whether a reboot is still to happen on a node whose drain had no workload system to
+    /// ask. Its jobs may be running.
+    fn awaits_idle_gpus(&self, node: &Node, operation: &Operation) -> bool {
+        operation.step() == Some(Step::Reboot)
+            && operation.started_at.is_none_or(|at| node.registered_at <= at)
+            && !self.has_scheduler(node)
+            && !self.has_webhook(node)
     }
 
     fn yields_to_maintenance(&self, node: &Node, operation: &Operation, now: LogTime) -> bool {
@@ -184,7 +204,12 @@ impl FleetState {
                 Some("the configuration or the agent no longer allows this repair")
             }
             Cause::Unreachable => Some("the node sends heartbeats again"),
-            Cause::Fault if self.is_committed(node, operation) => None,
+            Cause::Fault
+                if self.is_committed(node, operation)
+                    && !self.awaits_idle_gpus(node, operation) =>
+            {
+                None
+            }
             Cause::Fault => Some("the fault is no longer reported"),
         }
     }

@@ -42,7 +42,13 @@ impl Oracle {
     ) -> Option<Finding> {
         let Disruption { act, ref machine, sent_at } = *disruption;
         let instance = fleet.find_instance(&machine.id);
-        let others = world.members(machine.pool).filter(|one| one.launched_at < world.now).count();
+        // Navarch needs some time to notice that a machine has vanished.
+        let vanished = world.machines.iter().filter(|one| {
+            let is_recent = one.terminated_at.is_some_and(|at| world.now < at + LAG);
+            one.pool == machine.pool && one.has_vanished && is_recent
+        });
+        let others = world.members(machine.pool).filter(|one| one.launched_at < world.now);
+        let others = others.chain(vanished).count();
         let case = Case {
             act,
             machine,

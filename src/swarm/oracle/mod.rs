@@ -105,6 +105,9 @@ impl Oracle {
             self.impaired_at = now;
         }
         for machine in world.machines.iter_mut().filter(|one| one.terminated_at.is_none()) {
+            // Adopt mode records an orphan as an instance.
+            machine.is_orphan = machine.is_orphan
+                && fleet.find_instance(&machine.id).is_none_or(|instance| !instance.is_live());
             if status(machine, fleet) == NodeStatus::Active && machine.has_live_agent(now) {
                 self.active_at.insert(machine.number, now);
                 machine.request.take_if(|request| request.at + 5 * MINUTE < now);

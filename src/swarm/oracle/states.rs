@@ -144,6 +144,7 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
         machine.is_orphan && world.machines.iter().filter(|one| one.is_orphan).count() > 3;
     let is_unused = is_idle
         && !is_held
+        && !(machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy)
         && (machine.is_orphan || !world.accepts_work(machine, fleet))
         && !is_parked(machine, world)
         && !is_interrupted(machine, world.now)
@@ -190,7 +191,10 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || is_interrupted(machine, now)
             || machine.faults.iter().any(|fault| fault.is_overridden)
             || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
+        // A repair has a time limit, which can be longer than the oracle's patience.
         is_parked(machine, world)
+            || fleet.open_commands_of(&machine.id).next().is_some()
+            || (machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy)
             || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
     };
     let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);

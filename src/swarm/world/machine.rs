@@ -62,6 +62,11 @@ pub(crate) struct Machine {
     pub(crate) attempts_not_run: u32,
     /// Whether a restore brought back or lost a state in which Navarch was acting on the machine.
     pub(crate) has_stale_record: bool,
+    /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still holds against
+    /// the machine.
+    pub(crate) is_fixed_unseen: bool,
+    /// Whether the cloud terminated the machine without a notice.
+    pub(crate) has_vanished: bool,
 }
 
 #[derive(Clone)]
@@ -163,6 +168,12 @@ impl Machine {
         if self.defect != Some(Defect::NoAgent) {
             self.agent_dead_until = 0;
         }
+    }
+
+    /// Reboots the machine for the cloud or an operator.
+    pub(crate) fn reboot_unseen(&mut self, up_at: u64) {
+        self.is_fixed_unseen |= self.faults.iter().any(|fault| fault.xid.is_some());
+        self.reboot(up_at, Remedy::Reboot);
     }
 
     pub(crate) fn terminate(&mut self, now: u64) {

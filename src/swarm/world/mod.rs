@@ -137,7 +137,7 @@ impl World {
                 notice.has_begun = true;
                 match notice.kind {
                     NoticeKind::Reclaim => machine.terminate(now),
-                    _ => machine.reboot(now + MAINTENANCE_WINDOW, Remedy::Reboot),
+                    _ => machine.reboot_unseen(now + MAINTENANCE_WINDOW),
                 }
             }
             self.run_jobs(number, fleet);

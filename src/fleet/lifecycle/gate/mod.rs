@@ -32,7 +32,7 @@ named_enum! {
         Maintenance = "maintenance",
         /// A breaker is open, or most of the pool is faulty.
         Breaker = "breaker",
-        /// The step could not run a moment ago, or the node has only just been lost.
+        /// The step could not run a moment ago.
         Backoff = "backoff",
         /// The interruption is not near, and the machine may be working.
         NotNear = "not-near",

@@ -5,15 +5,13 @@ use navarch_proto::fleet::Witness;
 use super::{Denial, GateRule, Request};
 use crate::{
     lifecycle::{Cause, Condition, Step},
-    model::{BreakerKey, Instance, Liveness, SchedulingState},
+    model::{BreakerKey, Instance, SchedulingState},
     state::FleetState,
     time::LogTime,
 };
 
 /// This many faulty nodes or fewer never count as a mass failure.
 const FEW: usize = 2;
-/// The longest time that a lost node's agent is given to register again: 10 seconds.
-const REGISTRATION_MS: u64 = 10_000;
 
 /// A rule's reason, and the time at which it stops applying.
 type Objection = (String, Option<LogTime>);
@@ -140,20 +138,6 @@ impl Request<'_> {
     }
 
     fn backoff(&self) -> Option<Objection> {
-        self.retry_pause().or_else(|| self.fresh_loss())
-    }
-
-    /// An agent that has lost its secret may register again from the moment its node is lost.
-    fn fresh_loss(&self) -> Option<Objection> {
-        let Liveness::Lost(loss) = &self.node.liveness else { return None };
-        let until =
-            loss.at.plus_ms(REGISTRATION_MS.min(self.fleet.settings().heartbeat_timeout_ms / 3));
-        let reason = "the node was lost a moment ago, and its agent may still register again";
-        (self.cause() == Cause::Unreachable && self.step.ends_work() && self.now < until)
-            .then(|| (reason.to_owned(), Some(until)))
-    }
-
-    fn retry_pause(&self) -> Option<Objection> {
         let until = self.operation.retry_at.filter(|at| self.now < *at)?;
         let reason = match &*self.operation.message {
             "" => "waiting for the node's next heartbeat".to_owned(),

@@ -108,10 +108,7 @@ impl FleetState {
     /// need no budget.
     pub(crate) fn has_begun(&self, node: &Node, operation: &Operation) -> bool {
         operation.is_disrupting()
-            || operation
-                .done
-                .iter()
-                .any(|one| one.step.ends_work() && one.result != crate::StepResult::Skipped)
+            || operation.has_tried_repair()
             || self.instance_of(node).is_some_and(|instance| instance.is_being_replaced())
     }
 }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{Note, edit, edit_operation, holds, operations, reports, results, settle_from};
+use super::{
+    Note, edit, edit_operation, holds, keep_machine, operations, reports, results, settle_from,
+};
 use crate::{
     event::Context,
     lifecycle::{
@@ -33,6 +35,7 @@ pub(in crate::proposal) fn convert(state: &mut FleetState, context: &mut Context
             "the node accepts work until shortly before the cloud interrupts it".to_owned();
         settle_from(state, context, &node, Note { kind: None, reason });
         holds::follow_scheduler(state, context, id);
+        keep_machine(state, context, id, "the instance's node needs no replacement now");
     }
 }
 

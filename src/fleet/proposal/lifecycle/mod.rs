@@ -130,18 +130,10 @@ fn settle_from(state: &mut FleetState, context: &mut Context<'_>, before: &Node,
             note.reason = reason;
         }
     }
-    let Some(node) = state.nodes.get(id).cloned() else { return };
-    if let Some(instance) = state.instance_of(&node).filter(|one| one.is_being_replaced()).cloned()
-        && before.operation().is_some()
-        && node.operation().is_none()
-    {
-        keep_instance::cancel_replacement(
-            state,
-            context,
-            &instance,
-            "the instance's node has recovered",
-        );
+    if before.operation().is_some() {
+        keep_machine(state, context, id, "the instance's node has recovered");
     }
+    let Some(node) = state.nodes.get(id).cloned() else { return };
     let is_taken = |one: &Operation| one.drain.is_some() || one.cause == Cause::Operator;
     if node.spare_since.is_some()
         && (node.operator_hold().is_some() || node.operation().is_some_and(is_taken))
@@ -150,6 +142,15 @@ fn settle_from(state: &mut FleetState, context: &mut Context<'_>, before: &Node,
         state.nodes.update(id, |record| record.spare_before_drain = node.operator_hold().is_none());
     }
     publish(state, context, before, note);
+}
+
+/// Cancels the replacement of a node's machine if the node has no operation.
+fn keep_machine(state: &mut FleetState, context: &mut Context<'_>, id: &str, reason: &str) {
+    let node = state.nodes.get(id).filter(|node| node.operation().is_none());
+    let instance = node.and_then(|node| state.instance_of(node));
+    if let Some(instance) = instance.filter(|one| one.is_being_replaced()).cloned() {
+        keep_instance::cancel_replacement(state, context, &instance, reason);
+    }
 }
 
 /// Performs a transition. Returns its reason if it may return the node to service.

@@ -42,10 +42,13 @@ pub(super) fn create(
         let message = format!("operation {id} took over: {}", need.reason);
         finish(state, context, node.id.as_str(), OperationState::Canceled, &message);
     }
+    let was_interrupted = earlier.is_some_and(|one| one.cause == Cause::Interruption);
     let drain = earlier.and_then(|earlier| earlier.drain).and_then(|drain| match need.cause {
         Cause::Preflight => None,
         Cause::Interruption if !node.is_interruption_near(&state.settings, now) => None,
         Cause::ScaleDown | Cause::Orphan => Some(DrainRequest { deadline: None }),
+        // The date of a notice is no deadline for another cause.
+        _ if was_interrupted => Some(DrainRequest { deadline: None }),
         _ => Some(drain),
     });
     let operation = Operation {

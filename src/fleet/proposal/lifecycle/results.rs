@@ -8,8 +8,8 @@ use super::{edit, edit_operation, operations::event};
 use crate::{
     event::{Context, EventKind},
     lifecycle::{
-        Cause, Condition, ConditionClass, ConditionSource, FinishedStep, Lifecycle, OperationState,
-        Step, StepResult,
+        Cause, Condition, ConditionClass, ConditionSource, FinishedStep, Lifecycle, Operation,
+        OperationState, Step, StepResult,
     },
     limits::{MAX_FINISHED_STEPS, MAX_REASON_BYTES},
     model::{CommandState, Node, NodeCommand},
@@ -42,9 +42,17 @@ impl CommandEnd<'_> {
         (node.operation()?.command.as_ref() == Some(&self.command.id)).then(|| Arc::clone(node))
     }
 
+    /// Returns whether the agent reported a reboot as done only because the boot ID in the command
+    /// was outdated. A node that has rebooted since the restore would have registered again.
+    fn has_outdated_boot_id(&self, state: &FleetState, node: &Node) -> bool {
+        self.state == CommandState::Succeeded
+            && node.operation().and_then(Operation::step) == Some(Step::Reboot)
+            && node.registered_at.as_ms() < state.restored_ms
+    }
+
     /// Returns the step's result, or `None` if the step could not run.
-    fn result(&self, node: &Node) -> Option<StepResult> {
-        let operation = node.operation()?;
+    fn result(&self, state: &FleetState, node: &Node) -> Option<StepResult> {
+        let operation = node.operation().filter(|_| !self.has_outdated_boot_id(state, node))?;
         let was_delivered = self.command.state == CommandState::Delivered;
         // A timeout is a failure only if the machine went down for its repair and did not return.
         let stays_down = match operation.step()? {
@@ -68,7 +76,7 @@ impl CommandEnd<'_> {
         node: &Node,
     ) -> Option<(RepairAction, Arc<str>)> {
         let action = self.command.repair()?;
-        let kind = match self.result(node)? {
+        let kind = match self.result(state, node)? {
             StepResult::Succeeded => GpuIncidentKind::Repaired,
             _ if self.command.is_by_provider() && action == RepairAction::Reboot => return None,
             _ => GpuIncidentKind::RepairFailed,
@@ -97,11 +105,16 @@ impl CommandEnd<'_> {
         node: &Node,
     ) {
         let error = self.error.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-        match self.result(node) {
+        match self.result(state, node) {
             Some(StepResult::Succeeded) => {
                 conclude(state, context, node, StepResult::Succeeded, "")
             }
             Some(result) => conclude(state, context, node, result, error),
+            None if self.has_outdated_boot_id(state, node) => {
+                let error = "the agent did not reboot, because the restored snapshot has an earlier \
+                             boot ID for the node; restart the agent, so that it registers again";
+                postpone(state, context, node, error, 0);
+            }
             None => postpone(state, context, node, error, 0),
         }
     }
