@@ -20,6 +20,7 @@ const TABLE: &[(Decision, &[Cause])] = &[
     (Decision::Denied(GateRule::Backoff), &[Fault, Unreachable, Operator, Preflight]),
     (Decision::Denied(GateRule::NotNear), &[Interruption]),
     (Decision::Denied(GateRule::Budget), &[Fault, Unreachable, Interruption]),
+    (Decision::Denied(GateRule::Needed), &[ScaleDown]),
     (Decision::Denied(GateRule::Witness), &[Unreachable]),
     (Decision::Allowed, Cause::ALL),
     (Decision::Exempt(GateRule::Pause), &[Interruption]),

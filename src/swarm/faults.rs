@@ -120,5 +120,8 @@ impl Machine {
         if !self.faults.is_empty() {
             self.faulty_at = now;
         }
+        if !self.has_live_agent(now) {
+            self.silent_at = now;
+        }
     }
 }

@@ -102,6 +102,9 @@ impl Scenario {
             let (at, target) = (dice.between(WARM_UP, duration - calm), dice.0.below(40));
             events.push(Event { at, target, action: Action::Fault(Fault::WrongTermination) });
         }
+        if level > 1 && dice.chance(10) {
+            events.extend(scale_down_with_interference(&dice, duration - calm));
+        }
         events.sort_by_key(|event| event.at);
         Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
     }
@@ -187,6 +190,19 @@ fn operation_command(dice: &Dice, events: &[Event]) -> Event {
         false => Command::RetryOperation,
     };
     Event { at: at + dice.between(10, 8 * MINUTE), target, action: Action::Command(command) }
+}
+
+/// Draws a scale-down and something that happens while it drains. Independent draws rarely do that.
+fn scale_down_with_interference(dice: &Dice, end: u32) -> [Event; 2] {
+    let (at, target) = (dice.between(WARM_UP, end), dice.0.below(40));
+    let notice =
+        Fault::Notice { notice: NoticeKind::Maintenance, lead: HOUR, withdrawn_after: None };
+    let action = match dice.chance(70) {
+        true => Action::Fault(notice),
+        false => Action::Command(Command::Pause { lasts: dice.period() }),
+    };
+    let scale = Action::Command(Command::Scale { by: dice.pick(&[-1, -2, -3]) });
+    [Event { at, target, action: scale }, Event { at: at + dice.pick(&[5, 40]), target, action }]
 }
 
 fn xid(dice: &Dice) -> Fault {

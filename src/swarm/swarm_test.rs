@@ -2,8 +2,14 @@ use navarch_fleet::HIGHEST_LEVEL;
 
 use crate::{Invariant, Scenario, Swarm};
 
-/// Seeds that once found a bug at the highest feature level.
-const REGRESSIONS: &[u64] = &[8, 41, 253];
+/// Seeds that once failed at the highest feature level, because of a bug in Navarch or in the oracle.
+const REGRESSIONS: &[u64] = &[
+    8, 41, 64, 119, 253, 492, 765, 1147, 1327, 1338, 1564, 1576, 1658, 1927, 1964, 2012, 2038,
+    2106, 2121, 2273, 2387, 2663, 3025, 3453, 3492, 4067, 4221, 4334, 4337, 4346, 4424, 4452, 4585,
+];
+
+/// As many seeds as run in three minutes in a debug build, together with the other tests here.
+const FIRST_SEEDS: u64 = 160;
 
 /// Seeds that find a known bug of the planner of release 0.2.0, which runs at feature level 1.
 const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[
@@ -33,7 +39,32 @@ fn seeds_that_once_failed_violate_no_invariant() {
 
 #[test]
 fn first_seeds_violate_no_invariant() {
-    assert_eq!(violations(0..50), [""; 0]);
+    assert_eq!(violations(0..FIRST_SEEDS), [""; 0]);
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn removing_any_rule_of_the_gate_violates_an_invariant() {
+    use navarch_fleet::GateRule;
+
+    for &rule in GateRule::ALL {
+        let (seed, invariant) = match rule {
+            GateRule::Suspended => (154, Invariant::SafeguardsApply),
+            GateRule::Observe => (10, Invariant::ObserveModeOnlyObserves),
+            GateRule::Pause => (13, Invariant::SafeguardsApply),
+            GateRule::Maintenance => (35, Invariant::MaintenanceProtects),
+            GateRule::Breaker => (46, Invariant::SafeguardsApply),
+            GateRule::Backoff => (48, Invariant::SafeguardsApply),
+            GateRule::NotNear => (0, Invariant::JobsSurvive),
+            GateRule::Budget => (20, Invariant::SafeguardsApply),
+            GateRule::Needed => (612, Invariant::DisruptionsHaveReasons),
+            GateRule::NotDrained => (18, Invariant::JobsSurvive),
+            GateRule::Witness => (8, Invariant::JobsSurvive),
+        };
+        let (swarm, scenario) = (Swarm::default(), Scenario::generate(seed, HIGHEST_LEVEL));
+        let violation = rule.while_removed(|| swarm.run(&scenario).unwrap().violation);
+        assert_eq!(violation.map(|one| one.invariant), Some(invariant), "{rule}, seed {seed}");
+    }
 }
 
 #[test]

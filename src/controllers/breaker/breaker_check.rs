@@ -37,8 +37,12 @@ impl<'a> BreakerCheck<'a> {
 
     /// Returns why a breaker that is open or about to open blocks replacing `node`, if one does.
     pub(crate) fn reason(&self, node: &Node) -> Option<String> {
-        self.recorded(node)
-            .or_else(|| self.ratios().breaker_check(node).map(|key| about_to_open(&key)))
+        self.recorded(node).or_else(|| self.imminent(node))
+    }
+
+    /// Returns why a breaker that is about to open blocks replacing `node`, if one does.
+    pub(crate) fn imminent(&self, node: &Node) -> Option<String> {
+        self.ratios().breaker_check(node).map(|key| about_to_open(&key))
     }
 
     /// Returns whether a breaker blocks failing an instance that has vanished from its provider.

@@ -71,8 +71,16 @@ impl Controller for Operations {
         let mut report = Report::default();
         let clock = leader.store().clock();
         let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.rng());
-        let steps = self.plan(&leader.view().fleet, leader.now_ms(), new_id);
-        let _ = leader.apply_steps(steps, &mut report).await;
+        // A controller's own events do not wake it, so the steps that a refresh has made due are
+        // planned in a second round.
+        for _ in 0..2 {
+            let steps = self.plan(&leader.view().fleet, leader.now_ms(), new_id);
+            let refreshes = steps.iter().any(|step| matches!(step, Kind::RefreshNodes(_)));
+            let flow = leader.apply_steps(steps, &mut report).await;
+            if flow.is_break() || report.failed > 0 || !refreshes {
+                break;
+            }
+        }
         report
     }
 }

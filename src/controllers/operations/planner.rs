@@ -205,17 +205,18 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     /// Asks the gate, with what only the leader knows. Returns the scheduler's testimony.
     fn check(&mut self, node: &Node, operation: &Operation, step: Step) -> Result<Witness, Wait> {
         let testimony = self.testimony(node, operation.cause);
-        let witness = testimony.as_ref().map_or(Witness::Unspecified, |witness| *witness);
+        // A node whose work is in doubt counts as busy.
+        let witness = testimony.as_ref().map_or(Witness::Busy, |witness| *witness);
         match (self.gate.check(node, step, witness), testimony) {
-            (Err(Denial { rule: GateRule::Witness, .. }) | Ok(_), Err(wait)) => return Err(wait),
+            (Err(Denial { rule: GateRule::Witness, .. }), Err(wait)) => return Err(wait),
             (Err(Denial { rule: GateRule::Witness, reason, .. }), Ok(_)) => {
                 return Err(Wait::Held(reason));
             }
             (Err(denial), _) => return Err(Wait::Denied(denial)),
-            (Ok(_), Ok(_)) => {}
+            (Ok(_), _) => {}
         }
         let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
-        let about_to_open = may_be_outage.then(|| self.breakers.reason(node)).flatten();
+        let about_to_open = may_be_outage.then(|| self.breakers.imminent(node)).flatten();
         about_to_open.map_or(Ok(witness), |reason| Err(Wait::Held(reason)))
     }
 

@@ -297,6 +297,7 @@ impl Controller for Provisioner {
             EventKind::PoolChanged,
             EventKind::PoolScaled,
             EventKind::PoolDecided,
+            EventKind::InstanceRequested,
             EventKind::InstanceFailed,
             EventKind::InstanceTerminating,
             EventKind::InstanceTerminated,

@@ -29,6 +29,8 @@ struct Case<'a> {
     /// When the node went out of service.
     out_since: u64,
     is_surplus: bool,
+    /// Whether the pool has a surplus only because of machines that the cloud is about to take.
+    is_needed_soon: bool,
     /// Whether the act was decided in adopt mode.
     is_suspended: bool,
 }
@@ -49,6 +51,8 @@ impl Oracle {
         });
         let others = world.members(machine.pool).filter(|one| one.launched_at < world.now);
         let others = others.chain(vanished).count();
+        let wanted = wanted(world, fleet, machine.pool);
+        let staying = others.saturating_sub(count_leaving(world, machine.pool));
         let case = Case {
             act,
             machine,
@@ -59,7 +63,8 @@ impl Oracle {
             failure: instance.map_or(FailureKind::Unspecified, |instance| instance.failure),
             out_since: self.active_at.get(&machine.number).copied().unwrap_or(0),
             is_suspended: fleet.adoption().is_some() && sent_at >= fleet.restored_ms(),
-            is_surplus: others >= wanted(world, fleet, machine.pool)
+            is_needed_soon: (staying + 1..=others).contains(&wanted),
+            is_surplus: others >= wanted
                 || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
         };
         let (invariant, problem) = case.problem()?;
@@ -74,6 +79,22 @@ impl Oracle {
         };
         Some((invariant, format!("Navarch {verb} {} {problem}", machine.id)))
     }
+}
+
+/// Counts a pool's machines that Navarch has to replace within the hour, because of a cloud's notice.
+fn count_leaving(world: &World, pool: usize) -> usize {
+    let now = world.now;
+    let is_near = |notice: &Notice| {
+        let is_known = notice.reported_at.is_some_and(|at| at + REACTION <= now);
+        is_known && notice.is_active(now) && notice.at <= now + HOUR && !notice.is_overridden
+    };
+    let is_leaving = |machine: &&Machine| {
+        let mut near = machine.notices.iter().filter(|notice| is_near(notice)).peekable();
+        near.peek().is_some() && near.all(|notice| notice.kind != NoticeKind::Reboot)
+    };
+    let replaces =
+        world.setup.pools[pool].auto_replace && world.cloud.launch_failed_at + HOUR < now;
+    if replaces { world.members(pool).filter(is_leaving).count() } else { 0 }
 }
 
 impl Case<'_> {
@@ -198,7 +219,8 @@ impl Case<'_> {
                 .then_some("although its agent sent heartbeats"),
             (Act::Terminate, _) if machine.is_orphan || self.is_leaving(24 * HOUR) => None,
             (Act::Terminate, FailureKind::Unspecified) => {
-                (!self.is_surplus && !was_faulty).then_some("although its pool needed it")
+                ((!self.is_surplus || self.is_needed_soon) && !was_faulty)
+                    .then_some("although its pool needed it")
             }
             (Act::Terminate, FailureKind::Stale) => machine
                 .first_registered_at

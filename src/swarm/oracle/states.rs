@@ -91,7 +91,8 @@ fn is_not_drained(machine: &Machine, world: &World, fleet: &FleetState) -> Optio
     })?;
     let is_cordoned = world.setup.workloads == Workloads::Absent
         || machine.cordon.is_some()
-        || machine.hold.is_some();
+        || machine.hold.is_some()
+        || now < machine.held_at + REACTION;
     let is_draining =
         matches!(status(machine, fleet), NodeStatus::Draining | NodeStatus::Terminated);
     let minutes = (notice.at - now).div_ceil(MINUTE);

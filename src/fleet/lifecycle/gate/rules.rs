@@ -184,7 +184,8 @@ impl Request<'_> {
     fn witness(&self) -> Option<Objection> {
         match self.cause() {
             Cause::Unreachable => objection(
-                self.witness != Witness::Idle && self.fleet.has_scheduler(self.node),
+                self.witness == Witness::Busy
+                    || (self.witness != Witness::Idle && self.fleet.has_scheduler(self.node)),
                 "the scheduler has not confirmed that the node has no work",
             ),
             // These have no deadline that would justify ending work that started late.

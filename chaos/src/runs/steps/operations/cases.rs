@@ -132,6 +132,8 @@ impl Builder {
 
     fn by_provider(mut self, setting: &'static str, step: &str, requests: usize) -> Self {
         self.case.effects.provider_repairs = requests;
+        // The agent confirms a restart, whereas the leader confirms a host repair.
+        self.case.effects.commands += u32::from(step == "restart");
         self.repair(setting, |case| case.step(step))
     }
 
