@@ -7,7 +7,7 @@
 //! | `scenario`, `configuration`, `step`, `assertion` | the scenario's data types |
 //! | `built_in` | the built-in scenarios |
 //! | `target` | the interface to the control plane under test |
-//! | `scene`, `acts` | an in-process, single-replica control plane on a fake clock |
+//! | `scene/`, `acts` | an in-process, single-replica control plane on a fake clock |
 //! | `cloud`, `cost_report` | simulated providers and their cost records |
 //! | `agents` | simulated agents |
 //! | `run`, `snapshot`, `verdicts` | runs a scenario, samples the fleet and evaluates assertions |

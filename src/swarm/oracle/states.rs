@@ -138,6 +138,11 @@ fn is_parked(machine: &Machine, world: &World) -> bool {
         || is_misspelled
 }
 
+/// Returns whether the node is out of service for an XID that Navarch cannot know to be fixed.
+fn has_stale_fault(machine: &Machine, fleet: &FleetState) -> bool {
+    machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy
+}
+
 fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
     let is_idle = machine.is_sound(world.now) && machine.job_until.is_none();
     // More than three orphans may be held for an operator (docs/clouds.md, "Orphaned machines").
@@ -145,7 +150,7 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
         machine.is_orphan && world.machines.iter().filter(|one| one.is_orphan).count() > 3;
     let is_unused = is_idle
         && !is_held
-        && !(machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy)
+        && !has_stale_fault(machine, fleet)
         && (machine.is_orphan || !world.accepts_work(machine, fleet))
         && !is_parked(machine, world)
         && !is_interrupted(machine, world.now)
@@ -195,7 +200,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
         // A repair has a time limit, which can be longer than the oracle's patience.
         is_parked(machine, world)
             || fleet.open_commands_of(&machine.id).next().is_some()
-            || (machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy)
+            || has_stale_fault(machine, fleet)
             || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
     };
     let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);
