@@ -118,8 +118,10 @@ fn blocked(node: &Node) -> Option<Condition> {
 /// Warns during the last sixth of the time for which maintenance protects a broken machine, which
 /// is 12 hours by default.
 fn protection_ending(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Condition> {
-    let ends =
-        fleet.protection_ends(node).filter(|ends| now < *ends && node.operation().is_some())?;
+    // The operator who set an expiry needs no reminder of it.
+    let until = node.operator_hold().and_then(|hold| hold.until);
+    let ends = fleet.protection_ends(node).filter(|ends| now < *ends && Some(*ends) != until);
+    let ends = ends.filter(|_| node.operation().is_some())?;
     let text = format!(
         "node {0} is in maintenance and is faulty or unreachable; Navarch will repair or replace \
          it from {1} on, unless you run `navarch cordon {0}` again",

@@ -94,7 +94,8 @@ impl Drainer {
             Ok(Answer::Accepted) => accept(node),
             Ok(Answer::Status(DrainStatus { drained: true, message })) => finish(
                 node,
-                &format!("the workload system reported the node as drained: {message}"),
+                format!("the workload system reported the node as drained: {message}")
+                    .trim_end_matches([':', ' ']),
             ),
             Ok(Answer::Status(DrainStatus { drained: false, message })) => {
                 self.retries.rest(id, now + POLL_INTERVAL);

@@ -123,3 +123,22 @@ async fn notice_that_was_overridden_early_still_gets_its_drain() {
     fleet.run(9 * HOUR).await;
     assert_eq!(fleet.progress(NODE), "interruption drain running");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn operation_cites_the_notice_that_comes_first() {
+    let mut fleet = Fixture::new().await;
+    let named = |message: &str, seconds| Observation {
+        message: message.to_owned(),
+        ..fleet.notice(seconds)
+    };
+    let (far, near) = (named("retirement", 3 * HOUR), named("spot interruption", 120));
+    fleet.report(NODE, vec![far.clone()]).await;
+    fleet.report(NODE, vec![far.clone(), near]).await;
+    assert_eq!(&*fleet.world.node(NODE).administrative_reason, "spot interruption");
+    fleet.report(NODE, vec![far]).await;
+    assert_eq!(
+        (&*fleet.world.node(NODE).administrative_reason, fleet.status(NODE)),
+        ("retirement", NodeStatus::Unhealthy),
+        "the drain ends with the notice that caused it"
+    );
+}

@@ -79,7 +79,10 @@ async fn failed_preflight_check_fails_the_instance_without_a_drain() {
         (instance.failure, &*instance.status_message),
         (FailureKind::Preflight, "preflight check burn-in failed: GPU 1 computes wrong results")
     );
-    assert_eq!((fleet.quarantined().len(), fleet.world.events("node-draining")), (2, vec![]));
+    assert_eq!((fleet.quarantined(), fleet.world.events("node-draining")), (vec![], vec![]));
+    fleet.answer("m-i2", "burn-in", "").await;
+    fleet.answer("m-i3", "burn-in", "GPU 1 computes wrong results").await;
+    assert_eq!(fleet.quarantined(), ["m-i3-gpu0", "m-i3-gpu1"], "the check is now known to work");
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -44,7 +44,7 @@ pub(super) fn cancel_needless(fleet: &FleetState, passed_over: &BTreeSet<&str>) 
             match fleet.pool_counts(instance.pool.as_str()).size() > fleet.wanted_size(pool) {
                 false => "the pool is at its target again",
                 true if passed_over.contains(instance.id.as_str()) => {
-                    "the scale-down removes another machine instead"
+                    "another machine is removed instead"
                 }
                 true => return None,
             };

@@ -62,7 +62,8 @@ impl ScaleDown {
             };
             let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
             let mut candidates = removal_order(fleet, &spec.name, pool.target, last_seen);
-            candidates.retain(|one| !is_protected(fleet, one, now_ms));
+            candidates.retain(|one| is_candidate(fleet, one, now_ms));
+            let surplus = fleet.gate(LogTime::from_ms(now_ms)).removable(&spec.name, surplus);
             let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
             let occupation =
                 |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
@@ -119,9 +120,12 @@ impl ScaleDown {
     }
 }
 
-fn is_protected(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
-    let node = fleet.node_of_instance(instance.id.as_str());
-    node.is_some_and(|node| fleet.is_protected_from_scale_down(node, LogTime::from_ms(now_ms)))
+/// Returns whether a machine is neither protected by maintenance nor leaving for another cause.
+fn is_candidate(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
+    fleet.node_of_instance(instance.id.as_str()).is_none_or(|node| {
+        !fleet.is_protected_from_scale_down(node, LogTime::from_ms(now_ms))
+            && !fleet.leaves_unreplaced(node)
+    })
 }
 
 /// Returns the proposal that sets or clears the pool's scale-down hold, which applies while its

@@ -194,6 +194,7 @@ async fn scale_down_after_a_restore_waits_for_silent_nodes_and_removes_them_firs
     use navarch_proto::fleet::{BeginAdoption, DeclareLost, EndAdoption};
 
     let world = running(3);
+    world.raise_level_to(1);
     world.advance(1).await;
     let (machine_tag, restored_ms) = ("cluster-1".to_owned(), world.now_ms());
     world.accept(Kind::BeginAdoption(BeginAdoption {

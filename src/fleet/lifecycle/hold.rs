@@ -70,7 +70,9 @@ impl FleetState {
     /// the node is healthy or not in maintenance.
     pub fn protection_ends(&self, node: &Node) -> Option<LogTime> {
         let since = node.maintenance_since()?.max(node.broken_since()?);
-        Some(since.plus_ms(self.settings.maintenance_limit_ms))
+        let limit = since.plus_ms(self.settings.maintenance_limit_ms);
+        let hold = node.operator_hold().filter(|_| node.lifecycle().scheduler_hold_since.is_none());
+        Some(hold.and_then(|hold| hold.until).map_or(limit, |until| until.min(limit)))
     }
 
     /// Returns whether maintenance keeps Navarch from repairing or terminating the node's machine.

@@ -7,8 +7,10 @@ use super::{
 };
 use crate::{
     gpu_driver::GPU_DRIVER_CHECK,
+    limits::MAX_REASON_BYTES,
     model::{CommandState, InstanceState, Node, SchedulingState},
     state::FleetState,
+    text::cut,
     time::LogTime,
 };
 
@@ -27,6 +29,8 @@ pub(crate) enum Transition {
     Create(Need),
     /// Gives the current operation another goal.
     Replan(Need),
+    /// Gives the current operation another reason, and keeps its plan.
+    Restate(Need),
     /// Notes that the current step was started outside the operation.
     MarkStarted,
     Conclude(StepResult, String),
@@ -115,7 +119,16 @@ impl FleetState {
         let differs = |need: &Need| {
             if is_firm { need.goal > operation.goal } else { need.goal != operation.goal }
         };
-        own.filter(|need| is_open && differs(need)).map(Transition::Replan)
+        match own? {
+            need if is_open && differs(&need) => Some(Transition::Replan(need)),
+            // Another notice has become the first.
+            need if need.cause == Cause::Interruption
+                && cut(&need.reason, MAX_REASON_BYTES) != &*operation.reason =>
+            {
+                Some(Transition::Restate(need))
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether an operation for `cause` may replace the node's current one now. It waits for
@@ -179,7 +192,10 @@ impl FleetState {
             Cause::ScaleDown => self.is_protected_from_scale_down(node, now),
             _ => self.is_protected(node, now),
         };
-        is_protected && operation.is_disrupting() && !self.is_irreversible(operation)
+        is_protected
+            && operation.is_disrupting()
+            && operation.step() != Some(Step::Verify)
+            && !self.is_irreversible(operation)
     }
 
     /// Returns why the operation is no longer needed, if it is not.

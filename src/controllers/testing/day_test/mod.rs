@@ -50,6 +50,7 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
         }),
         ..pool("elastic", 1, 4)
     };
+    let silent = PoolSpec { workload: elastic.workload.clone(), ..pool("silent", 3, 4) };
     let no_capacity = PoolSpec { instance_type: "l4-1x".to_owned(), ..pool("sold-out", 0, 1) };
     let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     let cloud = ProviderSpec {
@@ -68,7 +69,7 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
             // This pool is at its maximum size, so the machine is drained before its replacement is
             // launched.
             pool("ill", 2, 2),
-            pool("silent", 3, 4),
+            silent,
             no_capacity,
         ],
         ..navarch_proto::fleet::FleetSpec::default()

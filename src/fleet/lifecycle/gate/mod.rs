@@ -185,6 +185,16 @@ impl Gate<'_> {
         self.usage_of(node).map_or(0, |usage| usage.surplus)
     }
 
+    /// Returns how many of a pool's `surplus` machines a scale-down may remove. The pool needs the
+    /// others, because as many machines are leaving for other causes.
+    pub fn removable(&self, pool: &str, surplus: usize) -> usize {
+        let in_pool = |node: &Node| node.pool.as_ref().is_some_and(|name| name.as_str() == pool);
+        let leaving = self.fleet.tracked_nodes().filter(|node| {
+            GateRule::Needed.is_enforced() && in_pool(node) && self.fleet.leaves_unreplaced(node)
+        });
+        surplus.saturating_sub(leaving.count())
+    }
+
     /// Changes the result of [`Self::surplus`] for a step that is about to be proposed.
     pub fn add_surplus(&mut self, node: &Node, machines: i64) {
         if let Some(usage) = self.usage_of(node) {

@@ -68,13 +68,7 @@ impl Usage {
     fn add(&mut self, fleet: &FleetState, node: &Node, now: LogTime) {
         self.faulty += usize::from(fleet.counted_fault_since(node, now).is_some());
         let Some(operation) = node.operation() else { return };
-        let is_unreplaced = fleet.instance_of(node).is_some_and(|instance| {
-            instance.state == InstanceState::Running && !instance.is_being_replaced()
-        });
-        let is_leaving = operation.goal == Step::Terminate
-            && operation.cause != Cause::ScaleDown
-            && operation.step() != Some(Step::LaunchReplacement);
-        self.surplus -= i64::from(is_leaving && is_unreplaced);
+        self.surplus -= i64::from(fleet.leaves_unreplaced(node));
         if uses_budget(fleet, node, operation, now) {
             self.charge(operation.cause);
         }
@@ -104,6 +98,20 @@ fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogT
 }
 
 impl FleetState {
+    /// Returns whether an operation other than a scale-down will terminate the node's machine, and
+    /// no replacement has been launched for it.
+    pub fn leaves_unreplaced(&self, node: &Node) -> bool {
+        let is_unreplaced = self.instance_of(node).is_some_and(|instance| {
+            instance.state == InstanceState::Running && !instance.is_being_replaced()
+        });
+        is_unreplaced
+            && node.operation().is_some_and(|operation| {
+                operation.goal == Step::Terminate
+                    && operation.cause != Cause::ScaleDown
+                    && operation.step() != Some(Step::LaunchReplacement)
+            })
+    }
+
     /// Returns whether an operation has disrupted its node or launched a machine. Its further steps
     /// need no budget.
     pub(crate) fn has_begun(&self, node: &Node, operation: &Operation) -> bool {

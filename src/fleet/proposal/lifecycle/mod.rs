@@ -178,6 +178,7 @@ fn perform(
         }
         Transition::Create(need) => drop(operations::create(state, context, node, need)),
         Transition::Replan(need) => operations::replan(state, context, node, need),
+        Transition::Restate(need) => operations::restate(state, id, &need),
         Transition::MarkStarted => edit_operation(state, id, |one| one.started_at = Some(now)),
         Transition::Conclude(result, message) => {
             results::conclude(state, context, node, result, &message)

@@ -96,15 +96,22 @@ pub(super) fn replan(state: &mut FleetState, context: &mut Context<'_>, node: &N
     }
     let replanned = event(EventKind::OperationReplanned, operation, &need.reason);
     context.emit(replanned.change("plan", plan_line(&operation.plan), plan_line(&plan)));
+    restate(state, node.id.as_str(), &need);
     edit_operation(state, node.id.as_str(), |operation| {
         let stays = operation.step() == plan.first().copied();
         (operation.goal, operation.plan) = (need.goal, plan);
-        operation.reason = stored(&need.reason, MAX_REASON_BYTES);
-        operation.conditions = descriptions(&need);
         if !stays {
             operation.retry_at.take_if(|_| operation.attempts > 0);
             operation.begin_step(context.now);
         }
+    });
+}
+
+/// Gives a node's operation the reason and the conditions of `need`.
+pub(super) fn restate(state: &mut FleetState, id: &str, need: &Need) {
+    edit_operation(state, id, |operation| {
+        operation.reason = stored(&need.reason, MAX_REASON_BYTES);
+        operation.conditions = descriptions(need);
     });
 }
 

@@ -146,7 +146,13 @@ pub(in crate::proposal) fn cancel(
         (true, reason) => format!("{} canceled operation {id}: {reason}", context.actor),
         (false, reason) => reason.to_owned(),
     };
-    operations::finish(state, context, node_id, OperationState::Canceled, &reason);
+    let message = match operation.command {
+        Some(_) => {
+            format!("{reason}; a program that the agent has already started runs to its end")
+        }
+        None => reason.clone(),
+    };
+    operations::finish(state, context, node_id, OperationState::Canceled, &message);
     if proposal.by_operator && operation.cause != Cause::Operator {
         let hold = OperatorHold::cordon(context.actor, &reason, context.now);
         edit(state, node_id, |lifecycle| {

@@ -215,8 +215,19 @@ fn terminate(
         }
         _ => {}
     }
-    let gpus = broken_gpus(state, context, node, failed_check.is_some());
+    let is_condemned = failed_check.is_some() && is_proven_check(state, node, operation);
+    let gpus = broken_gpus(state, context, node, is_condemned);
     quarantined_gpus::quarantine(state, context, instance, gpus, &reason);
+}
+
+/// Returns whether a preflight check is known to work: it is the agent's own, or another machine of
+/// the pool has passed it. A check that no machine has passed may only be mistyped.
+fn is_proven_check(state: &FleetState, node: &Node, check: &Operation) -> bool {
+    let has_passed = |one: &Arc<Operation>| {
+        one.has_done(Step::Preflight) && (&one.pool, &one.reason) == (&node.pool, &check.reason)
+    };
+    state.spec_of(node).is_some_and(|spec| spec.preflight == "check-gpus")
+        || state.finished_operations().rev().any(has_passed)
 }
 
 /// Returns the GPUs that confirmed hardware faults name. A fault that names none condemns them all.
