@@ -6,7 +6,7 @@ use crate::{Invariant, Scenario, Swarm};
 const REGRESSIONS: &[u64] = &[
     8, 41, 64, 119, 253, 492, 765, 1147, 1327, 1338, 1564, 1576, 1658, 1927, 1964, 2012, 2038,
     2106, 2121, 2273, 2387, 2663, 3025, 3453, 3492, 3515, 3519, 3921, 3930, 4067, 4197, 4221, 4334,
-    4337, 4346, 4424, 4452, 4585,
+    4337, 4346, 4424, 4452, 4585, 4830,
 ];
 
 /// As many seeds as run in three minutes in a debug build, together with the other tests here.

@@ -1,4 +1,4 @@
-//! Tells what a configuration sets in motion by ending a provider's observe mode.
+//! Reports what a configuration sets in motion by ending a provider's observe mode.
 
 use navarch_fleet::{FleetState, Gate, Instance, InstanceState, Step};
 use navarch_proto::{

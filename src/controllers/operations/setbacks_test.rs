@@ -176,3 +176,18 @@ async fn machine_is_not_restarted_while_its_refused_agent_is_about_to_register_a
     fleet.run(30).await;
     assert_eq!(fleet.progress(NODE), "unreachable restart running");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn restored_repair_drains_its_node_again() {
+    use navarch_proto::fleet::{BeginAdoption, EndAdoption};
+
+    let mut fleet = Fixture::new().await;
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    fleet.finish_drain(NODE).await;
+    let (machine_tag, restored_ms) = ("cluster-1".to_owned(), fleet.world.now_ms());
+    let restore = BeginAdoption { machine_tag, snapshot_index: 1, restored_ms };
+    fleet.world.accept(Kind::BeginAdoption(restore));
+    fleet.world.accept(Kind::EndAdoption(EndAdoption {}));
+    fleet.run(1).await;
+    assert_eq!((fleet.progress(NODE), fleet.command(NODE)), ("fault drain running".into(), None));
+}

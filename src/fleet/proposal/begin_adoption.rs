@@ -39,5 +39,6 @@ pub(super) fn apply(
         state.restored_ms = proposal.restored_ms;
         state.superseded_ms = 0;
     }
+    super::lifecycle::requests::cancel_restored(state, context);
     Ok(Accepted::default())
 }

@@ -79,7 +79,7 @@ async fn explanation_shows_when_a_hold_and_the_protection_of_a_broken_node_end()
     accept(&store, Kind::CordonNode(cordon));
     assert_explains(&store, &["hold: maintenance by ada", "expires in 4 h"]);
     fail_check(&store);
-    assert_explains(&store, &["from automatic repairs ends in 3 days"]);
+    assert_explains(&store, &["from automatic repairs ends in 4 h"]);
 }
 
 #[tokio::test(flavor = "current_thread")]

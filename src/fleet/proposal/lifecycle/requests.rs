@@ -163,6 +163,17 @@ pub(in crate::proposal) fn cancel(
     Ok(Accepted { operation_id: id.0, ..shared::accepted_node(state, node_id) })
 }
 
+/// Cancels the operations of a restored snapshot. Their nodes may have returned to service since, so
+/// their drains prove nothing. Conditions that remain start new operations.
+pub(in crate::proposal) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>) {
+    let nodes = state.operations().map(|(node, _)| node).filter(|node| !state.is_leaving(node));
+    for node in nodes.cloned().collect::<Vec<_>>() {
+        let reason = "the fleet was restored from a snapshot".to_owned();
+        operations::finish(state, context, node.id.as_str(), OperationState::Canceled, &reason);
+        settle_from(state, context, &node, Note { kind: None, reason });
+    }
+}
+
 pub(in crate::proposal) fn retry(
     proposal: RetryOperation,
     state: &mut FleetState,
