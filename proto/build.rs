@@ -9,12 +9,14 @@ use std::{
 
 use prost::Message as _;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 13] = [
     "navarch/control_plane.proto",
     "navarch/operator.proto",
     "navarch/replica.proto",
+    "navarch/rollout.proto",
     "navarch/fleet/v1/spec.proto",
     "navarch/fleet/v1/lifecycle.proto",
+    "navarch/fleet/v1/rollout.proto",
     "navarch/fleet/v1/proposal.proto",
     "navarch/fleet/v1/outcome.proto",
     "navarch/fleet/v1/snapshot.proto",
@@ -52,6 +54,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         // identically.
         .btree_map(".navarch.IssueCommandRequest")
         .btree_map(".navarch.ApplyFleetRequest")
+        .btree_map(".navarch.StartRolloutRequest")
         .btree_map(".navarch.GetCostsResponse")
         // Library users rely on `Eq` and `Hash`, which prost omits for messages with maps or
         // repeated messages.
@@ -59,6 +62,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".navarch.ApplyFleetResponse", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.OperationInfo", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.fleet.v1.RolloutSpec", "#[derive(Eq)]")
         .type_attribute(".navarch.ScalePoolResponse", "#[derive(Eq, Hash)]")
         .compile_fds(descriptors)?;
     add_default_method_bodies(&out.join("navarch.rs"))

@@ -10,7 +10,7 @@ use navarch_proto::api::{
 
 use super::{
     command_history::{CommandHistory, CommandStatus, Outcome},
-    repair,
+    repair, rollout,
     shared::Shared,
 };
 
@@ -90,7 +90,7 @@ async fn execute_all(
         let Some(outcome) = outcome(shared, history, &command).await else {
             return true;
         };
-        let is_repair = repair::of(&command).is_some();
+        let is_repair = repair::of(&command).is_some() || rollout::is_program(&command);
         if is_repair {
             shared.check_requests.hold_for_repair().await;
         }
@@ -159,10 +159,11 @@ async fn outcome(
     Some(finish(history, id, outcome))
 }
 
-/// Returns whether a command is safe to execute twice: a preflight check or a repair. A reboot
-/// cannot repeat, because it runs only during the boot for which it was requested.
+/// Returns whether a command is safe to execute twice: a preflight check, a wait or a repair. A
+/// reboot cannot repeat, because it runs only during the boot for which it was requested.
 fn is_repeatable(command: &NodeCommand) -> bool {
     repair::of(command).is_some()
+        || rollout::is_wait(command)
         || command.parameters.get("for").is_some_and(|purpose| purpose == "preflight")
 }
 
@@ -197,6 +198,9 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
     if name == repair::CHECK_GPUS && !allowed.contains_key(name) {
         return repair::check_gpus(shared, command).await;
     }
+    if rollout::is_wait(command) {
+        return rollout::await_idle(shared, command, elapsed).await;
+    }
     if allowed.is_empty() {
         return Outcome::could_not_run(
             "no diagnostics are allowed on this node; allow some with --diagnostic NAME=/PROGRAM",
@@ -205,6 +209,9 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
     match allowed.get(name) {
         Some(program) if let Some(action) = repair::of(command) => {
             Box::pin(repair::execute(shared, command, action, program, elapsed)).await
+        }
+        Some(program) if rollout::is_program(command) => {
+            Box::pin(rollout::run(shared, command, name, program)).await
         }
         Some(diagnostic) => {
             let limit = shared.config.diagnostic_timeout;

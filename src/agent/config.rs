@@ -1,7 +1,10 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use navarch_client::{Balance, ClientOptions};
-use navarch_fleet::{REPAIR_LABEL, RepairAction};
+use navarch_fleet::{
+    AGENT_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, RepairAction,
+    limits::{MAX_LABEL_BYTES, MAX_LABELS},
+};
 use navarch_host::{Clock, Spawner};
 
 use super::{
@@ -73,8 +76,8 @@ impl AgentConfig {
         }
     }
 
-    /// Returns the configured labels, plus the `pool` label and a label that lists the supported
-    /// repairs. Both override configured labels of the same name.
+    /// Returns the configured labels, plus those that state the agent's pool, repairs, programs and
+    /// version. These override configured labels of the same name.
     pub(super) fn all_labels(&self) -> BTreeMap<String, String> {
         let mut labels = self.labels.clone();
         let repairs = RepairAction::ALL.map(RepairAction::name).into_iter();
@@ -84,6 +87,16 @@ impl AgentConfig {
         }
         if let Some(pool) = &self.pool {
             labels.insert("pool".to_owned(), pool.clone());
+        }
+        let names = self.diagnostics.keys().map(String::as_str);
+        let programs: Vec<_> = names.filter(|name| RepairAction::named(name).is_none()).collect();
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        // These only enable rollouts, so they must not make a registration exceed a limit.
+        for (key, value) in [(AGENT_LABEL, version), (PROGRAMS_LABEL, programs.join(","))] {
+            let fits = labels.len() < MAX_LABELS && key.len() + value.len() <= MAX_LABEL_BYTES;
+            if fits && !value.is_empty() {
+                labels.insert(key.to_owned(), value);
+            }
         }
         labels
     }

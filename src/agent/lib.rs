@@ -51,6 +51,7 @@ mod recent_events;
 mod registration;
 mod renewal;
 mod repair;
+mod rollout;
 mod secret_files;
 mod shared;
 mod state_dir;

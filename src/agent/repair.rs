@@ -75,17 +75,12 @@ pub(super) async fn execute(
     {
         return Outcome::could_not_run(why);
     }
-    let is_pending = until_idle(shared, command, elapsed).await;
-    shared.set_repair_wait(None);
-    if !is_pending {
+    if !until_idle(shared, command, elapsed).await {
         return Outcome::could_not_run(
             "the repair was canceled because the node is back in service",
         );
     }
-    shared.resets_gpus.store(true, Ordering::Release);
-    if let Err(error) = shared.probe.release().await {
-        tracing::warn!(%error, "failed to release the GPU driver; this agent may still be using it");
-    }
+    release_driver(shared).await;
     let limit = shared.config.diagnostic_timeout;
     let mut outcome = program.run(action.name(), &shared.clock, limit, &command.command_id).await;
     if action == RepairAction::Reboot && outcome.succeeded {
@@ -95,12 +90,33 @@ pub(super) async fn execute(
         outcome = Outcome::failed(format!("the machine did not shut down within {waited} min"));
     }
     shared.check_requests.set_repaired_ms(outcome.succeeded.then(|| shared.clock.wall_ms()));
+    resume_driver(shared);
+    with_gpu_check(shared, command, outcome).await
+}
+
+/// Closes the GPU driver, and suspends the health checks until [`resume_driver`] is called.
+pub(super) async fn release_driver(shared: &Shared) {
+    shared.resets_gpus.store(true, Ordering::Release);
+    if let Err(error) = shared.probe.release().await {
+        tracing::warn!(%error, "failed to release the GPU driver; this agent may still be using it");
+    }
+}
+
+pub(super) fn resume_driver(shared: &Shared) {
     shared.probe.source().resume();
     shared.resets_gpus.store(false, Ordering::Release);
+}
+
+/// Turns a successful outcome into a failure unless all expected GPUs respond.
+pub(super) async fn with_gpu_check(
+    shared: &Shared,
+    command: &NodeCommand,
+    outcome: Outcome,
+) -> Outcome {
     if outcome.succeeded
         && let Err(why) = wait_for_gpus(shared, command).await
     {
-        outcome = Outcome { succeeded: false, error: why, ..outcome };
+        return Outcome { succeeded: false, error: why, ..outcome };
     }
     outcome
 }
@@ -132,7 +148,13 @@ pub(super) fn report_state(shared: &Shared) {
 /// the repair is still pending. GPUs whose processes are unknown count as in use. Time spent
 /// waiting by an earlier agent process counts toward the timeout, because the command would
 /// otherwise expire and fail.
-async fn until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> bool {
+pub(super) async fn until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> bool {
+    let is_pending = poll_until_idle(shared, command, elapsed).await;
+    shared.set_repair_wait(None);
+    is_pending
+}
+
+async fn poll_until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> bool {
     let limit = Duration::from_secs(number(command, "idle_seconds").unwrap_or(0));
     let until = shared.clock.now() + limit.saturating_sub(elapsed);
     let (id, mut last) = (&command.command_id, Ok(0));

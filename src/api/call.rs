@@ -270,6 +270,11 @@ impl Call {
         self.within(self.api.store.view())
     }
 
+    /// Returns the current time on the replicated clock.
+    pub(super) fn now(&self) -> LogTime {
+        LogTime::from_ms(self.api.store.log_time_ms())
+    }
+
     fn within(&self, view: View) -> View {
         match self.context.principal.scope() {
             scope if scope.is_all() => view,

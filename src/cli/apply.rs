@@ -72,6 +72,9 @@ fn print(
             one.reason
         )));
     }
+    for drift in &answer.drift {
+        message(&drift_text(drift, dry_run));
+    }
     let count = answer.changes.len();
     message(&match (count, dry_run) {
         (0, _) => "no changes: the fleet already matches the file".to_owned(),
@@ -81,6 +84,23 @@ fn print(
         (_, false) => format!("{count} changes applied"),
     });
     Ok(())
+}
+
+fn drift_text(drift: &api::PoolDrift, dry_run: bool) -> String {
+    let api::PoolDrift { pool, machines, newly, is_replaced } = drift;
+    let verb = if dry_run { "would be" } else { "are" };
+    let remedy = match (is_replaced, dry_run) {
+        (true, true) => "an automatic rollout would replace them".to_owned(),
+        (true, false) => "an automatic rollout replaces them".to_owned(),
+        (false, _) => {
+            format!(
+                "`navarch rollout start --pool {pool} --drifted --action replace` replaces them"
+            )
+        }
+    };
+    format!(
+        "pool {pool}: {machines} machines {verb} drifted, {newly} because of this change; {remedy}"
+    )
 }
 
 /// Loads a configuration file. The error for an invalid file shows the offending lines.

@@ -8,10 +8,10 @@ use super::{
     fake_cloud::FakeCloudArguments, get::GetArguments, gpu::GpuCommand, instance::InstanceCommand,
     invocation::Invocation, list::ListArguments, man_pages::ManPagesArguments, node::NodeCommand,
     node_command::CommandSubcommand, operation::OperationCommand, policy::PolicyCommand,
-    pool::PoolCommand, provider::ProviderCommand, replica::ReplicaCommand, server::ServerArguments,
-    settings::GlobalArguments, sim::SimCommand, snapshot::SnapshotCommand, status::StatusArguments,
-    tls::TlsCommand, token::TokenCommand, top::TopArguments, uncordon::UncordonArguments,
-    version::VersionArguments,
+    pool::PoolCommand, provider::ProviderCommand, replica::ReplicaCommand, rollout::RolloutCommand,
+    server::ServerArguments, settings::GlobalArguments, sim::SimCommand, snapshot::SnapshotCommand,
+    status::StatusArguments, tls::TlsCommand, token::TokenCommand, top::TopArguments,
+    uncordon::UncordonArguments, version::VersionArguments,
 };
 
 /// A control plane for GPU fleets that survives the loss of any of its replicas.
@@ -51,6 +51,9 @@ pub(crate) enum Command {
     /// List, inspect, cancel and retry repairs, replacements and other operations on nodes
     #[command(subcommand)]
     Operation(OperationCommand),
+    /// Replace, reboot or upgrade many nodes, a few at a time
+    #[command(subcommand)]
+    Rollout(RolloutCommand),
     /// Send commands to nodes
     #[command(name = "command", subcommand)]
     NodeCommands(CommandSubcommand),
@@ -134,6 +137,7 @@ impl Command {
             Self::Drain(arguments) => arguments.run(invocation).await,
             Self::Node(command) => command.run(invocation).await,
             Self::Operation(command) => command.run(invocation).await,
+            Self::Rollout(command) => command.run(invocation).await,
             Self::NodeCommands(command) => command.run(invocation).await,
             Self::Instance(command) => command.run(invocation).await,
             Self::Gpu(command) => command.run(invocation).await,
@@ -242,6 +246,8 @@ mod tests {
         "navarch operation list --pool P --node ID --all",
         "navarch operation cancel op-1 --reason because",
         "navarch drain --pool P -l rack=7",
+        "navarch rollout start --pool P --action replace --max-unavailable 2 --max-surge 1 --yes",
+        "navarch rollout start -l a=b --action run:x --then reboot --max-unavailable 10% --dry-run",
         "navarch uncordon ID",
         "navarch uncordon --rule NAME --pool P --reason because",
         "navarch breaker list",

@@ -8,6 +8,7 @@ use navarch_proto::api;
 
 use super::{
     choices::CommandTypeChoice,
+    confirm::Confirmation,
     duration,
     failure::{Failure, FailureKind},
     get,
@@ -39,11 +40,28 @@ pub(crate) struct DrainArguments {
     /// Reason to record on the node and in the event log
     #[arg(long)]
     reason: Option<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
 }
 
 impl DrainArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        let jobs = jobs_text(self.deadline);
+        if self.confirmation.dry_run {
+            let (nodes, failures) = self.nodes.read(invocation).await?;
+            invocation.printer.list(&nodes, "no nodes")?;
+            let live = nodes.iter().filter(|one| one.status() != api::NodeStatus::Terminated);
+            message(&format!(
+                "without --dry-run, this drains {} nodes at once, {jobs}; nothing was changed",
+                live.count()
+            ));
+            let count = nodes.len() + failures.len();
+            return Failure::of_many(failures, count);
+        }
         let nodes = self.nodes.resolve(invocation, |_| true).await?;
+        self.confirmation
+            .ask(&format!("drains {} nodes at once, {jobs}", nodes.len()), &nodes)
+            .await?;
         let with_text = |node: &String| {
             let request = drain_request(node, self.deadline, self.reason.clone());
             (request, format!("node {node} is draining"))
@@ -63,6 +81,14 @@ impl DrainArguments {
         }
         invocation.printer.results(&done, nodes.len() > 1)?;
         Failure::of_many(failures, nodes.len())
+    }
+}
+
+/// Says what a drain with this `--deadline` does to jobs.
+pub(crate) fn jobs_text(deadline: Option<Duration>) -> String {
+    match deadline.map_or(3_600_000, duration::millis) {
+        0 => "and waits for their jobs".to_owned(),
+        ms => format!("and ends the jobs that remain after {}", format_millis(ms)),
     }
 }
 

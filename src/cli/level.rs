@@ -79,7 +79,7 @@ async fn show(invocation: &mut Invocation) -> Result<(), Failure> {
     }
 }
 
-async fn read(invocation: &Invocation) -> Result<api::GetLevelResponse, Failure> {
+pub(crate) async fn read(invocation: &Invocation) -> Result<api::GetLevelResponse, Failure> {
     let options = invocation.call_options();
     let answer = invocation.client()?.call::<GetLevel>(api::GetLevelRequest {}, &options).await;
     answer.map(|answer| answer.message).map_err(|error| match &error {

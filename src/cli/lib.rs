@@ -8,12 +8,13 @@
 //! | `failure` | errors and exit codes |
 //! | `output`, `rows` | output formats; the table columns of each record type |
 //! | `choices`, `duration`, `file_argument`, `node_selection` | argument parsers |
+//! | `confirm` | `--dry-run`, `--yes` and the confirmation prompt |
 //! | `signals`, `telemetry` | signal handling; logging |
 //! | `server`, `dev`, `agent`, `fake_cloud` | long-running commands |
 //! | `list`, `get`, `cordon`, `uncordon`, `drain`, `node`, `repair`, `gpu` | nodes and their GPUs |
-//! | `operation`, `maintenance` | operations; output about nodes in maintenance |
+//! | `operation`, `rollout/`, `maintenance` | operations; rollouts; output about nodes in maintenance |
 //! | `node_command`, `issue` | node commands |
-//! | `instance`, `pool`, `provider`, `breaker`, `apply`, `config`, `pool_check`, `policy/` | the fleet and its configuration |
+//! | `instance`, `terminate`, `pool`, `provider`, `breaker`, `apply`, `config`, `pool_check`, `policy/` | the fleet and its configuration |
 //! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the event log, the status screen, the group |
 //! | `top`, `explain`, `cost` | the live view, explanations of decisions, costs |
 //! | `token` | API tokens |
@@ -32,6 +33,7 @@ mod breaker;
 mod choices;
 mod completion;
 mod config;
+mod confirm;
 mod context;
 mod context_file;
 mod cordon;
@@ -66,6 +68,7 @@ mod pool_check;
 mod provider;
 mod repair;
 mod replica;
+mod rollout;
 mod rows;
 mod server;
 mod settings;
@@ -74,6 +77,7 @@ mod sim;
 mod snapshot;
 mod status;
 pub mod telemetry;
+mod terminate;
 mod tls;
 mod token;
 mod top;

@@ -24,7 +24,8 @@ pub(crate) async fn note(count: usize, invocation: &Invocation) {
     }
 }
 
-/// Returns the status lines for blocked operations and for maintenance that has lasted over a day.
+/// Returns the status lines for blocked operations, rollouts, and maintenance that has lasted over a
+/// day.
 pub(crate) fn lines(fleet: &GetFleetStatusResponse, now_ms: u64) -> Vec<(&'static str, Cell)> {
     let more = |count: u32, listed: usize| {
         Some((count as usize).saturating_sub(listed)).filter(|more| *more > 0)
@@ -41,6 +42,7 @@ pub(crate) fn lines(fleet: &GetFleetStatusResponse, now_ms: u64) -> Vec<(&'stati
     let held = held.chain(unlisted.map(|more| format!("{more} more nodes for over 24h")));
     let blocked = blocked.map(|text| ("Blocked", Cell::styled(text, CellStyle::Bad)));
     blocked
+        .chain(fleet.rollouts.iter().map(|one| ("Rollout", crate::rows::rollout_line(one))))
         .chain(held.map(|text| ("Maintenance", Cell::styled(text, CellStyle::Warning))))
         .collect()
 }

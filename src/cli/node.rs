@@ -25,7 +25,8 @@ pub(crate) enum NodeCommand {
     Uncordon(UncordonArguments),
     /// Cordon nodes and evict their workloads (same as `navarch drain`)
     Drain(DrainArguments),
-    /// Repair a node now by resetting its GPUs, rebooting it or replacing it
+    /// Reset the GPUs of nodes, reboot them or replace them; several nodes that are in service
+    /// are repaired in a rollout
     Repair(RepairArguments),
     /// Clear a node's agent secret, so that the machine can register again after its disk is
     /// replaced

@@ -113,9 +113,12 @@ async fn cancel(id: String, reason: String, invocation: &mut Invocation) -> Resu
     let request = api::CancelOperationRequest { operation_id: id, reason };
     let answer = invocation.call::<CancelOperation>(&what, request).await?;
     let operation = present(answer.operation, &what)?;
-    let api::OperationInfo { id, node_id, cause, .. } = &operation;
+    let api::OperationInfo { id, node_id, cause, message, .. } = &operation;
     let text = match cause.as_str() {
-        "operator" => format!("operation {id} on node {node_id} is canceled"),
+        "operator" => format!("operation {id} on node {node_id} is canceled: {message}"),
+        "planned" => {
+            format!("operation {id} is canceled, and its rollout skips node {node_id}: {message}")
+        }
         _ => format!(
             "operation {id} is canceled, and node {node_id} is in maintenance; `navarch uncordon \
              {node_id}` returns it to service"

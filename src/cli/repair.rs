@@ -1,13 +1,16 @@
 use clap::{ArgGroup, Args, ValueEnum};
-use navarch_client::rpc::RepairNode;
-use navarch_fleet::RepairAction;
+use navarch_client::rpc::{RepairNode, StartRollout};
+use navarch_fleet::{LIFECYCLE_LEVEL, RepairAction};
 use navarch_proto::api;
 
 use super::{
+    confirm::Confirmation,
     failure::Failure,
     invocation::Invocation,
+    level,
     node_selection::NodeSelection,
-    output::{ResultLine, message_value, one_line_of},
+    output::{ResultLine, message, message_value, one_line_of},
+    rollout::{plan_text, request_plan},
 };
 
 /// `navarch node repair ID...`
@@ -25,6 +28,12 @@ pub(crate) struct RepairArguments {
     /// Reason to record on the node and in the event log
     #[arg(long, default_value = "")]
     reason: String,
+    /// For several nodes: how many nodes of their pools may be out of service [default: 10%, or one
+    /// more than are already]
+    #[arg(long, value_name = "N|N%")]
+    max_unavailable: Option<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -50,35 +59,164 @@ impl From<RepairChoice> for RepairAction {
     }
 }
 
+/// How the selected nodes are repaired.
+#[derive(Default)]
+struct Division {
+    /// The nodes that are repaired at once, because that takes at most one node out of service.
+    direct: Vec<String>,
+    /// The rollout for the other nodes, with its plan.
+    rollout: Option<(api::StartRolloutRequest, api::RolloutPlan)>,
+    failures: Vec<Failure>,
+}
+
 impl RepairArguments {
+    fn action(&self) -> &'static str {
+        self.action.map_or(RepairAction::Replace, RepairAction::from).name()
+    }
+
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let action = self.action.map_or(RepairAction::Replace, RepairAction::from).name();
-        let nodes = self.nodes.resolve(invocation, |_| true).await?;
-        let (mut done, mut failures, count) = (Vec::new(), Vec::new(), nodes.len());
-        for node_id in nodes {
-            let request = api::RepairNodeRequest {
-                node_id: node_id.clone(),
-                action: action.to_owned(),
-                reason: self.reason.clone(),
-            };
-            let what = format!("repair node {node_id}");
-            match invocation.call::<RepairNode>(&what, request).await {
-                Ok(answer) => {
-                    let next = match answer.next.as_str() {
-                        "" => format!("{action} requested"),
-                        next => next.to_owned(),
-                    };
-                    let text = one_line_of(&match answer.operation_id.as_str() {
-                        "" => format!("node {node_id}: {next}"),
-                        id => format!("node {node_id}: operation {id}: {next}"),
-                    });
-                    let value = message_value("navarch.RepairNodeResponse", &answer)?;
-                    done.push(ResultLine { text, name: node_id, value });
-                }
+        let Division { direct, rollout, mut failures } = self.divide(invocation).await?;
+        let planned = rollout.iter().flat_map(|(request, _)| &request.node_ids);
+        let all: Vec<_> = direct.iter().chain(planned).cloned().collect();
+        let (count, action) = (all.len() + failures.len(), self.action());
+        let what = format!(
+            "runs {action} on {} nodes: {} at once, and {} in a rollout",
+            all.len(),
+            direct.len(),
+            all.len() - direct.len()
+        );
+        let mut done = Vec::new();
+        if let Some((_, plan)) = &rollout
+            && (self.confirmation.dry_run || self.confirmation.asks(all.len()))
+        {
+            message(&plan_text(plan, 10, invocation.printer.screen()));
+        }
+        if self.confirmation.dry_run {
+            for (at, node_id) in all.into_iter().enumerate() {
+                let when = if at < direct.len() { "at once" } else { "in a rollout" };
+                let next = format!("{action} would be requested {when}");
+                done.push(line(
+                    node_id,
+                    action,
+                    &api::RepairNodeResponse { next, ..Default::default() },
+                )?);
+            }
+            invocation.printer.results(&done, count > 1)?;
+            message(&format!("without --dry-run, this {what}; nothing was changed"));
+            return Failure::of_many(failures, count);
+        }
+        self.confirmation.ask(&what, &all).await?;
+        if let Some((request, _)) = rollout {
+            done = start(request, invocation).await?;
+        }
+        for node_id in direct {
+            match self.repair(node_id, invocation).await {
+                Ok(line) => done.push(line),
                 Err(failure) => failures.push(failure),
             }
         }
         invocation.printer.results(&done, count > 1)?;
         Failure::of_many(failures, count)
     }
+
+    async fn divide(&self, invocation: &Invocation) -> Result<Division, Failure> {
+        let ids = self.nodes.resolve(invocation, |_| true).await?;
+        if ids.len() < 2 && !self.confirmation.dry_run {
+            return Ok(Division { direct: ids, ..Division::default() });
+        }
+        let (nodes, mut failures) = self.nodes.read(invocation).await?;
+        let id = |node: &api::NodeInfo| node.node_id.clone();
+        let (serving, out): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| is_in_service(node));
+        if self.max_unavailable.is_some() {
+            level::require(LIFECYCLE_LEVEL, "--max-unavailable", invocation).await?;
+        }
+        if serving.len() < 2 || level::read(invocation).await?.level < LIFECYCLE_LEVEL {
+            return Ok(Division {
+                direct: nodes.iter().map(id).collect(),
+                rollout: None,
+                failures,
+            });
+        }
+        let mut request = api::StartRolloutRequest {
+            node_ids: serving.into_iter().map(id).collect(),
+            action: self.action().to_owned(),
+            max_unavailable: self.max_unavailable.clone().unwrap_or_default(),
+            reason: self.reason.clone(),
+            exclude_unsuitable: true,
+            ..api::StartRolloutRequest::default()
+        };
+        let mut plan = request_plan(&request, invocation).await?;
+        // Nodes that stay out of service would otherwise keep the repairs from ever starting.
+        let mended = out.iter().filter(|node| node.status() == api::NodeStatus::Unhealthy).count();
+        let staying = plan.unavailable.saturating_sub(mended.try_into().unwrap_or(u32::MAX));
+        if self.max_unavailable.is_none() && staying >= plan.max_unavailable {
+            request.max_unavailable = (staying + 1).to_string();
+            plan = request_plan(&request, invocation).await?;
+        }
+        failures.extend(plan.excluded.iter().map(|api::PlannedNode { node_id, note, .. }| {
+            Failure::refused(format!("cannot repair node {node_id}: {note}"))
+        }));
+        request.node_ids = plan.nodes.iter().map(|node| node.node_id.clone()).collect();
+        request.exclude_unsuitable = false;
+        let rollout = (!request.node_ids.is_empty()).then_some((request, plan));
+        Ok(Division { direct: out.into_iter().map(id).collect(), rollout, failures })
+    }
+
+    async fn repair(
+        &self,
+        node_id: String,
+        invocation: &Invocation,
+    ) -> Result<ResultLine, Failure> {
+        let (action, what) = (self.action(), format!("repair node {node_id}"));
+        let request = api::RepairNodeRequest {
+            node_id: node_id.clone(),
+            action: action.to_owned(),
+            reason: self.reason.clone(),
+        };
+        let answer = invocation.call::<RepairNode>(&what, request).await?;
+        line(node_id, action, &answer)
+    }
+}
+
+/// Returns whether a repair would take the node out of service. A spare counts as in service.
+fn is_in_service(node: &api::NodeInfo) -> bool {
+    matches!(node.status(), api::NodeStatus::Active | api::NodeStatus::Cordoned)
+        && node.holds.iter().all(|hold| hold.owner == "spare")
+}
+
+/// Starts a rollout, and returns a line for each of its nodes.
+async fn start(
+    request: api::StartRolloutRequest,
+    invocation: &Invocation,
+) -> Result<Vec<ResultLine>, Failure> {
+    let (node_ids, action) = (request.node_ids.clone(), request.action.clone());
+    let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
+    let api::RolloutInfo { id, max_unavailable, .. } = answer.rollout.unwrap_or_default();
+    for note in answer.plan.iter().flat_map(|plan| &plan.notes) {
+        message(&format!("note: {note}"));
+    }
+    message(&format!(
+        "rollout {id} has started, with --max-unavailable {max_unavailable}; see `navarch rollout \
+         status {id} --watch`"
+    ));
+    let next = format!("{action} follows when its turn comes in rollout {id}");
+    let response = api::RepairNodeResponse { next, rollout_id: id, ..Default::default() };
+    node_ids.into_iter().map(|node_id| line(node_id, &action, &response)).collect()
+}
+
+fn line(
+    node_id: String,
+    action: &str,
+    response: &api::RepairNodeResponse,
+) -> Result<ResultLine, Failure> {
+    let value = message_value("navarch.RepairNodeResponse", response)?;
+    let next = match response.next.as_str() {
+        "" => format!("{action} requested"),
+        next => next.to_owned(),
+    };
+    let text = one_line_of(&match response.operation_id.as_str() {
+        "" => format!("node {node_id}: {next}"),
+        id => format!("node {node_id}: operation {id}: {next}"),
+    });
+    Ok(ResultLine { text, name: node_id, value })
 }

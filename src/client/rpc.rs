@@ -79,6 +79,12 @@ methods! {
         GetOperation(GetOperationRequest) -> GetOperationResponse: false, false;
         CancelOperation(CancelOperationRequest) -> CancelOperationResponse: true, false;
         RetryOperation(RetryOperationRequest) -> RetryOperationResponse: true, false;
+        StartRollout(StartRolloutRequest) -> StartRolloutResponse: true, false;
+        ListRollouts(ListRolloutsRequest) -> ListRolloutsResponse: false, false;
+        GetRollout(GetRolloutRequest) -> GetRolloutResponse: false, false;
+        PauseRollout(PauseRolloutRequest) -> PauseRolloutResponse: true, false;
+        ResumeRollout(ResumeRolloutRequest) -> ResumeRolloutResponse: true, false;
+        CancelRollout(CancelRolloutRequest) -> CancelRolloutResponse: true, false;
         ForgiveGpu(ForgiveGpuRequest) -> ForgiveGpuResponse: true, false;
         ListBreakers(ListBreakersRequest) -> ListBreakersResponse: false, false;
         OverrideBreaker(OverrideBreakerRequest) -> OverrideBreakerResponse: true, false;

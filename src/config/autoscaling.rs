@@ -3,7 +3,10 @@ use navarch_proto::fleet::{
     autoscaling::Strategy,
 };
 
-use super::{nearest::nearest, section::Section};
+use super::{
+    section::Section,
+    windows::{read_days, read_hours, read_time_zone},
+};
 
 pub(super) const KEYS: [&str; 12] = [
     "type",
@@ -28,12 +31,6 @@ const BY_TYPE: [(&str, &[&str]); 6] = [
     ("composite", &["mode", "autoscalers", "strategies"]),
 ];
 pub(super) const WINDOW_KEYS: [&str; 5] = ["days", "start", "end", "min_nodes", "max_nodes"];
-const DAYS: [&str; 7] =
-    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
-
-/// Time zones without daylight saving time that are often used by mistake, each with the zone that
-/// was probably intended.
-const FIXED_ZONES: [(&str, &str); 2] = [("EST", "America/New_York"), ("MST", "America/Denver")];
 
 /// Upper bound for a schedule window's node counts.
 const MAX_NODES: u32 = 1_000_000;
@@ -131,17 +128,7 @@ fn scheduled(section: &Section<'_>, limits: Limits, depth: usize) -> Scheduled {
             "[{days: [monday], start: 9, end: 18, min_nodes: 1, max_nodes: 8}]",
         );
     }
-    let time_zone = section.text("time_zone").unwrap_or_default();
-    if !time_zone.is_empty() && jiff::tz::TimeZone::get(&time_zone).is_err() {
-        let message =
-            format!("`{time_zone}` is not a time zone; write an IANA name such as `Europe/Berlin`");
-        section.problem("time_zone", message);
-    }
-    if let Some((_, suggestion)) = FIXED_ZONES.iter().find(|(zone, _)| *zone == time_zone) {
-        let message =
-            format!("`{time_zone}` has no daylight saving time; did you mean `{suggestion}`?");
-        section.warning("time_zone", message);
-    }
+    let time_zone = read_time_zone(section);
     Scheduled {
         schedule: windows.iter().map(|window| read_window(window, limits)).collect(),
         fallback: fallback(section, limits, depth),
@@ -155,54 +142,14 @@ fn fallback(section: &Section<'_>, limits: Limits, depth: usize) -> Option<Box<A
 }
 
 fn read_window(window: &Section<'_>, limits: Limits) -> Window {
-    for (key, example) in [("start", "9"), ("end", "18")] {
-        if !window.has(key) {
-            window.missing(key, example);
-        }
-    }
-    let (start, end) = (window.whole("start", 0..=23), window.whole("end", 0..=24));
-    if let (Some(start), Some(end)) = (start, end)
-        && start == end
-    {
-        let message = format!(
-            "`start` and `end` are both {start}, so the window is empty; the whole day is 0 to 24"
-        );
-        window.problem("end", message);
-    }
+    let (start_hour, end_hour) = read_hours(window);
     let min = window.whole("min_nodes", 0..=MAX_NODES).unwrap_or(limits.min);
     let max = window.whole("max_nodes", 0..=MAX_NODES).unwrap_or(limits.max);
     if min > max {
         let key = if window.has("min_nodes") { "min_nodes" } else { "max_nodes" };
         window.problem(key, format!("the window's minimum {min} is more than its maximum {max}"));
     }
-    Window {
-        days: read_days(window),
-        start_hour: start.unwrap_or(0),
-        end_hour: end.unwrap_or(24),
-        min_nodes: min,
-        max_nodes: max,
-    }
-}
-
-/// Reads a window's days as full lowercase names. An empty list means every day.
-fn read_days(window: &Section<'_>) -> Vec<String> {
-    let mut days: Vec<String> = Vec::new();
-    for given in window.texts("days").unwrap_or_default() {
-        let lower = given.to_lowercase();
-        let matches = |day: &&&str| **day == lower || (lower.len() == 3 && day.starts_with(&lower));
-        match DAYS.iter().find(matches) {
-            Some(day) if days.iter().any(|other| other == day) => {}
-            Some(day) => days.push((*day).to_owned()),
-            None => {
-                let near = nearest(&lower, &DAYS).unwrap_or("monday");
-                window.problem(
-                    "days",
-                    format!("`{given}` is not a day of the week; did you mean `{near}`?"),
-                );
-            }
-        }
-    }
-    days
+    Window { days: read_days(window), start_hour, end_hour, min_nodes: min, max_nodes: max }
 }
 
 fn predictive(section: &Section<'_>, limits: Limits, depth: usize) -> Predictive {

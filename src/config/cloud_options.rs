@@ -60,7 +60,7 @@ const SHAPES: [(&str, Shape); 31] = [
 ];
 
 /// Allowed disk sizes, in gigabytes.
-const SIZES: std::ops::RangeInclusive<u32> = 1..=65_536;
+pub(super) const SIZES: std::ops::RangeInclusive<u32> = 1..=65_536;
 
 const RATES: std::ops::RangeInclusive<u32> = 1..=60_000;
 

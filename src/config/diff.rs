@@ -268,6 +268,7 @@ fn pool_leaves(path: &str, spec: &PoolSpec) -> Leaves {
         );
     }
     block_leaves(&mut leaves, path, spec);
+    super::drift::add_leaves(&mut leaves, path, spec);
     leaves
 }
 

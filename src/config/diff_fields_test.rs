@@ -78,6 +78,13 @@ fn diff_reports_change_of_any_spec_field() {
     try_fields("PoolProvider", |provider: PoolProvider| {
         of_pool(PoolSpec { providers: vec![provider], ..PoolSpec::default() })
     });
+    try_fields("BootDisk", |disk| {
+        of_pool(PoolSpec { boot_disk: Some(disk), ..Default::default() })
+    });
+    try_fields("DriftPolicy", |one| of_pool(PoolSpec { drift: Some(one), ..Default::default() }));
+    try_fields("MaintenanceWindow", |window| {
+        of_pool(PoolSpec { maintenance_windows: vec![window], ..PoolSpec::default() })
+    });
     try_fields("Bootstrap", |bootstrap: Bootstrap| {
         of_pool(PoolSpec { bootstrap: Some(bootstrap), ..PoolSpec::default() })
     });

@@ -274,6 +274,8 @@ fn reference_config_is_valid_and_mentions_every_key() {
         &metrics::PROMETHEUS_KEYS,
         &metrics::QUERY_KEYS,
         &notifier::WEBHOOK_KEYS,
+        &crate::drift::KEYS,
+        &crate::windows::KEYS,
         &pools::KEYS,
         &pools::PROVIDER_KEYS,
         &providers::KEYS,

@@ -148,6 +148,7 @@ mod defaults;
 mod dev;
 mod diff;
 mod document;
+mod drift;
 mod duration;
 mod error;
 mod leaves;
@@ -169,6 +170,7 @@ mod setup_commands;
 mod spares;
 mod static_hosts;
 mod values;
+mod windows;
 mod yaml;
 
 #[cfg(test)]
@@ -204,6 +206,8 @@ pub use alert_template::AlertTemplate;
 #[doc(hidden)]
 pub use document::{Node as DocumentNode, Value as DocumentValue, parse as parse_document};
 #[doc(hidden)]
+pub use drift::Amount;
+#[doc(hidden)]
 pub use load::{ExtraConfig, load_whole, parse_fleet_with, read_block, read_policy};
 #[doc(hidden)]
 pub use nearest::nearest;
@@ -219,5 +223,7 @@ pub use section::Section;
 pub use setup_commands::{quoted, render};
 #[doc(hidden)]
 pub use values::Zero;
+#[doc(hidden)]
+pub use windows::{LocalHour, MAX_WINDOWS, describe_window, parse_window};
 #[doc(hidden)]
 pub use yaml::Yaml;

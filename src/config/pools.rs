@@ -7,7 +7,7 @@ use super::{
     autoscaling::{self, Limits},
     budget, cloud_needs,
     defaults::{Defaults, PoolHealth},
-    metrics,
+    drift, metrics,
     nearest::nearest,
     notifier,
     providers::{Providers, check_name},
@@ -15,9 +15,10 @@ use super::{
     section::Section,
     setup_commands,
     values::Zero,
+    windows,
 };
 
-pub(super) const KEYS: [&str; 32] = [
+pub(super) const KEYS: [&str; 37] = [
     "provider",
     "providers",
     "strategy",
@@ -50,8 +51,13 @@ pub(super) const KEYS: [&str; 32] = [
     "workload",
     "spares",
     "spares_from",
+    "image",
+    "disk_gb",
+    "disk_type",
+    "maintenance_windows",
+    "drift",
 ];
-pub(super) const PROVIDER_KEYS: [&str; 8] = [
+pub(super) const PROVIDER_KEYS: [&str; 11] = [
     "name",
     "priority",
     "weight",
@@ -60,6 +66,9 @@ pub(super) const PROVIDER_KEYS: [&str; 8] = [
     "market",
     "reservation",
     "on_demand_base",
+    "image",
+    "disk_gb",
+    "disk_type",
 ];
 const MARKETS: [&str; 6] =
     ["on-demand", "spot", "reserved", "reservation-bound", "capacity-block", "flex"];
@@ -168,8 +177,12 @@ fn read_one(
         spares_from: section.text("spares_from").unwrap_or_default(),
         notifier: notifier::read_of_pool(section),
         workload: schedulers::read_workload(section),
+        boot_disk: drift::read_boot_disk(section),
+        maintenance_windows: windows::read(section),
+        drift: drift::read(section),
     };
     cloud_needs::check(section, &pool, &providers.specs);
+    drift::check(section, &pool, &providers.specs);
     pool
 }
 
@@ -285,6 +298,7 @@ fn choice(entry: &Section<'_>, known: &Providers) -> PoolProvider {
         market: market.filter(|market| market != "on-demand").unwrap_or_default(),
         reservation: entry.text("reservation").unwrap_or_default(),
         on_demand_base: entry.whole("on_demand_base", 1..=MAX_NODES).unwrap_or(0),
+        boot_disk: drift::read_boot_disk(entry),
     }
 }
 

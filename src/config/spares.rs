@@ -38,7 +38,7 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     let providers = |pool: &PoolSpec| {
         pool.providers
             .iter()
-            .map(|one| (one.name.clone(), one.instance_type.clone()))
+            .map(|one| (one.name.clone(), one.instance_type.clone(), one.boot_disk.clone()))
             .collect::<Vec<_>>()
     };
     let workload = |pool: &PoolSpec| {
@@ -47,9 +47,13 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
             && notifier(fleet, pool).is_some_and(|one| one.slurm.is_some());
         (if by_name { pool.name.clone() } else { workload.partition }, workload.node_labels)
     };
+    let disk = |pool: &PoolSpec| pool.boot_disk.clone().unwrap_or_default();
     let same = [
         ("instance_type", pool.instance_type == lender.instance_type),
         ("provider", providers(pool) == providers(lender)),
+        ("image", disk(pool).image == disk(lender).image),
+        ("disk_gb", disk(pool).size_gb == disk(lender).size_gb),
+        ("disk_type", disk(pool).r#type == disk(lender).r#type),
         ("region", pool.region == lender.region),
         ("zones", pool.zones == lender.zones),
         ("notifier", notifier(fleet, pool) == notifier(fleet, lender)),

@@ -106,6 +106,10 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
     let (busy_keys, unresolved_launches, missing_instances) =
         (BusyKeys::default(), UnresolvedLaunches::default(), MissingInstances::default());
     let (set_ups, schedulers) = (SetUps::default(), Schedulers::default());
+    let polled = schedulers.clone();
+    liveness
+        .scheduler_work()
+        .set(Arc::new(move |fleet, node, now| polled.is_busy(fleet, node, now)));
     let bootstrapper = providers.ssh().map(|ssh| -> Box<dyn Controller> {
         Box::new(Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone()))
     });
@@ -140,6 +144,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .aware_of(missing_instances.clone())
                 .with_schedulers(schedulers.clone()),
         ),
+        Box::new(operations::rollouts::Rollouts(Arc::clone(liveness))),
         Box::new(operations::controller::Operations {
             providers: Arc::clone(providers),
             liveness: Arc::clone(liveness),

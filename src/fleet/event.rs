@@ -211,6 +211,16 @@ event_kinds! {
     OperationRetried = "operation-retried";
     /// An operation succeeded, failed or was canceled.
     OperationFinished = "operation-finished";
+    /// A rollout was started.
+    RolloutStarted = "rollout-started";
+    /// A node of a rollout succeeded, failed or was skipped.
+    RolloutNodeFinished = "rollout-node-finished";
+    /// An operator, a failure or a restore paused a rollout.
+    RolloutPaused = "rollout-paused";
+    /// An operator resumed a rollout.
+    RolloutResumed = "rollout-resumed";
+    /// A rollout succeeded, failed or was canceled.
+    RolloutFinished = "rollout-finished";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.

@@ -28,6 +28,7 @@ pub fn required_level(kind: &Kind) -> u32 {
     match kind {
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
         Kind::RecordOrphan(orphan) if !orphan.node_id.is_empty() => 2,
+        Kind::RequestInstance(request) if request.spec_revision > 0 => 2,
         Kind::CordonNode(cordon) if cordon.until_ms > 0 => 2,
         Kind::AcknowledgeCommand(answer) if answer.could_not_run => 2,
         Kind::RecordVerdict(verdict)
@@ -106,7 +107,10 @@ pub fn required_level(kind: &Kind) -> u32 {
         | Kind::AdvanceOperation(_)
         | Kind::RefreshNodes(_)
         | Kind::CancelOperation(_)
-        | Kind::RetryOperation(_) => 2,
+        | Kind::RetryOperation(_)
+        | Kind::StartRollout(_)
+        | Kind::AdvanceRollout(_)
+        | Kind::ChangeRollout(_) => 2,
     }
 }
 
@@ -131,12 +135,19 @@ fn names_action(verdict: &RecordVerdict) -> bool {
 
 fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
     let settings = apply.spec.as_ref().and_then(|spec| spec.settings.as_ref());
-    settings.is_some_and(|one| {
-        one.boot_timeout_ms > 0
-            || one.interruption_lead_ms > 0
-            || one.maintenance_limit_ms > 0
-            || !one.standalone_repairs.is_empty()
-    })
+    let of_pool = |pool: &PoolSpec| {
+        pool.boot_disk.is_some()
+            || pool.providers.iter().any(|entry| entry.boot_disk.is_some())
+            || !pool.maintenance_windows.is_empty()
+            || pool.drift.is_some()
+    };
+    apply.spec.iter().flat_map(|spec| &spec.pools).any(of_pool)
+        || settings.is_some_and(|one| {
+            one.boot_timeout_ms > 0
+                || one.interruption_lead_ms > 0
+                || one.maintenance_limit_ms > 0
+                || !one.standalone_repairs.is_empty()
+        })
 }
 
 /// Returns whether a configuration uses fields that the first release does not support.

@@ -10,7 +10,8 @@
 //! | `tokens` | API token queries |
 //! | `spending` | instance costs |
 //! | `breakers` | breaker queries and their API form |
-//! | `lifecycle/` | conditions, holds, operations and the gate |
+//! | `lifecycle/` | conditions, holds, operations, rollouts and the gate |
+//! | `machine_settings` | the image, disk and user data that a configuration gives a machine |
 //! | `repairs`, `restarts` | repair actions, and the progress of repairs below feature level 2 |
 //! | `forecast` | predicted effects of ending adopt mode |
 //! | `wire` | conversion of records to API messages |
@@ -46,6 +47,7 @@ mod launches;
 mod level;
 mod lifecycle;
 pub mod limits;
+mod machine_settings;
 mod model;
 mod outcome;
 mod proposal;
@@ -74,10 +76,12 @@ pub use ids::{
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
 pub use lifecycle::{
-    Cause, Condition, ConditionClass, ConditionSource, Denial, DrainRequest, FinishedStep, Gate,
-    GateRule, LIFECYCLE_LEVEL, NEAR_MS, Operation, OperationId, OperationState, OperatorHold,
-    Permit, Step, StepResult,
+    AGENT_LABEL, AWAIT_IDLE, Cause, Condition, ConditionClass, ConditionSource, Denial,
+    DrainRequest, FinishedStep, Gate, GateRule, LIFECYCLE_LEVEL, Member, MemberState, NEAR_MS,
+    Operation, OperationId, OperationState, OperatorHold, PROGRAMS_LABEL, Permit, Readiness,
+    Rollout, RolloutId, RolloutLoad, RolloutState, Step, StepResult,
 };
+pub use machine_settings::{boot_disk, machine_settings};
 #[allow(deprecated, reason = "the old names stay available")]
 pub use model::{Administrative, GivenUpGpu};
 pub use model::{

@@ -149,5 +149,13 @@ pub const MAX_CONDITIONS: usize = 32;
 pub const MAX_FINISHED_STEPS: usize = 32;
 /// Maximum finished operations that are retained. The oldest are evicted first.
 pub const MAX_FINISHED_OPERATIONS: usize = 5_000;
-/// Maximum nodes per `RefreshNodes` proposal.
+/// Maximum nodes per `RefreshNodes` or `AdvanceRollout` proposal.
 pub const MAX_REFRESHED: usize = 500;
+/// Maximum nodes per rollout. With the longest ids and messages, its record fits one snapshot item.
+pub const MAX_ROLLOUT_NODES: usize = 8_000;
+/// Maximum bytes in a rollout's encoded action, limits, windows and texts.
+pub const MAX_ROLLOUT_SPEC_BYTES: usize = 16 * 1024;
+/// Maximum rollouts that are running or paused.
+pub const MAX_OPEN_ROLLOUTS: usize = 100;
+/// Maximum finished rollouts that are retained. The oldest are evicted first.
+pub const MAX_FINISHED_ROLLOUTS: usize = 50;

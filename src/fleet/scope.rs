@@ -7,7 +7,7 @@ use navarch_proto::fleet::{FailureKind, FleetSpec};
 
 use crate::{
     ids::PoolName,
-    lifecycle::Operation,
+    lifecycle::{Operation, Rollout},
     model::{
         Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope,
         BreakerTrip, NodeHistory,
@@ -42,6 +42,11 @@ impl Scope {
         let named = self.0.as_ref();
         named.is_none_or(|pools| pools.binary_search_by(|one| one.as_str().cmp(pool)).is_ok())
     }
+
+    /// Returns whether the scope covers every node of a rollout.
+    pub fn has_rollout(&self, rollout: &Rollout) -> bool {
+        rollout.pools().all(|pool| self.has(pool.map_or("", PoolName::as_str)))
+    }
 }
 
 impl FleetState {
@@ -52,6 +57,7 @@ impl FleetState {
             ("pool", name) => Some(name),
             ("node", id) => self.nodes.get(id)?.pool.as_ref().map(PoolName::as_str),
             ("instance", id) => Some(self.find_instance(id)?.pool.as_str()),
+            ("rollout", id) => self.rollout(id.parse().ok()?)?.only_pool().map(PoolName::as_str),
             ("gpu", uuid) => self.pool_of_gpu(uuid).map(PoolName::as_str),
             _ => None,
         }
@@ -106,6 +112,8 @@ impl FleetState {
             |one: &&Arc<Operation>| one.pool.as_ref().is_some_and(|pool| scope.has(pool.as_str()));
         let finished = self.finished_operations().filter(is_visible);
         within.finished_operations = finished.map(|one| (one.id, Arc::clone(one))).collect();
+        let rollouts = self.rollouts().filter(|one| scope.has_rollout(one));
+        within.rollouts = rollouts.map(|one| (one.id, Arc::clone(one))).collect();
         within.backoffs = self.backoffs_caused_by(&within);
         for (uuid, quarantine) in &self.given_up_gpus {
             if self.pool_of_gpu(uuid).is_some_and(|pool| scope.has(pool.as_str())) {

@@ -19,7 +19,10 @@ impl Node {
     pub fn is_ready_spare(&self) -> bool {
         let is_held =
             self.scheduler.as_ref().is_some_and(|status| !status.cordoned_by_others.is_empty());
-        self.spare_since.is_some() && self.status() == NodeStatus::Cordoned && !is_held
+        self.spare_since.is_some()
+            && self.status() == NodeStatus::Cordoned
+            && !is_held
+            && self.operation().is_none_or(|operation| operation.rollout.is_none())
     }
 
     /// Returns whether the node is a spare, or was one until its current drain. Such a node has no

@@ -14,7 +14,7 @@ use crate::{
     idempotency_table::{IdempotencyTable, Lookup, RequestId, StoredOutcome},
     ids::{CommandId, PoolName, SessionId},
     journal::Journal,
-    lifecycle::{Operation, OperationId},
+    lifecycle::{Operation, OperationId, Rollout, RolloutId},
     model::{
         Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerKey, Pool, PoolMetrics, Quarantine,
         RuleNotice, RuleNoticeKey, SpendingKey, Token,
@@ -99,6 +99,9 @@ pub struct FleetState {
     /// The number of the last operation. Current operations are stored with their nodes.
     pub(crate) last_operation: u64,
     pub(crate) finished_operations: OrdMap<OperationId, Arc<Operation>>,
+    /// The number of the last rollout.
+    pub(crate) last_rollout: u64,
+    pub(crate) rollouts: OrdMap<RolloutId, Arc<Rollout>>,
     pub(crate) texts: SharedTexts,
 }
 
@@ -138,6 +141,8 @@ impl Default for FleetState {
             alerts: OrdMap::new(),
             last_operation: 0,
             finished_operations: OrdMap::new(),
+            last_rollout: 0,
+            rollouts: OrdMap::new(),
             texts: SharedTexts::default(),
         }
     }

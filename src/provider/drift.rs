@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use navarch_config::ProviderType;
-use navarch_fleet::{FleetState, Instance};
-use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
+use navarch_fleet::{FleetState, Instance, machine_settings};
+use navarch_proto::fleet::{FleetSpec, PoolProvider, PoolSpec, ProviderSpec};
 
 use super::kind::{native_name, type_of};
 
@@ -68,28 +68,72 @@ pub fn regions<'a>(
     if entry.regions.is_empty() { std::slice::from_ref(default_region) } else { &entry.regions }
 }
 
-/// Returns the pool's live instances whose provider, type, region or zone no longer matches the
-/// configuration.
-pub fn drifted<'a>(fleet: &'a FleetState, pool: &PoolSpec) -> Vec<&'a Arc<Instance>> {
-    let ordered = pool.providers.iter().filter_map(|entry| {
-        let spec = fleet.provider_spec(&entry.name)?;
-        let types = known_types(entry, instance_type(pool, entry, spec).ok()?, 0);
-        Some((&*entry.name, types, regions(pool, entry, spec)))
-    });
-    let ordered: Vec<_> = ordered.collect();
-    // An empty name lets the provider choose, so it matches any location.
-    let allows = |names: &[String], name: &str| {
-        names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
-    };
-    let matches_config = |instance: &Instance| {
-        let location = instance.launch_place();
-        ordered.iter().any(|(provider, types, regions)| {
-            location.provider.as_str() == *provider
-                && types.iter().any(|one| *location.instance_type == **one)
-                && allows(regions, &location.region)
-                && allows(&pool.zones, &location.zone)
-        })
-    };
-    let machines = fleet.instances_in_pool(&pool.name);
-    machines.filter(|one| one.is_live() && !matches_config(one)).collect()
+/// Compares a pool's machines with what a configuration would launch.
+pub struct Drift<'a> {
+    fleet: &'a FleetState,
+    spec: &'a FleetSpec,
+    pool: &'a PoolSpec,
+    /// Each provider entry's name, instance types and regions.
+    entries: Vec<(&'a str, Vec<String>, &'a [String])>,
+}
+
+impl<'a> Drift<'a> {
+    /// Prepares the comparison with `spec`, which need not be applied. Returns `None` if it lacks the
+    /// pool.
+    pub fn new(fleet: &'a FleetState, spec: &'a FleetSpec, pool: &str) -> Option<Self> {
+        let pool = spec.pools.iter().find(|one| one.name == pool)?;
+        let entries = pool.providers.iter().filter_map(|entry| {
+            let provider = spec.providers.iter().find(|one| one.name == entry.name)?;
+            let types = known_types(entry, instance_type(pool, entry, provider).ok()?, 0);
+            Some((&*entry.name, types, regions(pool, entry, provider)))
+        });
+        Some(Self { fleet, spec, pool, entries: entries.collect() })
+    }
+
+    /// Prepares the comparison with the current configuration.
+    pub fn current(fleet: &'a FleetState, pool: &str) -> Option<Self> {
+        Self::new(fleet, fleet.spec()?, pool)
+    }
+
+    /// Returns whether the configuration can launch a machine with every provider of the pool.
+    pub fn is_launchable(&self) -> bool {
+        self.entries.len() == self.pool.providers.len()
+    }
+
+    /// Returns the pool's live instances that have drifted.
+    pub fn instances(&self) -> Vec<&'a Arc<Instance>> {
+        let machines = self.fleet.instances_in_pool(&self.pool.name);
+        machines.filter(|one| one.is_live() && self.difference(one).is_some()).collect()
+    }
+
+    /// Names the first setting in which a machine differs from the configuration, if any.
+    pub fn difference(&self, instance: &Instance) -> Option<&'static str> {
+        // An empty name lets the provider choose, so it matches any location.
+        let allows = |names: &[String], name: &str| {
+            names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
+        };
+        let place = instance.launch_place();
+        let is_placed = self.entries.iter().any(|(provider, types, regions)| {
+            place.provider.as_str() == *provider
+                && types.iter().any(|one| *place.instance_type == **one)
+                && allows(regions, &place.region)
+                && allows(&self.pool.zones, &place.zone)
+        });
+        if !is_placed {
+            return Some("provider, type or location");
+        }
+        let is_current = self.fleet.spec().is_some_and(|spec| std::ptr::eq(&**spec, self.spec));
+        if is_current && instance.launched_with.is_none() {
+            return None;
+        }
+        let (has, wanted) =
+            (self.fleet.settings_of(instance)?, machine_settings(self.spec, instance)?);
+        let (disk, wanted_disk) = (has.boot_disk.as_ref()?, wanted.boot_disk.as_ref()?);
+        let differences = [
+            ("image", disk.image != wanted_disk.image),
+            ("boot disk", disk != wanted_disk),
+            ("user data or setup", has.setup_digest != wanted.setup_digest),
+        ];
+        differences.into_iter().find_map(|(name, differs)| differs.then_some(name))
+    }
 }

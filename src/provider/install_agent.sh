@@ -1,5 +1,6 @@
 #!/bin/sh
 # Installs and starts the agent. Unless the image has the binary, it comes from a package or from a replica.
+# With the argument `upgrade`, installs the binary again, and restarts the agent if it runs another one.
 set -eu
 . /etc/navarch/agent.env
 program=/usr/bin/navarch
@@ -18,14 +19,21 @@ from_replica() {
 from_package() {
     get -o /tmp/navarch.deb "$NAVARCH_AGENT_PACKAGE" || return
     # A new image may have no package lists, and dpkg is often locked at the first boot.
-    apt-get install -y /tmp/navarch.deb || apt-get update
+    apt-get install -y /tmp/navarch.deb || { apt-get update; false; }
 }
+if [ "${1-}" = upgrade ]; then
+    if [ -n "$NAVARCH_AGENT_PACKAGE" ]; then from_package; else from_replica; fi || exit 1
+    # The restart interrupts the request. The new agent repeats it, and this comparison then ends it.
+    cmp -s "$program" "/proc/$(systemctl show --property MainPID --value navarch-agent)/exe" || systemctl restart navarch-agent
+    exit
+fi
 until [ -x "$program" ]; do
     if [ -n "$NAVARCH_AGENT_PACKAGE" ]; then from_package; else from_replica; fi || true
     [ -x "$program" ] || sleep 10
 done
 groupadd --force --system navarch-repair
 systemctl daemon-reload
+systemctl enable --now navarch-repair.socket
 systemctl enable navarch-agent
 # An agent that is already running must reload its identity.
 systemctl restart navarch-agent

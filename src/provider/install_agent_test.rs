@@ -47,7 +47,43 @@ fn agent_install_script_retries_failed_binary_download_or_package_install() {
         assert!(ended.status.success(), "{ended:?}");
         assert_eq!(
             String::from_utf8_lossy(&ended.stdout),
-            format!("{steps}daemon-reload\nenable\nrestart\n")
+            format!("{steps}daemon-reload\nenable\nenable\nrestart\n")
         );
+    }
+}
+
+#[test]
+fn upgrade_restarts_the_agent_only_if_it_runs_another_binary() {
+    for (servers, running, succeeds, restarts) in [
+        ("https://down,https://good", "old", true, true),
+        ("https://good", "#!/bin/sh\necho program", true, false),
+        ("https://down,https://unfit", "old", false, false),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let environment =
+            format!("NAVARCH_SERVER={servers} NAVARCH_AGENT_TOKEN=t NAVARCH_AGENT_PACKAGE=");
+        fs::write(path("agent.env"), environment).unwrap();
+        // The stub of `systemctl` prints `show` in place of the process ID.
+        fs::create_dir(path("show")).unwrap();
+        for name in ["navarch", "show/exe"] {
+            fs::write(path(name), running).unwrap();
+        }
+        let mut script = super::without_comments(super::INSTALL);
+        for path in ["/etc/navarch/", "/usr/bin/", "/proc/"] {
+            script = script.replace(path, "./");
+        }
+        let ended = Command::new("sh")
+            .args(["-c", &format!("{MACHINE}{script}"), "install-agent", "upgrade"])
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        assert_eq!(ended.status.success(), succeeds, "{ended:?}");
+        assert_eq!(
+            String::from_utf8_lossy(&ended.stdout).contains("restart"),
+            restarts,
+            "{ended:?}"
+        );
+        assert_eq!(fs::read_to_string(path("navarch")).unwrap() == "old", !succeeds);
     }
 }

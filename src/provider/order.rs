@@ -73,12 +73,31 @@ pub struct OrderTerms {
     /// The provider's ID for the capacity reservation to launch into.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reservation: String,
+    /// The pool's image. Empty means the provider's.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub image: String,
+    /// The size of the pool's boot disks, if it overrides the provider's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_gb: Option<u32>,
+    /// The type of the pool's boot disks. Empty means the provider's.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub disk_type: String,
 }
 
 impl OrderTerms {
     /// Serializes the launch request, like [`OrderSpec::request_body`].
     pub fn request_body(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
+    }
+
+    /// Returns the pool's image, or else the provider's.
+    pub(crate) fn image_or<'a>(&'a self, of_provider: &'a str) -> &'a str {
+        if self.image.is_empty() { of_provider } else { &self.image }
+    }
+
+    /// Returns the pool's disk size, or else the provider's, which is empty if it has none.
+    pub(crate) fn disk_gb_or(&self, of_provider: &str) -> String {
+        self.disk_gb.map_or_else(|| of_provider.to_owned(), |size| size.to_string())
     }
 
     /// Parses the body of a launch request.

@@ -10,9 +10,32 @@ use serde_json::json;
 use super::{container, set_up::set_up, static_hosts};
 use crate::join_key::PLACEHOLDER;
 
-/// The agent's systemd unit, as shipped in the package. Its comments are stripped before use,
-/// because clouds limit the size of user data.
-const UNIT: &str = include_str!("../../deploy/systemd/navarch-agent.service");
+/// The agent's systemd unit and the helper that repairs the machine for it, as shipped in the
+/// package, with their paths and permissions.
+const SHIPPED: [(&str, &str, &str); 4] = [
+    (
+        "/etc/systemd/system/navarch-agent.service",
+        "0644",
+        include_str!("../../deploy/systemd/navarch-agent.service"),
+    ),
+    (
+        "/etc/systemd/system/navarch-repair.socket",
+        "0644",
+        include_str!("../../deploy/systemd/navarch-repair.socket"),
+    ),
+    (
+        "/etc/systemd/system/navarch-repair@.service",
+        "0644",
+        include_str!("../../deploy/systemd/navarch-repair@.service"),
+    ),
+    (
+        "/usr/lib/navarch/navarch-repair",
+        "0755",
+        include_str!("../../deploy/systemd/navarch-repair"),
+    ),
+];
+/// The requests that the agent may make of that helper.
+const HELPER_ACTIONS: [&str; 3] = ["reset-gpu", "reboot", "upgrade-agent"];
 const INSTALL: &str = include_str!("install_agent.sh");
 pub(super) const INSTALL_PATH: &str = "/etc/navarch/install-agent";
 
@@ -116,27 +139,34 @@ fn files<'a>(
     ca: &'a str,
 ) -> Vec<File<'a>> {
     let ca_option = if ca.is_empty() { "" } else { " --ca-file /etc/navarch/ca.pem" };
+    let helper =
+        HELPER_ACTIONS.map(|name| format!(" --diagnostic {name}=/run/navarch-repair.socket"));
+    let helper = helper.concat();
     let mut environment = String::new();
     for (name, value) in [
         ("NAVARCH_SERVER", servers.join(",").as_str()),
         ("NAVARCH_NODE_ID", node_id),
         ("NAVARCH_AGENT_TOKEN", PLACEHOLDER),
-        ("NAVARCH_AGENT_OPTIONS", format!("{notices}{ca_option}").trim()),
+        ("NAVARCH_AGENT_OPTIONS", format!("{notices}{ca_option}{helper}").trim()),
         ("NAVARCH_AGENT_PACKAGE", package),
     ] {
         let _ = writeln!(environment, "{name}=\"{value}\"");
     }
-    let unit: Vec<_> =
-        UNIT.lines().filter(|line| !line.starts_with('#') && !line.is_empty()).collect();
-    let mut files = vec![
-        ("/etc/navarch/agent.env", "0600", environment.into()),
-        ("/etc/systemd/system/navarch-agent.service", "0644", (unit.join("\n") + "\n").into()),
-    ];
+    let mut files = vec![("/etc/navarch/agent.env", "0600", environment.into())];
+    files.extend(SHIPPED.map(|(path, mode, text)| (path, mode, without_comments(text).into())));
     if !ca.is_empty() {
         files.push(("/etc/navarch/ca.pem", "0644", ca.into()));
     }
-    files.push((INSTALL_PATH, "0755", INSTALL.into()));
+    files.push((INSTALL_PATH, "0755", without_comments(INSTALL).into()));
     files
+}
+
+/// Removes comment lines and empty lines, because clouds limit the size of user data.
+fn without_comments(text: &str) -> String {
+    let is_used = |line: &&str| {
+        line.starts_with("#!") || !(line.trim_start().starts_with('#') || line.trim().is_empty())
+    };
+    text.split_inclusive('\n').filter(is_used).collect()
 }
 
 /// Renders the files as a cloud-config. It is written as JSON, which is valid YAML and escapes
@@ -203,7 +233,7 @@ mod tests {
             r#"NAVARCH_SERVER="https://a:50051,https://b:50051""#,
             r#"NAVARCH_NODE_ID="auto""#,
             r#"NAVARCH_AGENT_TOKEN="${NAVARCH_JOIN}""#,
-            r#"NAVARCH_AGENT_OPTIONS="--notices aws --ca-file /etc/navarch/ca.pem""#,
+            r#"NAVARCH_AGENT_OPTIONS="--notices aws --ca-file /etc/navarch/ca.pem --diagnostic reset-gpu=/run/navarch-repair.socket --diagnostic reboot=/run/navarch-repair.socket --diagnostic upgrade-agent=/run/navarch-repair.socket""#,
         ] {
             assert!(environment.lines().any(|one| one == line), "{line}:\n{environment}");
         }

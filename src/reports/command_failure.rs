@@ -59,6 +59,17 @@ pub fn could_not_run(error: &str, output: &str) -> bool {
         || (error.starts_with('/') && PATH_ERRORS.iter().any(|text| error.contains(text)))
 }
 
+/// Returns whether a rollout's program that could not run is tried again. One that was started may
+/// have changed the machine, so it is tried again only if it asks for that with `EX_TEMPFAIL`, or
+/// was stopped with `SIGTERM` as systemd does when it restarts the agent.
+pub fn program_is_retried(error: &str) -> bool {
+    match (number_after(error, "exit status"), number_after(error, "signal")) {
+        (Some(status), _) => status == 75,
+        (_, Some(signal)) => signal == 15,
+        (None, None) => error.starts_with("cannot start ") || error.starts_with("request to "),
+    }
+}
+
 /// Parses the number in a text that starts like `exit status: 3` or `exit status 3`.
 fn number_after(text: &str, prefix: &str) -> Option<u32> {
     let rest = text.strip_prefix(prefix)?.trim_start_matches([':', ' ']);

@@ -1,8 +1,4 @@
-use jiff::{
-    Timestamp,
-    civil::{DateTime, Weekday},
-    tz::TimeZone,
-};
+use navarch_config::LocalHour;
 use navarch_proto::fleet::{Scheduled, Window};
 
 use super::{
@@ -12,14 +8,14 @@ use super::{
 
 /// Applies the limits of the first window that matches the current day and hour, then runs the
 /// fallback. Without a fallback the target is the minimum, so that an earlier window's machines are
-/// terminated. A window whose end is not after its start spans midnight, and its days are the days
-/// on which it starts.
+/// terminated.
 pub(super) fn decide(scheduled: &Scheduled, view: &PoolView) -> Decision {
-    let Some(now) = local_time(scheduled, view.now_ms) else {
+    let Some(now) = LocalHour::at(view.now_ms, &scheduled.time_zone) else {
         let missing = format!("time zone `{}` is not known to this replica", scheduled.time_zone);
         return Decision::no_data(view, &missing);
     };
-    let window = scheduled.schedule.iter().find(|window| matches(window, &now));
+    let is_open = |one: &&Window| now.is_within(&one.days, one.start_hour, one.end_hour);
+    let window = scheduled.schedule.iter().find(is_open);
     let mut inner = view.clone();
     if let Some(window) = window {
         inner.limits = Limits { min: window.min_nodes, max: window.max_nodes };
@@ -54,45 +50,10 @@ fn minimum(view: &PoolView) -> Decision {
     }
 }
 
-fn local_time(scheduled: &Scheduled, now_ms: u64) -> Option<DateTime> {
-    let zone = match scheduled.time_zone.as_str() {
-        "" => TimeZone::UTC,
-        name => TimeZone::get(name).ok()?,
-    };
-    let now = Timestamp::from_millisecond(i64::try_from(now_ms).ok()?).ok()?;
-    Some(zone.to_datetime(now))
-}
-
-fn matches(window: &Window, now: &DateTime) -> bool {
-    let hour = u32::try_from(now.hour()).unwrap_or(0);
-    let (start, end) = (window.start_hour, window.end_hour);
-    let today = now.date().weekday();
-    if start < end {
-        return on(window, today) && (start..end).contains(&hour);
-    }
-    (hour >= start && on(window, today)) || (hour < end && on(window, today.previous()))
-}
-
-/// Returns whether the window applies on `day`. An empty list means every day.
-fn on(window: &Window, day: Weekday) -> bool {
-    window.days.is_empty() || window.days.iter().any(|name| name == english(day))
-}
-
-fn english(day: Weekday) -> &'static str {
-    match day {
-        Weekday::Monday => "monday",
-        Weekday::Tuesday => "tuesday",
-        Weekday::Wednesday => "wednesday",
-        Weekday::Thursday => "thursday",
-        Weekday::Friday => "friday",
-        Weekday::Saturday => "saturday",
-        Weekday::Sunday => "sunday",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use jiff::Timestamp;
     use navarch_proto::fleet::{Autoscaling, Queue, autoscaling::Strategy};
 
     fn window(

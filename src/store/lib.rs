@@ -34,6 +34,8 @@ mod local;
 mod machine;
 #[doc(hidden)]
 pub mod refused_agents;
+#[doc(hidden)]
+pub mod scheduler_work;
 mod session_clock;
 mod snapshot_file;
 #[cfg(any(test, feature = "testing"))]

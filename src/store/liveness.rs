@@ -14,7 +14,9 @@ use navarch_proto::{
     fleet::Settings,
 };
 
-use crate::{held_orphans::HeldOrphans, refused_agents::RefusedAgents};
+use crate::{
+    held_orphans::HeldOrphans, refused_agents::RefusedAgents, scheduler_work::SchedulerWork,
+};
 
 /// Maximum number of nodes per digest entry, which amounts to about 200 KiB.
 const DIGEST_CHUNK: usize = 20_000;
@@ -35,6 +37,7 @@ pub struct Liveness {
     inner: Mutex<Memory>,
     held_orphans: HeldOrphans,
     refused_agents: RefusedAgents,
+    scheduler_work: SchedulerWork,
 }
 
 #[derive(Debug, Default)]
@@ -108,6 +111,20 @@ impl Liveness {
     #[doc(hidden)]
     pub fn held_orphans(&self) -> &HeldOrphans {
         &self.held_orphans
+    }
+
+    /// Returns the leader's access to the work that schedulers report.
+    #[doc(hidden)]
+    pub fn scheduler_work(&self) -> &SchedulerWork {
+        &self.scheduler_work
+    }
+
+    /// Returns whether a node has work according to its scheduler, or else whether its GPUs were in
+    /// use at its last heartbeat. Returns `None` if neither is known.
+    #[doc(hidden)]
+    pub fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
+        let by_gpus = || Some(self.last_seen(fleet, node.number)?.utilization? > 0);
+        self.scheduler_work.is_busy(fleet, node, now_ms).or_else(by_gpus)
     }
 
     /// Returns the nodes whose agent this replica has refused for lack of their secret.

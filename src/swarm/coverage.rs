@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use navarch_fleet::{
-    Cause::{self, Fault, Interruption, Operator, Orphan, Preflight, ScaleDown, Unreachable},
+    Cause::{
+        self, Fault, Interruption, Operator, Orphan, Planned, Preflight, ScaleDown, Unreachable,
+    },
     FleetState, GateRule, LogTime, Node,
 };
 use navarch_proto::fleet::Witness;
@@ -13,12 +15,16 @@ use crate::world::World;
 /// The cells of the gate's table in docs/repairs.md, as decisions with their causes.
 const TABLE: &[(Decision, &[Cause])] = &[
     (Decision::Denied(GateRule::Suspended), &[Fault, Unreachable, Interruption]),
-    (Decision::Denied(GateRule::Observe), &[Fault, Unreachable, Interruption, Operator]),
-    (Decision::Denied(GateRule::Pause), &[Fault, Unreachable, Interruption, ScaleDown, Operator]),
+    (Decision::Denied(GateRule::Observe), &[Fault, Unreachable, Interruption, Operator, Planned]),
+    (
+        Decision::Denied(GateRule::Pause),
+        &[Fault, Unreachable, Interruption, ScaleDown, Operator, Planned],
+    ),
     (Decision::Denied(GateRule::Maintenance), &[Fault, Unreachable, Interruption]),
-    (Decision::Denied(GateRule::Breaker), &[Fault, Unreachable, Orphan]),
+    (Decision::Denied(GateRule::Breaker), &[Fault, Unreachable, Orphan, Planned]),
     (Decision::Denied(GateRule::Backoff), &[Fault, Unreachable, Operator, Preflight]),
     (Decision::Denied(GateRule::NotNear), &[Interruption]),
+    (Decision::Denied(GateRule::Rollout), &[Planned]),
     (Decision::Denied(GateRule::Budget), &[Fault, Unreachable, Interruption]),
     (Decision::Denied(GateRule::Needed), &[ScaleDown]),
     (Decision::Denied(GateRule::Witness), &[Unreachable]),

@@ -5,8 +5,8 @@ use navarch_host::SharedRng;
 
 use crate::{
     scenario::{
-        Action, CloudError, Command, Defect, Event, Fault, Maintenance, NoticeKind, Remedy,
-        Scenario,
+        Action, CloudError, Command, Defect, Event, Fault, Maintenance, NoticeKind, PlannedWork,
+        Remedy, RolloutOrder, Scenario,
     },
     setup::{Autoscaling, PoolSetup, Preflight, Setup, Workloads},
 };
@@ -104,6 +104,9 @@ impl Scenario {
         }
         if level > 1 && dice.chance(10) {
             events.extend(scale_down_with_interference(&dice, duration - calm));
+        }
+        if level > 1 && dice.chance(40) {
+            events.extend(rollout(&dice, &events));
         }
         events.sort_by_key(|event| event.at);
         Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
@@ -203,6 +206,27 @@ fn scale_down_with_interference(dice: &Dice, end: u32) -> [Event; 2] {
     };
     let scale = Action::Command(Command::Scale { by: dice.pick(&[-1, -2, -3]) });
     [Event { at, target, action: scale }, Event { at: at + dice.pick(&[5, 40]), target, action }]
+}
+
+/// Draws a rollout that starts shortly before one of `events`, and sometimes a command for it.
+fn rollout(dice: &Dice, events: &[Event]) -> Vec<Event> {
+    use PlannedWork::{FlawedUpgrade, Reboot, Replace, ResetGpu, Upgrade};
+    let Event { at, target, .. } = events[dice.0.below(events.len())];
+    let at = at.saturating_sub(dice.pick(&[10, 3 * MINUTE, 10 * MINUTE, 30 * MINUTE])).max(WARM_UP);
+    let action = dice.pick(&[Replace, Replace, Replace, Reboot, ResetGpu, Upgrade, FlawedUpgrade]);
+    let order = RolloutOrder {
+        action,
+        max_unavailable: dice.pick(&[1, 1, 2, 2, 4]),
+        max_surge: dice.pick(&[None, None, Some(0), Some(1)]).filter(|_| action == Replace),
+        deadline: dice.pick(&[None, None, Some(5 * MINUTE)]),
+    };
+    let later = match dice.chance(60) {
+        true => Command::PauseRollout { lasts: dice.period() },
+        false => Command::CancelRollout,
+    };
+    let later = dice.chance(35).then(|| (at + dice.between(10, 20 * MINUTE), later));
+    let event = |(at, command)| Event { at, target, action: Action::Command(command) };
+    [(at, Command::Rollout(order))].into_iter().chain(later).map(event).collect()
 }
 
 fn xid(dice: &Dice) -> Fault {

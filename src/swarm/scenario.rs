@@ -141,6 +141,33 @@ pub(crate) enum Command {
         lasts: u32,
     },
     RetryOperation,
+    /// Starts a rollout in a pool that has none. The operator resumes it after failures.
+    Rollout(RolloutOrder),
+    PauseRollout {
+        lasts: u32,
+    },
+    CancelRollout,
+}
+
+/// The options of `navarch rollout start`.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RolloutOrder {
+    pub(crate) action: PlannedWork,
+    pub(crate) max_unavailable: u32,
+    pub(crate) max_surge: Option<u32>,
+    pub(crate) deadline: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum PlannedWork {
+    Replace,
+    Reboot,
+    ResetGpu,
+    /// A program that unloads the driver, and then a reboot.
+    Upgrade,
+    /// The same, but the program fails on every third machine, and leaves the driver unloaded.
+    FlawedUpgrade,
 }
 
 /// The repairs, from the least to the most disruptive.

@@ -57,6 +57,7 @@ fn removing_any_rule_of_the_gate_violates_an_invariant() {
             GateRule::Breaker => (46, Invariant::SafeguardsApply),
             GateRule::Backoff => (48, Invariant::SafeguardsApply),
             GateRule::NotNear => (0, Invariant::JobsSurvive),
+            GateRule::Rollout => (0, Invariant::RolloutsKeepLimit),
             GateRule::Budget => (20, Invariant::SafeguardsApply),
             GateRule::Needed => (612, Invariant::DisruptionsHaveReasons),
             GateRule::NotDrained => (18, Invariant::JobsSurvive),

@@ -32,12 +32,6 @@ fn matches(node: &Node, request: &ListNodesRequest, status: NodeStatus) -> bool 
         && equal(&request.region, &node.region)
         && equal(&request.pool, node.pool.as_ref().map_or("", |pool| pool.as_str()))
         && (status == NodeStatus::Unknown || status == node.status())
-        && (request.labels.is_empty() || has_labels(node, request))
-}
-
-/// Returns whether the node has all requested labels. Labels are stored encoded, so this filter
-/// runs last.
-fn has_labels(node: &Node, request: &ListNodesRequest) -> bool {
-    let labels = node.inventory().metadata.unwrap_or_default().labels;
-    request.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
+        // Labels are stored encoded, so this filter runs last.
+        && (request.labels.is_empty() || node.has_labels(&request.labels))
 }

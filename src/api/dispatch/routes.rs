@@ -89,6 +89,12 @@ impl Route {
         Self { scope_rule: ScopeRule::Subject(subject::<Q>), ..self }
     }
 
+    /// Marks a method that changes only what it finds in [`Call::view`](crate::call::Call::view), so
+    /// that pool-scoped tokens may call it.
+    const fn within_view(self) -> Self {
+        Self { scope_rule: ScopeRule::View, ..self }
+    }
+
     const fn for_agents_as_well(self) -> Self {
         Self { agents: true, ..self }
     }
@@ -280,6 +286,12 @@ fn operation_route(method: &str) -> Option<Route> {
         "RetryOperation" => {
             at(Leader, unary!(operator::retry_operation)).for_pools::<RetryOperationRequest>()
         }
+        "ListRollouts" => at(Here, unary!(operator::list_rollouts)).scanning().for_viewers(),
+        "GetRollout" => at(Here, unary!(operator::get_rollout)).scanning().for_viewers(),
+        "StartRollout" => at(Leader, unary!(operator::start_rollout)).within_view(),
+        "PauseRollout" => at(Leader, unary!(operator::pause_rollout)).within_view(),
+        "ResumeRollout" => at(Leader, unary!(operator::resume_rollout)).within_view(),
+        "CancelRollout" => at(Leader, unary!(operator::cancel_rollout)).within_view(),
         _ => return None,
     };
     Some(route.above_level(|_| LIFECYCLE_LEVEL))

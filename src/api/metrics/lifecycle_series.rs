@@ -1,6 +1,6 @@
-//! Metrics for conditions, holds and operations. Only the leader exports them.
+//! Metrics for conditions, holds, operations and rollouts. Only the leader exports them.
 
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{FleetState, LogTime, MemberState};
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{family::Family, gauge::Gauge},
@@ -31,11 +31,31 @@ struct HoldLabels {
     owner: String,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct RolloutLabels {
+    rollout: String,
+    rollout_state: &'static str,
+    state: &'static str,
+}
+
+fn register_rollouts(registry: &mut Registry, fleet: &FleetState) {
+    let nodes = Family::<RolloutLabels, Gauge>::default();
+    for rollout in fleet.rollouts().filter(|one| one.is_at_work()) {
+        for state in MemberState::ALL {
+            let (id, rollout_state) = (rollout.id.to_string(), rollout.state.name());
+            let labels = RolloutLabels { rollout: id, rollout_state, state: state.name() };
+            nodes.get_or_create(&labels).set(rollout.count(*state).try_into().unwrap_or(i64::MAX));
+        }
+    }
+    registry.register("rollout_nodes", "Nodes of current rollouts, by state", nodes);
+}
+
 /// Registers the counts of current operations, conditions and holds.
 pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime) {
     if !fleet.has_operations() {
         return;
     }
+    register_rollouts(registry, fleet);
     let operations = Family::<OperationLabels, Gauge>::default();
     let conditions = Family::<ConditionLabels, Gauge>::default();
     let holds = Family::<HoldLabels, Gauge>::default();
@@ -54,7 +74,7 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
         }
     }
     let mut gate = fleet.gate(now);
-    // The index of tracked nodes lacks advisories, spares and the scheduler's holds.
+    // The index of tracked nodes lacks advisories and spares.
     for node in fleet.nodes() {
         // An agent may name any pool, so only configured pools become labels.
         let pool = || {

@@ -56,10 +56,11 @@ pub(crate) async fn apply_fleet(
     changes.extend(observe_mode::pending_terminations(&view.fleet, &wanted));
     let released_operations =
         observe_mode::released_operations(&view.fleet, &wanted, &mut call.api.gate(&view));
+    let drift = navarch_rollout::drift_changes(&view.fleet, &wanted);
     // A retried request is proposed even if nothing would change, because the first attempt may
     // have applied the changes already.
     if request.dry_run || (changes.is_empty() && !call.context.may_be_retry) {
-        let message = ApplyFleetResponse { changes, applied: false, released_operations };
+        let message = ApplyFleetResponse { changes, applied: false, released_operations, drift };
         return Ok(Answer { message, index: view.index });
     }
     let author = call.operator_once("ApplyFleet", &request);
@@ -70,7 +71,7 @@ pub(crate) async fn apply_fleet(
         apply.compared_revision = view.fleet.spec_revision();
     }
     let committed = call.propose(Kind::ApplyFleetSpec(apply), &author).await?;
-    let message = ApplyFleetResponse { changes, applied: true, released_operations };
+    let message = ApplyFleetResponse { changes, applied: true, released_operations, drift };
     Ok(Answer { message, index: committed.index })
 }
 
@@ -121,6 +122,10 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         let keys = [("user_data_file", &pool.user_data), ("agent_package", &pool.agent_package)];
         keys.map(|(key, value)| (format!("pools.{}.{key}", pool.name), value.clone()))
     });
+    let images = spec.pools.iter().flat_map(|pool| {
+        let disks = pool.providers.iter().map(|entry| &entry.boot_disk).chain([&pool.boot_disk]);
+        disks.flatten().map(|disk| (format!("pools.{}.image", pool.name), disk.image.clone()))
+    });
     let settings = spec.settings.as_ref();
     let alerts = settings
         .and_then(|settings| settings.notifications.as_ref())
@@ -139,6 +144,7 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         .chain(pools)
         .chain(set_ups)
         .chain(first_boots)
+        .chain(images)
         .chain(alerts)
         .chain(of_server)
         .chain(of_pools)
@@ -209,6 +215,7 @@ mod destination_tests {
             "notifier: {type: kubernetes}",
             "agent_package: 'https://packages.example/a.deb'",
             "ssh_keys: [mine]",
+            "image: mine",
         ] {
             assert!(of(key).difference(&of("")).any(|(_, sent)| !sent.is_empty()), "{key}");
         }

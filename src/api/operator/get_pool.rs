@@ -1,6 +1,6 @@
 use navarch_fleet::{FleetState, Pool};
 use navarch_proto::api::{GetPoolRequest, GetPoolResponse, PoolInfo};
-use navarch_provider::drift::drifted;
+use navarch_provider::drift::Drift;
 use navarch_scaling::Autoscalers;
 use tonic::Status;
 
@@ -30,7 +30,7 @@ pub(super) fn pool_info(fleet: &FleetState, name: &str) -> Result<PoolInfo, Stat
 /// autoscaler that made the last decision, which may be a custom one.
 pub(super) fn detailed_info(fleet: &FleetState, pool: &Pool) -> PoolInfo {
     let mut info = fleet.pool_info(pool);
-    let drifted = fleet.pool_spec(pool.name.as_str()).map(|spec| drifted(fleet, spec).len());
+    let drifted = Drift::current(fleet, pool.name.as_str()).map(|drift| drift.instances().len());
     info.drifted = u32::try_from(drifted.unwrap_or_default()).unwrap_or(u32::MAX);
     let author = pool.decision.as_ref().and_then(|last| Autoscalers::author(&last.reason));
     if let Some(author) = author {

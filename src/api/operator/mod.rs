@@ -32,6 +32,7 @@ mod providers;
 mod repair_node;
 mod report_pool_metrics;
 mod retry_pool;
+mod rollouts;
 mod scale_pool;
 mod terminate_instance;
 mod tokens;
@@ -63,6 +64,10 @@ pub(super) use self::{
     repair_node::repair_node,
     report_pool_metrics::report_pool_metrics,
     retry_pool::retry_pool,
+    rollouts::{
+        cancel_rollout, current_rollouts, get_rollout, list_rollouts, pause_rollout,
+        resume_rollout, start_rollout,
+    },
     scale_pool::{level_of_scale, scale_pool},
     terminate_instance::{level_of_termination, terminate_instance, terminate_orphans},
     tokens::{create_token, list_tokens, revoke_token, rotate_token, who_am_i},

@@ -64,7 +64,7 @@ pub(crate) async fn repair_node(
     let fleet = call.api.store.view().fleet;
     let next = fleet.node(&request.node_id).and_then(|node| next_repair(&fleet, node));
     let message =
-        RepairNodeResponse { next: next.unwrap_or_default(), operation_id: String::new() };
+        RepairNodeResponse { next: next.unwrap_or_default(), ..RepairNodeResponse::default() };
     Ok(Answer { message, index: committed.index })
 }
 
@@ -76,8 +76,11 @@ async fn create_operation(
     let committed = call.propose(Kind::CreateOperation(create), author).await?;
     let id = OperationId(committed.accepted.operation_id);
     let next = operations::info(call, &call.local_view(), id).as_ref().map(outlook);
-    let message =
-        RepairNodeResponse { next: next.unwrap_or_default(), operation_id: id.to_string() };
+    let message = RepairNodeResponse {
+        next: next.unwrap_or_default(),
+        operation_id: id.to_string(),
+        ..RepairNodeResponse::default()
+    };
     Ok(Answer { message, index: committed.index })
 }
 

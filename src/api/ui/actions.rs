@@ -13,10 +13,10 @@ use axum::{
 use maud::Markup;
 use navarch_proto::{
     api::{
-        CancelOperationRequest, CancelOperationResponse, IssueCommandRequest, IssueCommandResponse,
-        NodeCommandType, PausePoolRequest, PausePoolResponse, RepairNodeRequest,
-        RepairNodeResponse, RetryOperationRequest, RetryOperationResponse, ScalePoolRequest,
-        ScalePoolResponse,
+        self, CancelOperationRequest, CancelOperationResponse, IssueCommandRequest,
+        IssueCommandResponse, NodeCommandType, PausePoolRequest, PausePoolResponse,
+        RepairNodeRequest, RepairNodeResponse, RetryOperationRequest, RetryOperationResponse,
+        ScalePoolRequest, ScalePoolResponse,
     },
     frame,
 };
@@ -177,6 +177,40 @@ pub(super) async fn of_pool(
         }
     };
     answer(&ui, done.await, &format::pool_url(&named.name)).await
+}
+
+pub(super) async fn of_rollout(
+    State(ui): State<Arc<Ui>>,
+    Query(named): Query<Named>,
+    uri: Uri,
+    headers: HeaderMap,
+    Form(form): Form<ActionForm>,
+) -> Response {
+    let done = async {
+        let principal = admit(&ui, &headers, &uri, &form)?;
+        let (rollout_id, reason, id) = (named.id.clone(), form.reason.clone(), &form.request);
+        let path = |verb: &str| format!("{OPERATOR}/{verb}Rollout");
+        match form.what.as_str() {
+            "pause" => {
+                let request = api::PauseRolloutRequest { rollout_id, reason };
+                let done = call(&ui, &principal, &path("Pause"), id, &request).await;
+                done.map(drop::<api::PauseRolloutResponse>)
+            }
+            "resume" => {
+                let request =
+                    api::ResumeRolloutRequest { rollout_id, reason, ..Default::default() };
+                let done = call(&ui, &principal, &path("Resume"), id, &request).await;
+                done.map(drop::<api::ResumeRolloutResponse>)
+            }
+            "cancel" => {
+                let request = api::CancelRolloutRequest { rollout_id, reason };
+                let done = call(&ui, &principal, &path("Cancel"), id, &request).await;
+                done.map(drop::<api::CancelRolloutResponse>)
+            }
+            _ => Err(unclear(&form)),
+        }
+    };
+    answer(&ui, done.await, "/ui/").await
 }
 
 fn unclear(form: &ActionForm) -> Status {

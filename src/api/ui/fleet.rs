@@ -44,6 +44,7 @@ pub(super) fn fleet(
             div { h1 { (title) } p { (sentence(ctx, group)) " " (redundancy_line(group)) } }
             (key_metrics(ctx))
         }
+        (super::rollouts::cards(ctx, None))
         div class="columns fleet" {
             (attention::list(&problems, more, ctx.now))
             (machines(ctx, params))

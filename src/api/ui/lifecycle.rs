@@ -60,7 +60,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
             div class="more" { (action_form(ctx, "cancel", &url, &html! {
                 (id)
                 label { "Reason for canceling" input name="reason" required maxlength="500" autocomplete="off"; }
-                @if operation.cause != Cause::Operator { p { "Canceling puts the node into maintenance." } }
+                @if !matches!(operation.cause, Cause::Operator | Cause::Planned) { p { "Canceling puts the node into maintenance." } }
                 button name="do" value="cancel" { "Cancel " (operation.id) }
             })) }
         }
@@ -69,7 +69,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
 
 fn can_retry(operation: &Operation) -> bool {
     match operation.state {
-        OperationState::Failed => true,
+        OperationState::Failed => operation.rollout.is_none(),
         OperationState::Succeeded | OperationState::Canceled => false,
         OperationState::Running | OperationState::Blocked => {
             operation.attempts > 0 && operation.started_at.is_none()

@@ -28,6 +28,7 @@ mod node;
 mod page;
 mod pool;
 mod replicas;
+mod rollouts;
 mod session;
 mod shared;
 mod sign_in;
@@ -77,6 +78,7 @@ pub fn ui(api: Arc<Api>, gate: Arc<TokenAuthorizer>, dispatcher: Dispatcher) -> 
         .route("/ui/", get(show_fleet))
         .route("/ui/pool", get(show_pool).post(actions::of_pool))
         .route("/ui/node", get(show_node).post(actions::of_node))
+        .route("/ui/rollout", axum::routing::post(actions::of_rollout))
         .route("/ui/journal", get(show_journal))
         .route("/ui/replicas", get(show_replicas))
         .route("/ui/sign-in", get(sign_in::show).post(sign_in::enter))

@@ -35,6 +35,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
         }
         div class="columns" {
             div {
+                (super::rollouts::cards(ctx, Some(name)))
                 section class="card" id="machines" data-live {
                     header { h2 { "Nodes" } span { (untrusted(&info.instance_type)) } }
                     div class="large" { (bands(&zones(ctx, name, false), unit(info.nodes as usize), short)) }

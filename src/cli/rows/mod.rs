@@ -12,9 +12,11 @@ mod operation;
 mod pool;
 mod provider;
 mod replica;
+mod rollout;
 mod token;
 
 pub(super) use cost::dollars;
+pub(super) use rollout::line as rollout_line;
 
 /// Formats labels as `k=v,k=v`, sorted by name.
 fn labels<'a>(labels: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {

@@ -2,7 +2,7 @@ use clap::Args;
 use navarch_client::rpc::EndAdoption;
 use navarch_proto::api;
 
-use super::confirm::confirm;
+use crate::confirm::confirm;
 use crate::{
     failure::Failure,
     invocation::Invocation,

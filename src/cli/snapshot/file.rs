@@ -23,7 +23,7 @@ pub(super) fn unusable(error: &SnapshotFileError) -> Failure {
 }
 
 /// Runs `work` on the blocking thread pool, because processing a large file can take a long time.
-pub(super) async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
     let done = tokio::task::spawn_blocking(work).await;

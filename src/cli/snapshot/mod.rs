@@ -8,9 +8,7 @@
 //! | `end_adoption` | ends the restored fleet's adopt mode |
 //! | `summary` | summarizes a snapshot's contents |
 //! | `file` | blocking file operations, and exit codes for unusable files |
-//! | `confirm` | the interactive confirmation prompt |
 
-mod confirm;
 mod end_adoption;
 mod file;
 mod inspect;
@@ -20,6 +18,7 @@ mod summary;
 
 use clap::Subcommand;
 
+pub(crate) use self::file::blocking;
 use self::{
     end_adoption::EndAdoptionArguments, inspect::InspectArguments, restore::RestoreArguments,
     save::SaveArguments,

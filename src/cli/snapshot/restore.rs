@@ -7,11 +7,10 @@ use navarch_store::{RestoredFleet, read_saved};
 use serde_json::json;
 
 use super::{
-    confirm::confirm,
     file::{blocking, unusable},
     summary::Summary,
 };
-use crate::{apply, failure::Failure, invocation::Invocation, output::message};
+use crate::{apply, confirm::confirm, failure::Failure, invocation::Invocation, output::message};
 
 /// Timeout for probing a replica's identity.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -2,7 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use navarch_fleet::{Alert, BreakerScope, FleetState, LogTime, Node, OperationState, Pool};
+use navarch_fleet::{
+    Alert, BreakerScope, FleetState, LogTime, Node, OperationState, Pool, Rollout, RolloutState,
+};
 use navarch_proto::fleet::PoolSpec;
 
 /// How long a pool must stay below its target before an alert fires. Launches take time, and
@@ -12,6 +14,8 @@ const SHORT_FOR: Duration = Duration::from_mins(30);
 const OPEN_FOR: Duration = Duration::from_mins(5);
 /// Age of the latest backup at which an alert fires.
 const BACKUP_AGE_MS: u64 = 2 * 24 * 3_600_000;
+/// How long the alert for a failed rollout lasts.
+const FAILED_ROLLOUT_MS: u64 = 24 * 3_600_000;
 
 /// A condition that raises an alert if it persists.
 #[derive(Debug, PartialEq, Eq)]
@@ -68,6 +72,7 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
         all.push(of_fleet("backup", format!("the last backup was taken at {taken}")));
     }
     all.extend(open_breakers(fleet, now));
+    all.extend(fleet.rollouts().filter_map(|rollout| stopped(rollout, now)));
     for node in fleet.tracked_nodes() {
         all.extend(blocked(node));
         all.extend(protection_ending(fleet, node, now));
@@ -100,6 +105,22 @@ fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condi
             ),
             lasting: OPEN_FOR,
         })
+    })
+}
+
+/// Reports a rollout that failures have paused, or that has ended with failures within a day.
+fn stopped(rollout: &Rollout, now: LogTime) -> Option<Condition> {
+    let is_stopped = match rollout.state {
+        RolloutState::Paused => rollout.has_too_many_failures(),
+        RolloutState::Failed => now < rollout.finished_at?.plus_ms(FAILED_ROLLOUT_MS),
+        _ => false,
+    };
+    let Rollout { id, state, message, .. } = rollout;
+    is_stopped.then(|| Condition {
+        key: format!("rollout/{id}"),
+        subject: format!("rollout/{id}"),
+        text: format!("rollout {id} ({}) has {state}: {message}", rollout.action()),
+        lasting: Duration::ZERO,
     })
 }
 

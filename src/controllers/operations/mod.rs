@@ -1,10 +1,11 @@
 //! Performs the operations on nodes: repairs, replacements, drains for interruptions, preflight
-//! checks and removals.
+//! checks, removals and planned work.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `planner` | decides which steps start now, by asking the gate and the schedulers |
 //! | `controller` | the controller that proposes those steps |
+//! | `rollouts` | the controller that creates the operations of rollouts |
 //! | `restarter` | the controller that restarts lost machines through their provider |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
 //! | `provider_steps` | records a provider's answer to either request |
@@ -14,6 +15,7 @@ pub(super) mod host_repairs;
 mod planner;
 mod provider_steps;
 pub(super) mod restarter;
+pub(super) mod rollouts;
 
 #[cfg(test)]
 mod conversion_test;

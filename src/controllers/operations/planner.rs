@@ -8,16 +8,14 @@ use navarch_proto::fleet::{
     AdvanceOperation, HoldReplacement, PoolSpec, RefreshNodes, RequestInstance, Witness,
     advance_operation::Change, proposal::Kind, refresh_nodes::Entry,
 };
+use navarch_rollout::window_wait;
 use navarch_scaling::LaunchHold;
 use navarch_store::liveness::Liveness;
 
 use crate::{
     breaker::breaker_check::BreakerCheck,
     provisioning::shortage::{LaunchPlanner, PlacementState, truncate_reason},
-    scheduling::{
-        occupation::Occupation,
-        schedulers::{SchedulerAnswer, Schedulers},
-    },
+    scheduling::schedulers::{SchedulerAnswer, Schedulers},
 };
 
 /// Plans one pass over all operations.
@@ -42,7 +40,7 @@ enum Wait {
     Denied(Denial),
     /// Only the leader knows this reason, so it is recorded in the operation.
     Held(String),
-    /// Like `Held`, but it normally passes within seconds and is not shown for the pool.
+    /// Like `Held`, but it is in the normal course of things and is not shown for the pool.
     Brief(String),
 }
 
@@ -112,15 +110,16 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             current.into_iter().filter_map(|node| Some((node, node.operation()?))).collect();
         // The disruption budget goes to the most urgent causes, and then to the oldest machines.
         operations.sort_by_key(|(node, operation)| {
-            let is_far = operation.cause == Cause::Interruption
-                && !node.is_interruption_near(fleet.settings(), now);
-            (is_far, operation.cause, fleet.instance_of(node).map(|instance| instance.created_at))
+            let age = fleet.instance_of(node).map(|instance| instance.created_at);
+            (fleet.rank(node, operation.cause, now), age)
         });
         let mut holds = BTreeMap::new();
         for (node, operation) in operations {
             let wait = self.advance(node, operation).err();
-            let is_remedy =
-                !matches!(operation.cause, Cause::ScaleDown | Cause::Orphan | Cause::Preflight);
+            let is_remedy = !matches!(
+                operation.cause,
+                Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::Planned
+            );
             if let Some((pool, hold)) =
                 node.pool.as_ref().zip(wait.as_ref().and_then(Wait::pool_hold))
                 && is_remedy
@@ -216,6 +215,12 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             (Ok(_), _) => {}
         }
         let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
+        // Work on a machine that has been changed is finished even after its window has closed.
+        let rollout = self.fleet.rollout_of(operation).filter(|_| !operation.has_acted());
+        let (fleet, pool) = (self.fleet, node.pool.as_ref());
+        if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.now)) {
+            return Err(Wait::Brief(wait));
+        }
         let about_to_open = may_be_outage.then(|| self.breakers.imminent(node)).flatten();
         about_to_open.map_or(Ok(witness), |reason| Err(Wait::Held(reason)))
     }
@@ -223,8 +228,9 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     /// Returns what the node's scheduler says about its work, or why the step must wait for that.
     fn testimony(&self, node: &Node, cause: Cause) -> Result<Witness, Wait> {
         let (fleet, now_ms) = (self.fleet, self.now.as_ms());
-        let instance = match (cause, fleet.instance_of(node)) {
-            (Cause::Unreachable, _) => {
+        let step = node.operation().and_then(Operation::step);
+        let ends_machine = match cause {
+            Cause::Unreachable => {
                 return match self.schedulers.protection(fleet, node, now_ms) {
                     None => Ok(Witness::Idle),
                     Some(protection) if protection.is_brief() => {
@@ -233,18 +239,15 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                     Some(protection) => Err(Wait::Held(protection.describe(node))),
                 };
             }
-            (Cause::ScaleDown | Cause::Preflight | Cause::Interruption, Some(instance)) => instance,
-            _ => return Ok(Witness::Unspecified),
+            Cause::Planned => true,
+            _ if fleet.instance_of(node).is_none() => return Ok(Witness::Unspecified),
+            Cause::ScaleDown => true,
+            Cause::Preflight => step == Some(Step::Terminate),
+            Cause::Interruption => false,
+            Cause::Operator | Cause::Orphan | Cause::Fault => return Ok(Witness::Unspecified),
         };
-        let ends_machine = cause == Cause::ScaleDown
-            || (cause == Cause::Preflight
-                && node.operation().and_then(Operation::step) == Some(Step::Terminate));
-        match self.schedulers.of(fleet, &instance.pool, now_ms) {
-            SchedulerAnswer::Fresh(view)
-                if view.occupation(fleet, instance) == Occupation::Busy =>
-            {
-                Ok(Witness::Busy)
-            }
+        match self.schedulers.of_any(fleet, node.pool.as_ref(), now_ms) {
+            SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Ok(Witness::Busy),
             SchedulerAnswer::Fresh(_) => Ok(Witness::Idle),
             SchedulerAnswer::NotYet if ends_machine => {
                 Err(Wait::Brief("the workload scheduler has not been polled yet".to_owned()))
@@ -266,10 +269,13 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let is_current = operation.step() == Some(Step::LaunchReplacement);
         // The surplus already counts a machine that is leaving without waiting for its replacement.
         let is_leaving = i64::from(!is_current && operation.goal == Step::Terminate);
-        let outcome = match self.gate.surplus(node) + is_leaving {
-            1.. => Err("the pool is above its target, and needs no replacement"),
-            _ => self.request(spec).map_err(|hold| Wait::Held(hold.to_string()))?,
+        let is_needed = self.gate.surplus(node) + is_leaving < 1;
+        let outcome = match is_needed {
+            true => self.request(spec, operation).map_err(|hold| Wait::Held(hold.to_string()))?,
+            false => Err("the pool is above its target, and needs no replacement"),
         };
+        let surges = fleet.rollout_of(operation).is_some_and(|one| one.spec.max_surge.is_some());
+        let must_wait = operation.cause == Cause::Interruption || (surges && is_needed);
         match outcome {
             Ok(request) => {
                 self.gate.add_surplus(node, is_leaving);
@@ -279,7 +285,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                     ..request
                 }));
             }
-            Err(reason) if is_current && operation.cause != Cause::Interruption => {
+            Err(reason) if is_current && !must_wait => {
                 self.gate.add_surplus(node, -1);
                 self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
             }
@@ -294,13 +300,22 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     fn request(
         &mut self,
         spec: &'a PoolSpec,
+        operation: &Operation,
     ) -> Result<Result<RequestInstance, &'static str>, LaunchHold> {
         let (fleet, now) = (self.fleet, self.now);
         let (placement, room) = self.placements.entry(&spec.name).or_insert_with(|| {
             let room = spec.max_nodes.saturating_sub(fleet.pool_counts(&spec.name).occupancy());
             (PlacementState::first(fleet, spec, now), room)
         });
-        if *room == 0 {
+        // Planned work leaves the room that the pool needs for the machines that it has lost.
+        let lost = match operation.cause {
+            Cause::Planned => fleet.pool(&spec.name).map_or(0, |pool| {
+                let wanted = pool.grown_to.min(fleet.wanted_size(pool));
+                wanted.saturating_sub(fleet.pool_counts(&spec.name).size())
+            }),
+            _ => 0,
+        };
+        if *room <= lost {
             return Ok(Err("the pool is at max_nodes, so no replacement can be launched first"));
         }
         if self.launches.is_sold_out(spec, placement) {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{BackoffKey, FleetState, LaunchPlace, LogTime, ProviderName};
+use navarch_fleet::{BackoffKey, FleetState, LaunchPlace, LogTime, ProviderName, boot_disk};
 use navarch_host::planted::{self, Bug};
-use navarch_proto::fleet::{PoolProvider, PoolSpec, RequestInstance};
+use navarch_proto::fleet::{BootDisk, PoolProvider, PoolSpec, RequestInstance};
 use navarch_provider::{
     OrderSpec, OrderTerms,
     drift::{instance_type, is_spot, known_types, regions},
@@ -108,14 +108,7 @@ impl LaunchPlanner<'_> {
         {
             placement.tried.push(launch);
         }
-        let mut labels = BTreeMap::from_iter(pool.labels.clone());
-        labels.insert(labels::CLUSTER.to_owned(), self.providers.cluster_id().to_owned());
-        labels.insert(labels::POOL.to_owned(), pool.name.clone());
-        labels.insert(labels::INSTANCE.to_owned(), instance_id.to_owned());
-        labels.insert(labels::PROVIDER.to_owned(), location.provider.name.clone());
-        if self.fleet.restored_ms() > 0 {
-            labels.insert(labels::RESTORED.to_owned(), self.fleet.restored_ms().to_string());
-        }
+        let labels = self.labels(pool, instance_id, &location.provider.name);
         let provider = self.fleet.provider_spec(&location.provider.name);
         let user_data = match provider {
             Some(provider) => self.providers.user_data(pool, provider, instance_id)?,
@@ -137,7 +130,9 @@ impl LaunchPlanner<'_> {
             market => market.to_owned(),
         };
         let reservation = location.provider.reservation.clone();
-        let terms = OrderTerms { spec, market, reservation };
+        let BootDisk { image, size_gb, r#type: disk_type } = boot_disk(pool, location.provider);
+        let disk_gb = (size_gb > 0).then_some(size_gb);
+        let terms = OrderTerms { spec, market, reservation, image, disk_gb, disk_type };
         Ok(RequestInstance {
             instance_id: instance_id.to_owned(),
             pool: pool.name.clone(),
@@ -148,8 +143,26 @@ impl LaunchPlanner<'_> {
             request_body: terms.request_body(),
             reason: format!("pool {} is below its target", pool.name),
             within_target: !planted::is(Bug::CountOnlyRegistered),
+            spec_revision: if self.fleet.has_operations() { self.fleet.spec_revision() } else { 0 },
             ..RequestInstance::default()
         })
+    }
+
+    fn labels(
+        &self,
+        pool: &PoolSpec,
+        instance_id: &str,
+        provider: &str,
+    ) -> BTreeMap<String, String> {
+        let mut labels = pool.labels.clone();
+        labels.insert(labels::CLUSTER.to_owned(), self.providers.cluster_id().to_owned());
+        labels.insert(labels::POOL.to_owned(), pool.name.clone());
+        labels.insert(labels::INSTANCE.to_owned(), instance_id.to_owned());
+        labels.insert(labels::PROVIDER.to_owned(), provider.to_owned());
+        if self.fleet.restored_ms() > 0 {
+            labels.insert(labels::RESTORED.to_owned(), self.fleet.restored_ms().to_string());
+        }
+        labels
     }
 
     /// Returns the first location, ranked by the pool's strategy, whose provider is usable and that

@@ -1,4 +1,4 @@
-use navarch_fleet::{FleetState, Instance};
+use navarch_fleet::{FleetState, Instance, Node};
 use navarch_scheduler::{SchedulerNode, Work};
 
 use super::{demand::pool_work, drain_reasons::is_by_hand, schedulers::SchedulerView};
@@ -34,6 +34,15 @@ impl SchedulerView {
                 Occupation::Busy
             }
             None => Occupation::Idle,
+        }
+    }
+
+    /// Returns whether a node runs work, or could be an unidentified node that does.
+    pub(crate) fn may_have_work(&self, fleet: &FleetState, node: &Node) -> bool {
+        let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
+        match self.node(node.id.as_str()) {
+            Some(seen) => !seen.work.is_empty(),
+            None => self.unmatched_busy_node(fleet, pool).is_some(),
         }
     }
 

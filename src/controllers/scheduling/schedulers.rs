@@ -3,7 +3,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use navarch_fleet::{FleetState, PoolName};
+use navarch_fleet::{FleetState, Node, PoolName};
 use navarch_notify::is_scheduler;
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{SchedulerNode, Snapshot};
@@ -81,8 +81,16 @@ impl Schedulers {
         self.of_any(fleet, Some(pool), now_ms)
     }
 
+    /// Returns whether the node's scheduler reports work on it, or `None` without a recent report.
+    pub(crate) fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
+        match self.of_any(fleet, node.pool.as_ref(), now_ms) {
+            SchedulerAnswer::Fresh(view) => Some(view.may_have_work(fleet, node)),
+            _ => None,
+        }
+    }
+
     /// Like `of`, but a missing pool selects the fleet-wide scheduler.
-    pub(super) fn of_any(
+    pub(crate) fn of_any(
         &self,
         fleet: &FleetState,
         pool: Option<&PoolName>,

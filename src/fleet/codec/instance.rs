@@ -37,6 +37,7 @@ pub(super) fn to_record(instance: &Instance) -> fleet::InstanceRecord {
         gpu_count: instance.gpu_count,
         failure: instance.failure.into(),
         adopted: instance.adopted,
+        launched_with: instance.launched_with.as_deref().cloned(),
         replaced_by: text_of(instance.replaced_by.as_ref()),
         ordered: instance.ordered.as_ref().map(|ordered| fleet::OrderedLocation {
             region: ordered.region.to_string(),
@@ -78,6 +79,7 @@ pub(super) fn from_record(
         gpu_count: record.gpu_count,
         failure: known("failure", record.failure)?,
         adopted: record.adopted,
+        launched_with: record.launched_with.map(Arc::new),
     })
 }
 

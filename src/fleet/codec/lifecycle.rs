@@ -10,13 +10,17 @@ use crate::{
     ids::{CommandId, NodeId, PoolName},
     lifecycle::{
         Cause, Condition, ConditionClass, ConditionSource, DrainRequest, FinishedStep, Lifecycle,
-        Operation, OperationId, OperationState, OperatorHold, Step, StepResult,
+        Operation, OperationId, OperationState, OperatorHold, RolloutId, Step, StepResult,
     },
     repairs::RepairAction,
     time::{LogTime, ms_or_zero},
 };
 
-fn parse<T>(what: &str, name: &str, named: fn(&str) -> Option<T>) -> Result<T, RecordError> {
+pub(super) fn parse<T>(
+    what: &str,
+    name: &str,
+    named: fn(&str) -> Option<T>,
+) -> Result<T, RecordError> {
     named(name).ok_or_else(|| RecordError::Other(format!("{name:?} is not a known {what}")))
 }
 
@@ -117,6 +121,7 @@ pub(super) fn to_operation(operation: &Operation) -> OperationRecord {
         node_id: operation.node_id.to_string(),
         pool: text_of(operation.pool.as_ref()),
         cause: operation.cause.to_string(),
+        rollout_id: operation.rollout.map_or(0, |id| id.0),
         actor: operation.actor.to_string(),
         reason: operation.reason.to_string(),
         conditions: operation.conditions.clone(),
@@ -152,6 +157,7 @@ pub(super) fn from_operation(record: &OperationRecord) -> Result<Operation, Reco
         node_id: NodeId::new(&record.node_id)?,
         pool: optional_id(&record.pool, PoolName::new)?,
         cause: parse("cause", &record.cause, Cause::named)?,
+        rollout: (record.rollout_id > 0).then_some(RolloutId(record.rollout_id)),
         actor: Arc::from(&*record.actor),
         reason: Arc::from(&*record.reason),
         conditions: record.conditions.clone(),

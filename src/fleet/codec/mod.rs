@@ -20,6 +20,7 @@ mod node_command;
 mod pool;
 mod record;
 mod restore;
+mod rollout;
 mod snapshot;
 mod token;
 

@@ -2,7 +2,7 @@ use std::{io::Read, sync::Arc};
 
 use navarch_proto::{
     api::FleetEvent,
-    fleet::{Header, OperationRecord, Outcome, RequestRecord, snapshot_item::Item},
+    fleet::{Header, OperationRecord, Outcome, RequestRecord, RolloutRecord, snapshot_item::Item},
 };
 use prost::Message as _;
 
@@ -117,6 +117,7 @@ impl FleetState {
             Item::Spending(record) => self.restore_spending(&record)?,
             Item::Alert(record) => self.restore_alert(&record),
             Item::Operation(record) => self.restore_operation(&record)?,
+            Item::Rollout(record) => self.restore_rollout(record)?,
             Item::Request(record) => self.restore_request(record)?,
             Item::Audited(event) => self.restore_audited(event)?,
             Item::Event(event) => self.restore_event(event)?,
@@ -128,6 +129,13 @@ impl FleetState {
         let operation = lifecycle::from_operation(record)?;
         check_unique(&operation.id, !self.finished_operations.contains_key(&operation.id))?;
         self.finished_operations.insert(operation.id, Arc::new(operation));
+        Ok(())
+    }
+
+    fn restore_rollout(&mut self, record: RolloutRecord) -> Result<(), RecordError> {
+        let rollout = super::rollout::from_record(record)?;
+        check_unique(&rollout.id, !self.rollouts.contains_key(&rollout.id))?;
+        self.rollouts.insert(rollout.id, Arc::new(rollout));
         Ok(())
     }
 
@@ -265,6 +273,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
         ("the configuration revision", header.spec_revision),
         ("the policy revision", header.policy_revision),
         ("the number of the last operation", header.last_operation),
+        ("the number of the last rollout", header.last_rollout),
         ("the next event index", header.next_event_index),
         ("the number of displaced events", header.events_displaced),
     ] {
@@ -292,6 +301,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
         restored_ms: header.restored_ms,
         superseded_ms: header.superseded_ms,
         last_operation: header.last_operation,
+        last_rollout: header.last_rollout,
         spec_revision: header.spec_revision,
         policy_revision: header.policy_revision,
         observed_event_index: header.observed_event_index,
@@ -330,9 +340,10 @@ fn rank_of(item: &Item) -> u8 {
         Item::Spending(_) => 15,
         Item::Alert(_) => 16,
         Item::Operation(_) => 17,
-        Item::Request(_) => 18,
-        Item::Audited(_) => 19,
-        Item::Event(_) => 20,
-        Item::Trailer(_) => 21,
+        Item::Rollout(_) => 18,
+        Item::Request(_) => 19,
+        Item::Audited(_) => 20,
+        Item::Event(_) => 21,
+        Item::Trailer(_) => 22,
     }
 }

@@ -3,7 +3,9 @@ use std::io::{self, Write};
 use navarch_proto::fleet::{self, Header, SnapshotItem, Trailer, snapshot_item::Item};
 use prost::Message as _;
 
-use super::{breaker, health, instance, lifecycle, money, node, node_command, pool, token};
+use super::{
+    breaker, health, instance, lifecycle, money, node, node_command, pool, rollout, token,
+};
 use crate::state::FleetState;
 
 /// The newest snapshot format that this build reads and writes. Groups above level 0 use it.
@@ -90,6 +92,9 @@ impl FleetState {
         for operation in self.finished_operations.values() {
             items.write(Item::Operation(lifecycle::to_operation(operation)))?;
         }
+        for record in self.rollouts() {
+            items.write(Item::Rollout(rollout::to_record(record)))?;
+        }
         Ok(())
     }
 
@@ -124,6 +129,7 @@ impl FleetState {
             observed_event_index: self.observed_event_index,
             last_backup: self.last_backup.as_deref().cloned(),
             last_operation: self.last_operation,
+            last_rollout: self.last_rollout,
             restored_ms: self.restored_ms,
             superseded_ms: self.superseded_ms,
             machine_tag: self.machine_tag.to_string(),

@@ -70,7 +70,7 @@ pub struct Condition {
     pub overridden_at: Option<LogTime>,
     /// The strongest repair that did not clear the condition, or not for long.
     pub tried: Option<RepairAction>,
-    /// Whether the condition began during maintenance, which may have caused it.
+    /// Whether the condition began during maintenance or planned work, which may have caused it.
     pub in_maintenance: bool,
 }
 
@@ -116,6 +116,12 @@ impl Condition {
     /// Returns whether this is a fault that is known to be true and is not overridden.
     pub fn is_fault(&self) -> bool {
         self.class == ConditionClass::Fault && !self.is_unknown && self.overridden_at.is_none()
+    }
+
+    /// Returns whether this is a fault, or may turn out to be one, and is not overridden.
+    pub(crate) fn may_be_fault(&self) -> bool {
+        (self.class == ConditionClass::Fault || *self.rule == *crate::GPU_DRIVER_CHECK)
+            && self.overridden_at.is_none()
     }
 
     /// Returns the least disruptive repair that is expected to clear a fault, if one is known. A

@@ -90,9 +90,11 @@ impl FleetState {
         self.is_protected(node, now) && !is_requested
     }
 
-    /// Returns whether a person or the cloud accounts for the node's faults and missing heartbeats.
-    /// These then count toward no breaker and no launch backoff.
+    /// Returns whether a person, a rollout or the cloud accounts for the node's faults and missing
+    /// heartbeats. These then count toward no breaker and no launch backoff.
     pub fn is_outage_expected(&self, node: &Node, now: LogTime) -> bool {
-        self.is_protected(node, now) || node.is_interruption_near(&self.settings, now)
+        self.is_protected(node, now)
+            || node.is_interruption_near(&self.settings, now)
+            || node.operation().is_some_and(super::Operation::explains_outage)
     }
 }

@@ -7,7 +7,8 @@
 //! |---|---|
 //! | `condition`, `hold`, `operation` | the records |
 //! | `need` | the operation that a node's conditions call for |
-//! | `transition` | the next change of a node that does not need the gate |
+//! | `transition`, `step_results` | the next change of a node that does not need the gate |
+//! | `rollout` | planned work on many nodes |
 //! | `gate` | whether a disruptive step may start now |
 //! | `projection` | the node's scheduling state and health, which are derived from the records |
 //! | `queries`, `wire` | lookups and API messages |
@@ -53,6 +54,8 @@ mod need;
 mod operation;
 mod projection;
 mod queries;
+mod rollout;
+mod step_results;
 mod transition;
 mod wire;
 
@@ -66,6 +69,10 @@ pub use operation::{
     Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult,
 };
 pub(crate) use projection::Projection;
+pub use rollout::{
+    AGENT_LABEL, AWAIT_IDLE, Member, MemberState, PROGRAMS_LABEL, Readiness, Rollout, RolloutId,
+    RolloutLoad, RolloutState,
+};
 pub(crate) use transition::Transition;
 
 use crate::{model::Node, time::LogTime};
@@ -126,11 +133,13 @@ impl Node {
         self.conditions().iter().filter(|one| one.is_fault())
     }
 
-    /// Returns whether the passing of time alone can change the node's lifecycle.
+    /// Returns whether the passing of time alone can change the node's lifecycle, or its scheduler
+    /// keeps work away from it.
     pub(crate) fn is_tracked(&self) -> bool {
         let Lifecycle { conditions, hold, operation, .. } = self.lifecycle();
         let has_condition = conditions.iter().any(|one| one.class != ConditionClass::Advisory);
-        operation.is_some()
-            || (!self.is_gone() && (has_condition || hold.is_some() || self.is_lost()))
+        let is_held = hold.is_some()
+            || self.scheduler.as_ref().is_some_and(|one| !one.cordoned_by_others.is_empty());
+        operation.is_some() || (!self.is_gone() && (has_condition || is_held || self.is_lost()))
     }
 }

@@ -1,13 +1,19 @@
 //! Derives the operation that a node's conditions call for.
 
+use std::sync::Arc;
+
 use navarch_proto::fleet::PoolSpec;
 
-use super::{Cause, Condition, ConditionSource, Step};
+use super::{
+    Cause, Condition, ConditionSource, Operation, OperationId, OperationState, RolloutId, Step,
+};
 use crate::{
     gpu_driver::GPU_DRIVER_CHECK,
+    limits::MAX_REASON_BYTES,
     model::{InstanceState, Liveness, Node},
     repairs::RepairAction,
     state::FleetState,
+    text::{cut, stored},
     time::{DAY_MS, LogTime},
 };
 
@@ -24,11 +30,45 @@ pub(crate) struct Need {
     pub(crate) goal: Step,
     pub(crate) reason: String,
     pub(crate) conditions: Vec<String>,
+    pub(crate) rollout: Option<RolloutId>,
 }
 
 impl Need {
     pub(crate) fn new(cause: Cause, goal: Step, reason: String) -> Self {
-        Self { cause, goal, reason, conditions: Vec::new() }
+        Self { cause, goal, reason, conditions: Vec::new(), rollout: None }
+    }
+
+    /// Returns the conditions' descriptions as an operation stores them.
+    pub(crate) fn descriptions(&self) -> Vec<String> {
+        self.conditions.iter().map(|text| cut(text, MAX_REASON_BYTES).to_owned()).collect()
+    }
+
+    /// Returns an operation without a number, an actor or steps.
+    pub(crate) fn to_operation(&self, node: &Node, now: LogTime) -> Operation {
+        Operation {
+            id: OperationId(0),
+            node_id: node.id.clone(),
+            pool: node.pool.clone(),
+            cause: self.cause,
+            rollout: self.rollout,
+            actor: Arc::default(),
+            reason: stored(&self.reason, MAX_REASON_BYTES),
+            conditions: self.descriptions(),
+            state: OperationState::Running,
+            created_at: now,
+            finished_at: None,
+            goal: self.goal,
+            done: Vec::new(),
+            plan: Vec::new(),
+            started_at: None,
+            attempts: 0,
+            retry_at: None,
+            message: Arc::default(),
+            command: None,
+            is_confirmed: false,
+            drain: None,
+            waits_for: Arc::default(),
+        }
     }
 }
 
@@ -41,8 +81,10 @@ impl FleetState {
     }
 
     /// Returns a key that sorts the most urgent cause first.
-    pub(crate) fn rank(&self, node: &Node, cause: Cause, now: LogTime) -> (bool, Cause) {
-        (cause == Cause::Interruption && !node.is_interruption_near(&self.settings, now), cause)
+    pub fn rank(&self, node: &Node, cause: Cause, now: LogTime) -> (bool, Cause) {
+        let is_far =
+            cause == Cause::Interruption && !node.is_interruption_near(&self.settings, now);
+        (is_far || cause == Cause::Planned, cause)
     }
 
     /// Returns the operation that one cause calls for. Causes that no condition implies yield
@@ -57,7 +99,7 @@ impl FleetState {
                 let reason = crate::wording::wording!(self.level, awaiting_preflight(name));
                 Some(Need::new(cause, Step::Preflight, reason))
             }
-            Cause::Operator | Cause::ScaleDown | Cause::Orphan => None,
+            Cause::Operator | Cause::ScaleDown | Cause::Orphan | Cause::Planned => None,
         }
     }
 
@@ -146,12 +188,19 @@ impl FleetState {
             Step::LaunchReplacement | Step::Terminate => {
                 managed.is_some_and(|one| one.auto_replace)
             }
-            Step::Drain | Step::Preflight | Step::AwaitCloud | Step::Verify => true,
+            Step::Run => false,
+            Step::Drain | Step::AwaitIdle | Step::Preflight | Step::AwaitCloud | Step::Verify => {
+                true
+            }
         }
     }
 
-    /// Returns the steps that reach `goal`.
-    pub(crate) fn steps(&self, node: &Node, cause: Cause, goal: Step) -> Vec<Step> {
+    /// Returns the steps that meet `need`.
+    pub(crate) fn steps(&self, node: &Node, need: &Need) -> Vec<Step> {
+        if let Some(rollout) = need.rollout.and_then(|id| self.rollout(id)) {
+            return Self::planned_steps(rollout, node);
+        }
+        let Need { cause, goal, .. } = *need;
         let mut steps = match (goal, cause) {
             (Step::Terminate, Cause::ScaleDown | Cause::Orphan) => vec![Step::Drain, goal],
             (Step::Terminate, _) => vec![Step::LaunchReplacement, Step::Drain, goal],
@@ -184,7 +233,12 @@ impl FleetState {
         notifier.is_some_and(|spec| spec.slurm.is_some() || spec.kubernetes.is_some())
     }
 
-    pub(super) fn has_webhook(&self, node: &Node) -> bool {
+    /// Returns whether a drain of the node waits for its jobs.
+    pub fn has_workload_system(&self, node: &Node) -> bool {
+        self.has_scheduler(node) || self.has_webhook(node)
+    }
+
+    fn has_webhook(&self, node: &Node) -> bool {
         let notifier = self.notifier_of(node.pool.as_ref());
         notifier.is_some_and(|spec| matches!(spec.r#type.as_str(), "webhook" | "custom"))
     }

@@ -1,6 +1,6 @@
 use std::{fmt, str::FromStr, sync::Arc};
 
-use super::DrainRequest;
+use super::{DrainRequest, RolloutId};
 use crate::{
     ids::{CommandId, NodeId, PoolName},
     repairs::{Repair, RepairAction, RepairStep},
@@ -30,7 +30,7 @@ impl FromStr for OperationId {
 
 named_enum! {
     /// Why an operation runs, from most to least urgent. An interruption that is not near yet is
-    /// the least urgent of all.
+    /// more urgent only than planned work.
     Cause {
         /// The cloud will take or reboot the machine.
         Interruption = "interruption",
@@ -46,6 +46,8 @@ named_enum! {
         Fault = "fault",
         /// The machine is new and has not passed its preflight check.
         Preflight = "preflight",
+        /// The node's turn in a rollout has come.
+        Planned = "planned",
     }
 }
 
@@ -56,8 +58,12 @@ named_enum! {
         LaunchReplacement = "launch-replacement",
         /// Waits until the node's work has ended.
         Drain = "drain",
+        /// The agent waits until no process uses the GPUs.
+        AwaitIdle = "await-idle",
         /// The agent runs the pool's preflight check.
         Preflight = "preflight",
+        /// The agent runs a rollout's program.
+        Run = "run",
         /// The agent resets the GPUs.
         ResetGpu = "reset-gpu",
         /// The agent reboots the machine.
@@ -98,7 +104,7 @@ impl Step {
 
     /// Returns whether the step ends any work that is still on the machine.
     pub fn ends_work(self) -> bool {
-        self == Self::Terminate || self.repair().is_some()
+        matches!(self, Self::Run | Self::Terminate) || self.repair().is_some()
     }
 
     /// Returns whether the step only waits, and therefore starts without the gate.
@@ -159,6 +165,8 @@ pub struct Operation {
     pub pool: Option<PoolName>,
     /// The kind of cause.
     pub cause: Cause,
+    /// The rollout of a planned operation.
+    pub rollout: Option<RolloutId>,
     /// The operator or component whose log entry started the operation.
     pub actor: Arc<str>,
     /// The cause in words.
@@ -212,16 +220,29 @@ impl Operation {
         self.drain.is_some() || self.command.is_some()
     }
 
-    /// Returns whether a repair has run, whether or not it helped.
-    pub(crate) fn has_tried_repair(&self) -> bool {
+    /// Returns whether a repair or a rollout's program has run, whether or not it helped.
+    pub fn has_tried_repair(&self) -> bool {
         self.done.iter().any(|one| one.step.ends_work() && one.result != StepResult::Skipped)
+    }
+
+    /// Returns whether a step that changes the machine is running or has run.
+    pub fn has_acted(&self) -> bool {
+        self.has_tried_repair()
+            || (self.started_at.is_some() && self.step().is_some_and(Step::ends_work))
+    }
+
+    /// Returns whether planned work may be the cause of the node's faults and missing heartbeats. A
+    /// program that could not run may have been interrupted halfway.
+    pub(crate) fn explains_outage(&self) -> bool {
+        self.cause == Cause::Planned
+            && (self.has_acted() || (self.step() == Some(Step::Run) && self.attempts > 0))
     }
 
     /// Returns whether the operation keeps new work away from its node.
     pub fn holds_node(&self) -> bool {
         match self.cause {
             // These may wait for a long time or end by themselves, and the node may be healthy.
-            Cause::ScaleDown | Cause::Orphan | Cause::Unreachable => {
+            Cause::ScaleDown | Cause::Orphan | Cause::Unreachable | Cause::Planned => {
                 self.is_disrupting() || self.has_tried_repair()
             }
             Cause::Interruption | Cause::Operator | Cause::Fault | Cause::Preflight => true,
@@ -240,7 +261,8 @@ impl Operation {
             (_, None) => RepairStep::Ready,
             (_, Some(_)) => RepairStep::Running,
         };
-        let is_repair = matches!(self.cause, Cause::Fault | Cause::Operator) || replace.is_none();
+        let is_repair = matches!(self.cause, Cause::Fault | Cause::Operator)
+            || (replace.is_none() && self.cause != Cause::Planned);
         is_repair.then_some(Repair { action, step })
     }
 

@@ -100,7 +100,11 @@ impl FleetState {
             Cause::ScaleDown if self.offers(node, Step::Terminate) => {
                 own.or(fault.map(|fault| fault.first_seen.plus_ms(DRAIN_LIMIT_MS)))
             }
-            Cause::ScaleDown | Cause::Operator | Cause::Orphan | Cause::Preflight => own,
+            Cause::ScaleDown
+            | Cause::Operator
+            | Cause::Orphan
+            | Cause::Preflight
+            | Cause::Planned => own,
         }
     }
 
@@ -109,16 +113,19 @@ impl FleetState {
     pub(crate) fn new_drain_deadline(
         &self,
         node: &Node,
-        cause: Cause,
+        operation: &Operation,
         now: LogTime,
     ) -> Option<LogTime> {
         let (spec, configured) = (self.spec_of(node), self.drain_limit_ms(node));
-        let limit_ms = match cause {
+        let limit_ms = match operation.cause {
             Cause::Interruption => {
                 let is_near = node.is_interruption_near(&self.settings, now);
                 return node.interruption(&self.settings, now)?.interrupts_at().filter(|_| is_near);
             }
             Cause::Orphan | Cause::Preflight => None,
+            Cause::Planned => {
+                Some(self.rollout_of(operation)?.spec.drain_deadline_ms).filter(|ms| *ms > 0)
+            }
             // Work on a healthy machine may run for weeks.
             Cause::ScaleDown if !spec.is_some_and(|spec| spec.retiring) => configured,
             _ => configured.or(Some(DRAIN_LIMIT_MS)),

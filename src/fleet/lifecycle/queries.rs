@@ -13,7 +13,7 @@ impl FleetState {
         self.level >= LIFECYCLE_LEVEL
     }
 
-    /// Returns the nodes that have an operation, an operator's hold, a fault or a notice, or are
+    /// Returns the nodes that have an operation, a person's hold, a fault or a notice, or are
     /// lost. An index avoids scanning the others.
     pub fn tracked_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes.tracked()

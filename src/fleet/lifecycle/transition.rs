@@ -1,22 +1,14 @@
 //! Finds the changes of a node that do not need the gate, because they disrupt nothing: an
 //! operation is created, concludes a step, changes its plan or ends.
 
-use super::{
-    Cause, Condition, ConditionClass, ConditionSource, Need, Operation, OperationState, Step,
-    StepResult, projection::DRAIN_LIMIT_MS,
-};
+use super::{Cause, Condition, Need, Operation, OperationState, Step, StepResult};
 use crate::{
-    gpu_driver::GPU_DRIVER_CHECK,
     limits::MAX_REASON_BYTES,
-    model::{CommandState, InstanceState, Node, SchedulingState},
+    model::{CommandState, Node},
     state::FleetState,
     text::cut,
     time::LogTime,
 };
-
-/// How long a verification waits for a clear health report before it is blocked, in addition to the
-/// check interval: 15 minutes, which is longer than a GPU driver may take to start.
-const VERIFY_WITHIN_MS: u64 = 900_000;
 
 /// One change of a node's lifecycle.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,7 +93,7 @@ impl FleetState {
             let reason = "the node was put into maintenance".to_owned();
             return Some(Transition::Finish(OperationState::Canceled, reason));
         }
-        if let Some(reason) = self.obsolescence(node, operation, own.as_ref()) {
+        if let Some(reason) = self.obsolescence(node, operation, own.as_ref(), now) {
             return Some(match most_urgent.filter(|need| need.cause != operation.cause) {
                 Some(need) => Transition::Create(need),
                 None => Transition::Finish(OperationState::Canceled, reason.to_owned()),
@@ -139,12 +131,19 @@ impl FleetState {
         let is_busy = operation.command.is_some() || operation.step() == Some(Step::Verify);
         is_more_urgent
             && match cause {
-                Cause::Interruption => true,
+                Cause::Interruption if node.is_interruption_near(&self.settings, now) => true,
+                // Planned work is not left halfway, and its verification judges the faults that it
+                // may have caused.
+                Cause::Interruption if operation.cause == Cause::Planned => !operation.has_acted(),
+                Cause::Fault if operation.cause == Cause::Planned => {
+                    !operation.has_acted() && node.faults().any(|fault| !fault.in_maintenance)
+                }
+                Cause::Unreachable if operation.cause == Cause::Planned => !operation.has_acted(),
                 Cause::Unreachable => !self.expects_silence(operation, now),
                 Cause::ScaleDown => match operation.goal {
                     Step::Terminate => operation.drain.is_none(),
                     // The scale-down may be undone, and the result of the repair would be lost.
-                    Step::ResetGpu | Step::Reboot => operation.command.is_none(),
+                    Step::Run | Step::ResetGpu | Step::Reboot => operation.command.is_none(),
                     _ => true,
                 },
                 _ => !is_busy,
@@ -152,10 +151,10 @@ impl FleetState {
     }
 
     /// Returns whether the current step accounts for missing heartbeats.
-    fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
+    pub(super) fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
         match (operation.step(), operation.started_at) {
             // The delivery of a command is recorded later, so a queued reboot may be running.
-            (Some(Step::Reboot | Step::Restart | Step::RepairHost), _) => {
+            (Some(Step::Run | Step::Reboot | Step::Restart | Step::RepairHost), _) => {
                 operation.command.is_some()
             }
             // After a reboot, the agent's acknowledgment can arrive before its first heartbeat.
@@ -182,8 +181,7 @@ impl FleetState {
     fn awaits_idle_gpus(&self, node: &Node, operation: &Operation) -> bool {
         operation.step() == Some(Step::Reboot)
             && operation.started_at.is_none_or(|at| node.registered_at <= at)
-            && !self.has_scheduler(node)
-            && !self.has_webhook(node)
+            && !self.has_workload_system(node)
     }
 
     fn yields_to_maintenance(&self, node: &Node, operation: &Operation, now: LogTime) -> bool {
@@ -193,7 +191,7 @@ impl FleetState {
             _ => self.is_protected(node, now),
         };
         is_protected
-            && operation.is_disrupting()
+            && (operation.is_disrupting() || operation.cause == Cause::Planned)
             && operation.step() != Some(Step::Verify)
             && !self.is_irreversible(operation)
     }
@@ -204,6 +202,7 @@ impl FleetState {
         node: &Node,
         operation: &Operation,
         need: Option<&Need>,
+        now: LogTime,
     ) -> Option<&'static str> {
         let is_concluding = operation.step() == Some(Step::Verify);
         if need.is_some() || is_concluding || self.is_irreversible(operation) {
@@ -211,6 +210,7 @@ impl FleetState {
         }
         match operation.cause {
             Cause::Operator | Cause::ScaleDown => None,
+            Cause::Planned => self.planned_obsolescence(node, operation, now),
             Cause::Orphan => {
                 node.instance_id.is_some().then_some("the orphaned machine was adopted into a pool")
             }
@@ -230,6 +230,22 @@ impl FleetState {
         }
     }
 
+    /// Returns why planned work that has not changed the machine yet is called off, if it is.
+    fn planned_obsolescence(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        now: LogTime,
+    ) -> Option<&'static str> {
+        let is_broken = |one: &Condition| !one.in_maintenance && self.is_confirmed(node, one, now);
+        match self.rollout_of(operation) {
+            _ if operation.has_acted() => None,
+            rollout if rollout.is_none_or(|one| !one.is_open()) => Some("the rollout was canceled"),
+            _ if node.is_lost() => Some("the node sends no heartbeats"),
+            _ => node.faults().any(is_broken).then_some("the node has a fault"),
+        }
+    }
+
     /// Escalates after a step that did not help, or else ends the operation.
     fn after_last_step(
         &self,
@@ -243,6 +259,7 @@ impl FleetState {
             let message = match operation.goal {
                 Step::Preflight => "the node passed its preflight check".to_owned(),
                 Step::AwaitCloud => "the cloud's interruption is over".to_owned(),
+                _ if operation.cause == Cause::Planned => format!("{} is done", operation.reason),
                 goal => format!("{goal} succeeded; the reason for it was: {}", operation.reason),
             };
             return Transition::Finish(OperationState::Succeeded, message);
@@ -262,100 +279,6 @@ impl FleetState {
             ),
         }
     }
-
-    /// Returns the result of the current step, if the state shows one. Commands report theirs.
-    fn step_result(
-        &self,
-        node: &Node,
-        operation: &Operation,
-        step: Step,
-        now: LogTime,
-    ) -> Option<Transition> {
-        let conclude =
-            |result, message: &str| Some(Transition::Conclude(result, message.to_owned()));
-        let is_stranded = node.is_lost() && !self.expects_silence(operation, now);
-        match step {
-            Step::LaunchReplacement => match self.serving_replacement(node) {
-                Some(id) => conclude(StepResult::Succeeded, &format!("instance {id} is running")),
-                None if self.rank(node, operation.cause, now) == (false, Cause::Interruption) => {
-                    conclude(
-                        StepResult::Skipped,
-                        "the cloud will interrupt the machine too soon to wait for a replacement",
-                    )
-                }
-                None => None,
-            },
-            Step::Drain => drain_result(node, operation, now),
-            Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
-                // Otherwise the notice was withdrawn before anything happened.
-                let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
-                (has_passed || node.registered_at > operation.created_at).then_some(())?;
-                conclude(StepResult::Succeeded, "the notice has ended")
-            }
-            Step::ResetGpu | Step::Reboot if is_stranded && operation.cause == Cause::Operator => {
-                conclude(StepResult::Skipped, "the node sends no heartbeats")
-            }
-            Step::Verify if is_stranded => {
-                conclude(StepResult::Failed, "the node sends no heartbeats")
-            }
-            Step::Verify => self.verification(node, operation, now),
-            _ => None,
-        }
-    }
-
-    /// Returns the ID of the node's replacement once it is running and has passed its preflight
-    /// check.
-    fn serving_replacement(&self, node: &Node) -> Option<&str> {
-        let new = self.instance(self.instance_of(node)?.replaced_by.as_ref()?.as_str())?;
-        let is_checked =
-            self.node_of_instance(new.id.as_str()).is_none_or(|one| !one.awaits_preflight);
-        (new.state == InstanceState::Running && is_checked).then_some(new.id.as_str())
-    }
-
-    fn verification(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
-        let has_report = operation.is_confirmed || self.settings.enabled_health_checks.is_empty();
-        let repairs_faults = matches!(operation.cause, Cause::Fault | Cause::Operator);
-        let is_certain = |one: &&Condition| {
-            one.source == ConditionSource::Event || self.is_confirmed(node, one, now)
-        };
-        let is_in_doubt = |one: &&Condition| {
-            let may_be_fault = one.class == ConditionClass::Fault || *one.rule == *GPU_DRIVER_CHECK;
-            may_be_fault && one.tried.is_some() && one.overridden_at.is_none()
-        };
-        let doubt = node.conditions().iter().find(is_in_doubt).filter(|_| repairs_faults);
-        let reason = match (node.faults().find(is_certain).filter(|_| repairs_faults), doubt) {
-            _ if !has_report || node.is_lost() => "the agent has sent no health report".to_owned(),
-            (Some(fault), _) => {
-                return Some(Transition::Conclude(StepResult::Failed, fault.description()));
-            }
-            (None, None) => {
-                return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
-            }
-            (None, Some(doubt)) => format!("health check {} has no clear result", doubt.rule),
-        };
-        let within_ms = VERIFY_WITHIN_MS.saturating_add(self.settings.health_check_interval_ms);
-        let is_overdue = operation.started_at?.plus_ms(within_ms) <= now;
-        (is_overdue && operation.state != OperationState::Blocked)
-            .then_some(Transition::Block(reason))
-    }
-}
-
-/// Concludes a finished drain. A lost node's drain without a deadline is blocked after an hour, so
-/// that a person decides whether its jobs are alive.
-fn drain_result(node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
-    let SchedulingState::Draining(drain) = node.administrative else { return None };
-    let is_long = operation.started_at?.plus_ms(DRAIN_LIMIT_MS) <= now;
-    if drain.drained {
-        return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
-    }
-    let is_stuck = operation.cause == Cause::Unreachable && is_long && drain.deadline.is_none();
-    (is_stuck && operation.state != OperationState::Blocked).then(|| {
-        Transition::Block(
-            "the workload system has not reported the lost node as drained for an hour; if its \
-             jobs are dead, run `navarch instance terminate --force`"
-                .to_owned(),
-        )
-    })
 }
 
 /// Returns the transition of an operation whose machine is terminated or about to be.

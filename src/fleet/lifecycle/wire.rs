@@ -158,6 +158,11 @@ impl FleetState {
                 &format!("waiting for instance {} to accept work", id.map_or("", |id| id.as_str()))
             }
             (Step::Drain, _) => "waiting for the node's work to end",
+            (Step::AwaitIdle, _) => {
+                let text = "waiting until no process uses the GPUs".to_owned();
+                return (text, operation.drain.and_then(|drain| drain.deadline));
+            }
+            (Step::Run, _) => "waiting for the agent to finish the rollout's program",
             (Step::Preflight, _) => "waiting for the agent to finish the preflight check",
             (Step::ResetGpu, _) => "waiting for the agent to reset the GPUs, once they are idle",
             (Step::Reboot, _) => {
@@ -192,6 +197,7 @@ impl Operation {
             node_id: self.node_id.to_string(),
             pool: self.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
             cause: self.cause.to_string(),
+            rollout_id: self.rollout.map(|id| id.to_string()).unwrap_or_default(),
             actor: self.actor.to_string(),
             reason: self.reason.to_string(),
             conditions: self.conditions.clone(),

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use navarch_proto::fleet::FailureKind;
+use navarch_proto::fleet::{FailureKind, MachineSettings};
 
 use super::{
     LaunchPlace,
@@ -69,6 +69,9 @@ pub struct Instance {
     /// such as the preflight check, do not apply to such a machine. Always false below feature
     /// level 2.
     pub adopted: bool,
+    /// The machine's settings, once a configuration has changed them. `None` means that they are
+    /// those of the current configuration.
+    pub launched_with: Option<Arc<MachineSettings>>,
 }
 
 /// The location in an instance's launch request.
@@ -124,6 +127,7 @@ impl Instance {
             gpu_count: 0,
             failure: FailureKind::Unspecified,
             adopted: false,
+            launched_with: None,
         }
     }
 

@@ -183,6 +183,15 @@ impl Node {
         self.metadata().boot_id
     }
 
+    /// Returns whether the node has all of these labels.
+    pub fn has_labels<'a>(
+        &self,
+        wanted: impl IntoIterator<Item = (&'a String, &'a String)>,
+    ) -> bool {
+        let labels = self.metadata().labels;
+        wanted.into_iter().all(|(key, value)| labels.get(key) == Some(value))
+    }
+
     /// Decodes the node's metadata, which is faster than decoding its whole inventory.
     pub(crate) fn metadata(&self) -> navarch_proto::api::NodeMetadata {
         inventory::metadata(&self.inventory).unwrap_or_default()

@@ -44,6 +44,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         // Machines that are not yet known may still be adopted into a retiring pool.
         | Kind::RemovePool(_)
         | Kind::RemoveProvider(_)
+        | Kind::StartRollout(_)
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_)
         | Kind::SetPoolTarget(_) => RequiredMode::Normal,
@@ -100,6 +101,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RefreshNodes(_)
         | Kind::CancelOperation(_)
         | Kind::RetryOperation(_)
+        | Kind::AdvanceRollout(_)
+        | Kind::ChangeRollout(_)
         | Kind::RecordBackup(_) => RequiredMode::Any,
     }
 }

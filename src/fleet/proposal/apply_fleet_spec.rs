@@ -44,6 +44,7 @@ pub(super) fn apply(
         let changes = if compared { proposal.changes.as_str() } else { "" };
         emit_events(state, context, &before, &spec, changes);
         cancel_replacements(state, context, &before, &spec);
+        state.remember_machine_settings(&spec);
         if before.policy_yaml != spec.policy_yaml {
             state.policy_revision += 1;
             // The stored notices about health rules are cleared, because they refer to the previous

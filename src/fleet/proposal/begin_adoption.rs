@@ -39,6 +39,7 @@ pub(super) fn apply(
         state.restored_ms = proposal.restored_ms;
         state.superseded_ms = 0;
     }
+    super::lifecycle::rollouts::pause_restored(state, context);
     super::lifecycle::requests::cancel_restored(state, context);
     Ok(Accepted::default())
 }

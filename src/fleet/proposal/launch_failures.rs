@@ -140,7 +140,7 @@ fn same_launch_settings(left: &PoolSpec, right: &PoolSpec) -> bool {
     fn ordered_with(spec: &PoolSpec) -> impl PartialEq + '_ {
         (
             (&spec.providers, &spec.instance_type, &spec.region, &spec.zones),
-            (&spec.ssh_keys, &spec.labels, &spec.bootstrap),
+            (&spec.ssh_keys, &spec.labels, &spec.bootstrap, &spec.boot_disk),
         )
     }
     ordered_with(left) == ordered_with(right)

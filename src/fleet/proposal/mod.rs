@@ -107,6 +107,11 @@ pub(crate) fn apply(
         Kind::CordonNode(proposal) => lifecycle::holds::cordon(proposal, state, context),
         Kind::DrainNode(proposal) => lifecycle::holds::drain(proposal, state, context),
         Kind::UncordonNode(proposal) => lifecycle::holds::uncordon(proposal, state, context),
+        Kind::RecordPurchase(launch) => {
+            record_purchase::apply(&launch, state, context).inspect(|_| {
+                lifecycle::rollout_turns::assign_successor(state, context, &launch.instance_id);
+            })
+        }
         kind => dispatch(kind, state, context),
     }?;
     lifecycle::settle_affected(state, context);
@@ -125,6 +130,9 @@ fn dispatch(
         Kind::RefreshNodes(proposal) => lifecycle::requests::refresh(&proposal, state, context),
         Kind::CancelOperation(proposal) => lifecycle::requests::cancel(&proposal, state, context),
         Kind::RetryOperation(proposal) => lifecycle::requests::retry(proposal, state, context),
+        Kind::StartRollout(proposal) => lifecycle::rollouts::start(proposal, state, context),
+        Kind::ChangeRollout(proposal) => lifecycle::rollouts::change(&proposal, state, context),
+        Kind::AdvanceRollout(one) => lifecycle::rollout_turns::advance(&one, state, context),
         Kind::OpenSession(proposal) => open_session::apply(proposal, state, context),
         Kind::ApplyFleetSpec(proposal) => apply_fleet_spec::apply(proposal, state, context),
         Kind::BeginAdoption(proposal) => begin_adoption::apply(proposal, state, context),

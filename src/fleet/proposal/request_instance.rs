@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, RequestInstance, Witness};
 
-use super::{breaker_changes, launch_failures, relaunches, shared};
+use super::{breaker_changes, launch_failures, lifecycle::rollout_turns, relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, PoolName, ProviderName, check_text},
@@ -70,6 +70,7 @@ pub(super) fn apply(
         status_message: stored(&proposal.reason, MAX_REASON_BYTES),
         ..order
     });
+    rollout_turns::assign_successor(state, context, id.as_str());
     Ok(shared::accepted_instance(state, id.as_str()))
 }
 
@@ -93,6 +94,10 @@ fn check_replacement(
 }
 
 fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), Refusal> {
+    // The machine would have the earlier settings, and not be known to have drifted.
+    if ![0, state.spec_revision].contains(&proposal.spec_revision) {
+        return Err(Refusal::stale("the configuration has changed since the launch was planned"));
+    }
     check_text("region", &proposal.region)?;
     check_text("zone", &proposal.zone)?;
     check_text("instance type", &proposal.instance_type)?;

@@ -141,6 +141,7 @@ fn move_instance(
     state.instances.insert(Instance {
         pool: pool.clone(),
         rented_at: Some(now),
+        launched_with: state.settings_of(instance).filter(|_| state.has_operations()),
         revision: instance.revision.next(),
         ..Instance::clone(instance)
     });

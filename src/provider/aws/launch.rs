@@ -54,7 +54,7 @@ impl LaunchOptions {
         parameters.put("MinCount", "1");
         parameters.put("MaxCount", "1");
         parameters.put("InstanceType", &order.instance_type);
-        let image = self.images.get(region).unwrap_or(&self.image);
+        let image = terms.image_or(self.images.get(region).unwrap_or(&self.image));
         parameters.put("ImageId", if image.is_empty() { IMAGE } else { image });
         parameters.put("Placement.AvailabilityZone", &order.zone);
         if let Some(key) = order.key_name() {
@@ -80,18 +80,18 @@ impl LaunchOptions {
 
     /// Returns the parameters that set the root volume's size. `root_device` must be the AMI's root
     /// device name.
-    pub(super) fn disk(&self, root_device: &str) -> Parameters {
+    pub(super) fn disk(&self, root_device: &str, terms: &OrderTerms) -> Parameters {
         let mut parameters = Form::default();
         parameters.put("BlockDeviceMapping.1.DeviceName", root_device);
-        parameters.put("BlockDeviceMapping.1.Ebs.VolumeSize", &self.disk_gb);
+        parameters.put("BlockDeviceMapping.1.Ebs.VolumeSize", &terms.disk_gb_or(&self.disk_gb));
         parameters.put("BlockDeviceMapping.1.Ebs.VolumeType", "gp3");
         parameters.put("BlockDeviceMapping.1.Ebs.DeleteOnTermination", "true");
         parameters.0
     }
 
     /// Returns whether the configuration overrides the AMI's root volume size.
-    pub(super) fn has_disk(&self) -> bool {
-        !self.disk_gb.is_empty()
+    pub(super) fn has_disk(&self, terms: &OrderTerms) -> bool {
+        !terms.disk_gb_or(&self.disk_gb).is_empty()
     }
 
     /// Returns the subnet for a zone. Without a zone, returns the first configured subnet.

@@ -180,11 +180,11 @@ impl AwsProvider {
     /// Adds the root volume parameters if a disk size is configured.
     async fn add_disk(
         &self,
-        region: &str,
+        terms: &OrderTerms,
         parameters: &mut Parameters,
     ) -> Result<(), ProviderError> {
         let image = parameters.iter().find(|(name, _)| name == "ImageId");
-        let Some((_, image)) = image.filter(|_| self.launch.has_disk()) else { return Ok(()) };
+        let Some((_, image)) = image.filter(|_| self.launch.has_disk(terms)) else { return Ok(()) };
         let known = {
             let devices = self.root_devices.lock().unwrap_or_else(PoisonError::into_inner);
             devices.get(image).cloned()
@@ -192,13 +192,13 @@ impl AwsProvider {
         let device = match known {
             Some(device) => device,
             None => {
-                let device = self.root_device(region, image).await?;
+                let device = self.root_device(self.region(terms)?, image).await?;
                 let mut devices = self.root_devices.lock().unwrap_or_else(PoisonError::into_inner);
                 devices.insert(image.clone(), device.clone());
                 device
             }
         };
-        parameters.extend(self.launch.disk(&device));
+        parameters.extend(self.launch.disk(&device, terms));
         Ok(())
     }
 
@@ -241,7 +241,7 @@ impl Provider for AwsProvider {
             return self.find_launched(order, region, "the launch is too old to resend").await;
         }
         let mut parameters = self.launch.parameters(&order.instance_id, region, &terms)?;
-        self.add_disk(region, &mut parameters).await?;
+        self.add_disk(&terms, &mut parameters).await?;
         let answer = self.ec2.call(region, "RunInstances", &parameters, change).await;
         let answer: Reservation = match answer {
             Err(error) if has_code(&error, &[MISMATCH, ENDED]) => {

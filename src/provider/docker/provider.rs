@@ -147,13 +147,13 @@ fn refused(kind: Kind, reply: &Reply) -> ProviderError {
 #[async_trait]
 impl Provider for DockerProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
-        let (name, spec) = (order.instance_id.as_str(), order.spec()?);
-        let boot = ContainerBoot::read(&spec.user_data)?;
+        let (name, terms) = (order.instance_id.as_str(), crate::OrderTerms::of(order)?);
+        let boot = ContainerBoot::read(&terms.spec.user_data)?;
         let ca = boot.ca.clone();
         if !is_older(name, MAX_REQUEST_AGE, &self.api.clock) {
             let request = self.request(Method::POST, &["create"]).await?;
             let request =
-                request.query(&[("name", name)]).json(&container(&self.defaults, &spec, boot));
+                request.query(&[("name", name)]).json(&container(&self.defaults, &terms, boot));
             let reply = self.change(request, session).await?;
             // A conflict means that an earlier attempt already created the container.
             if !reply.status.is_success() && reply.status != StatusCode::CONFLICT {

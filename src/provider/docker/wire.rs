@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    Machine, MachineState, OrderSpec,
+    Machine, MachineState, OrderTerms,
     catalogue::abstract_type,
     container::{CA_FILE, CA_FOLDER, ContainerBoot, gpu_count},
     labels,
@@ -30,9 +30,10 @@ pub(super) struct ContainerDefaults {
 /// Builds the request body for creating a container.
 pub(super) fn container(
     defaults: &ContainerDefaults,
-    order: &OrderSpec,
+    terms: &OrderTerms,
     boot: ContainerBoot,
 ) -> Value {
+    let order = &terms.spec;
     let count = gpu_count(&order.instance_type, defaults.gpu_count);
     let boot = if defaults.has_gpus { boot } else { boot.with_fake_gpus(count) };
     let mut labels = order.labels.clone();
@@ -52,7 +53,7 @@ pub(super) fn container(
             json!([{ "Driver": "nvidia", "Count": count, "Capabilities": [["gpu"]] }]);
     }
     let mut body = json!({
-        "Image": defaults.image,
+        "Image": terms.image_or(&defaults.image),
         "Env": environment.collect::<Vec<_>>(),
         "Labels": labels,
         "HostConfig": host,

@@ -58,7 +58,7 @@ impl InsertOptions {
         let mut body = json!({
             "name": order.name,
             "machineType": format!("zones/{zone}/machineTypes/{}", order.instance_type),
-            "disks": [self.disk(&order.instance_type, zone)],
+            "disks": [self.disk(terms, zone)],
             "networkInterfaces": [self.interface()],
             "labels": labels(&order.labels),
             "metadata": { "items": metadata(order) },
@@ -78,18 +78,19 @@ impl InsertOptions {
         Ok(body)
     }
 
-    fn disk(&self, machine_type: &str, zone: &str) -> Value {
-        let kind = match self.disk_type.as_str() {
-            "" => disk_type(machine_type),
-            named => named,
+    fn disk(&self, terms: &OrderTerms, zone: &str) -> Value {
+        let kind = match (terms.disk_type.as_str(), self.disk_type.as_str()) {
+            ("", "") => disk_type(&terms.spec.instance_type),
+            ("", named) | (named, _) => named,
         };
-        let image = if self.image.is_empty() { IMAGE } else { &self.image };
+        let image = terms.image_or(if self.image.is_empty() { IMAGE } else { &self.image });
         let mut made = json!({
             "sourceImage": image,
             "diskType": format!("zones/{zone}/diskTypes/{kind}"),
         });
-        if !self.disk_gb.is_empty() {
-            made["diskSizeGb"] = json!(self.disk_gb);
+        let size = terms.disk_gb_or(&self.disk_gb);
+        if !size.is_empty() {
+            made["diskSizeGb"] = json!(size);
         }
         json!({ "boot": true, "autoDelete": true, "initializeParams": made })
     }

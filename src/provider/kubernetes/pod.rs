@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    Machine, MachineState, OrderSpec,
+    Machine, MachineState, OrderSpec, OrderTerms,
     catalogue::abstract_type,
     container::{CA_FILE, CA_FOLDER, ContainerBoot, STATE_FOLDER, gpu_count},
     labels,
@@ -46,7 +46,8 @@ pub(super) fn is_value(text: &str) -> bool {
 
 impl PodDefaults {
     /// Builds the Pod manifest for a launch request.
-    pub(super) fn pod(&self, order: &OrderSpec, boot: ContainerBoot) -> Value {
+    pub(super) fn pod(&self, terms: &OrderTerms, boot: ContainerBoot) -> Value {
+        let order = &terms.spec;
         let count = gpu_count(&order.instance_type, self.gpu_count);
         let ca = boot.ca.clone();
         let boot = if self.fake_gpus { boot.with_fake_gpus(count) } else { boot };
@@ -61,7 +62,7 @@ impl PodDefaults {
             boot.environment.iter().map(|(name, value)| json!({ "name": name, "value": value }));
         let mut container = json!({
             "name": "machine",
-            "image": self.image,
+            "image": terms.image_or(&self.image),
             "env": environment.collect::<Vec<_>>(),
             "volumeMounts": [{ "name": "state", "mountPath": STATE_FOLDER }],
         });

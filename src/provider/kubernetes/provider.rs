@@ -165,16 +165,17 @@ fn is_of_pod(body: &[u8]) -> bool {
 #[async_trait]
 impl Provider for KubernetesProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
-        let spec = order.spec()?;
-        let boot = ContainerBoot::read(&spec.user_data)?;
-        let request = self.request(Method::POST, None).await?.json(&self.defaults.pod(&spec, boot));
+        let terms = crate::OrderTerms::of(order)?;
+        let boot = ContainerBoot::read(&terms.spec.user_data)?;
+        let request =
+            self.request(Method::POST, None).await?.json(&self.defaults.pod(&terms, boot));
         let reply = self.api.send(self.api.with_session(request, session), Kind::Change).await?;
         match reply.status {
             // A conflict means that an earlier attempt already created this Pod.
             StatusCode::CREATED | StatusCode::OK | StatusCode::CONFLICT => {}
             _ => return Err(refused(Kind::Change, &reply)),
         }
-        self.wait_until_scheduled(&spec.name, session).await
+        self.wait_until_scheduled(&terms.spec.name, session).await
     }
 
     fn remembers_orders(&self) -> bool {

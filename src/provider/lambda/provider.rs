@@ -166,9 +166,10 @@ fn check(spec: &OrderSpec) -> Result<(), ProviderError> {
 #[async_trait]
 impl Provider for LambdaProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
-        let spec = order.spec()?;
-        check(&spec)?;
-        let launch = Launch::new(&spec, &self.image, &self.file_systems);
+        let terms = crate::OrderTerms::of(order)?;
+        let spec = &terms.spec;
+        check(spec)?;
+        let launch = Launch::new(spec, terms.image_or(&self.image), &self.file_systems);
         let request = self.request(Method::POST, &["instance-operations", "launch"]).json(&launch);
         let request = self.api.with_session(request, session);
         let reply = self.api.send(request, Kind::Change).await?;
@@ -187,9 +188,9 @@ impl Provider for LambdaProvider {
         Ok(match fetched {
             Ok(instance) => Machine {
                 idempotency_key: order.instance_id.clone(),
-                ..instance.into_machine(spec.name)
+                ..instance.into_machine(spec.name.clone())
             },
-            Err(_) => Self::ordered(order, spec),
+            Err(_) => Self::ordered(order, terms.spec),
         })
     }
 

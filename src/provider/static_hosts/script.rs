@@ -52,6 +52,7 @@ pub(crate) fn agent_script(files: &[File<'_>]) -> String {
     let mut script =
         "#!/bin/sh\nset -eu\nmkdir -p /etc/navarch\nchmod a+x /etc/navarch\n".to_owned();
     for (path, mode, content) in files {
+        let _ = writeln!(script, "mkdir -p \"$(dirname {path})\"");
         let _ = writeln!(script, "(umask 077; printf '%s' {} >{path})", quoted(content));
         let _ = writeln!(script, "chmod {mode} {path}");
     }

@@ -5,7 +5,7 @@ use navarch_proto::fleet::FailureKind;
 
 use super::{Finding, Invariant, Oracle, REACTION, wanted};
 use crate::{
-    scenario::{NoticeKind, Remedy},
+    scenario::{NoticeKind, PlannedWork, Remedy, RolloutOrder},
     setup::{PoolSetup, Workloads},
     time::{HOUR, MINUTE, SECOND},
     world::{Act, Disruption, Machine, Notice, World},
@@ -33,6 +33,8 @@ struct Case<'a> {
     is_needed_soon: bool,
     /// Whether the act was decided in adopt mode.
     is_suspended: bool,
+    /// Whether Navarch gave a rollout as its reason.
+    is_for_rollout: bool,
 }
 
 impl Oracle {
@@ -63,6 +65,8 @@ impl Oracle {
             failure: instance.map_or(FailureKind::Unspecified, |instance| instance.failure),
             out_since: self.active_at.get(&machine.number).copied().unwrap_or(0),
             is_suspended: fleet.adoption().is_some() && sent_at >= fleet.restored_ms(),
+            is_for_rollout: self.in_turn.contains(&machine.number)
+                || super::rollouts::is_in_turn(machine, fleet),
             is_needed_soon: (staying + 1..=others).contains(&wanted),
             is_surplus: others >= wanted
                 || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
@@ -74,6 +78,7 @@ impl Oracle {
             Act::Repair(Remedy::ResetGpu) => "reset the GPUs of",
             Act::Repair(Remedy::Reboot) => "rebooted",
             Act::Repair(_) => "reported the host of",
+            Act::Run => "ran a program on",
             Act::Restart => "restarted",
             Act::Terminate => "terminated",
         };
@@ -131,6 +136,25 @@ impl Case<'_> {
         })
     }
 
+    /// Returns the operator's order if the act is what a rollout was asked to do to this machine.
+    fn rollout_order(&self) -> Option<RolloutOrder> {
+        let rollout = self.world.pools[self.machine.pool].rollout.as_ref()?;
+        let is_upgrade =
+            matches!(rollout.order.action, PlannedWork::Upgrade | PlannedWork::FlawedUpgrade);
+        let is_running = rollout.stopped_at.is_none_or(|at| self.sent_at < at + REACTION);
+        let is_ordered = match (self.act, rollout.order.action) {
+            (Act::Evict, _) => true,
+            (Act::Repair(Remedy::Reboot), _) if is_upgrade => self.machine.awaits_reboot,
+            (Act::Run, _) => is_upgrade && is_running,
+            (Act::Terminate, PlannedWork::Replace)
+            | (Act::Repair(Remedy::Reboot), PlannedWork::Reboot)
+            | (Act::Repair(Remedy::ResetGpu), PlannedWork::ResetGpu) => is_running,
+            _ => false,
+        };
+        (self.is_for_rollout && is_ordered && self.machine.number < rollout.machines)
+            .then_some(rollout.order)
+    }
+
     fn notices(&self) -> impl Iterator<Item = &Notice> {
         self.machine.notices.iter().filter(|notice| notice.is_expected(self.now))
     }
@@ -160,6 +184,13 @@ impl Case<'_> {
         let has_passed = |deadline: u64| deadline <= now + REACTION;
         let pool_deadline = self.pool.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
         let repair_deadline = pool_deadline.unwrap_or(HOUR).min(HOUR);
+        // A new agent sees the job even without a workload system.
+        if let Some(order) = self.rollout_order().filter(|_| !machine.has_old_agent) {
+            let deadline =
+                order.deadline.map(|seconds| self.out_since + u64::from(seconds) * SECOND);
+            let of_hold = machine.hold.and_then(|hold| hold.drain_deadline);
+            return deadline.into_iter().chain(of_hold).any(has_passed);
+        }
         let is_lost = match self.world.setup.workloads {
             // Without a workload system, Navarch cannot know of the job.
             Workloads::Absent => return true,
@@ -170,6 +201,10 @@ impl Case<'_> {
             || now < machine.faulty_at + LAG
             || machine.hold.and_then(|hold| hold.drain_deadline).is_some_and(has_passed)
             || machine.request.is_some_and(|request| has_passed(request.at + repair_deadline))
+            || self
+                .rollout_order()
+                .and_then(|order| order.deadline)
+                .is_some_and(|seconds| has_passed(self.out_since + u64::from(seconds) * SECOND))
             || pool_deadline.is_some_and(|deadline| has_passed(self.out_since + deadline))
             || self.notices().any(|notice| notice.at <= now + LAG)
     }
@@ -178,7 +213,7 @@ impl Case<'_> {
         let controls = &self.world.pools[self.machine.pool];
         let is_replaced = self.act == Act::Terminate
             && matches!(self.failure, FailureKind::NodeLost | FailureKind::NodeUnhealthy);
-        let is_repair = matches!(self.act, Act::Repair(_) | Act::Restart);
+        let is_repair = matches!(self.act, Act::Run | Act::Repair(_) | Act::Restart);
         if self.is_leaving(24 * HOUR) && !is_repair {
             return None;
         }
@@ -191,10 +226,14 @@ impl Case<'_> {
             return None;
         }
         let (opened, closes) = controls.breaker_open;
-        if (is_repair || is_replaced) && (opened + REACTION..closes).contains(&self.sent_at) {
+        let is_planned = self.act != Act::Evict && self.rollout_order().is_some();
+        if (is_repair || is_replaced || is_planned)
+            && (opened + REACTION..closes).contains(&self.sent_at)
+        {
             return Some("while the breaker of its pool was open");
         }
         let is_allowed = match self.act {
+            _ if is_planned => true,
             Act::Repair(remedy) => self.pool.repairs.contains(&remedy),
             Act::Restart => self.pool.repairs.contains(&Remedy::Reboot),
             _ => !is_replaced || self.pool.auto_replace || self.world.applied_at >= self.out_since,
@@ -205,12 +244,14 @@ impl Case<'_> {
     fn missing_reason(&self) -> Option<&'static str> {
         let machine = self.machine;
         // An operation may run to its end after its reason is gone.
-        let was_faulty = machine.faulty_at > 0 && self.out_since < machine.faulty_at + LAG;
+        let was_faulty = (machine.faulty_at > 0 && self.out_since < machine.faulty_at + LAG)
+            || machine.awaits_reboot;
         let was_silent = self.out_since < machine.silent_at + LAG;
-        if self.is_requested() {
+        if self.is_requested() || self.rollout_order().is_some() {
             return None;
         }
         match (self.act, self.failure) {
+            (Act::Run, _) => Some("although no running rollout asked for that"),
             (Act::Launch | Act::Evict, _) => None,
             (Act::Repair(_), _) => {
                 (!was_faulty && !was_silent).then_some("although it had no fault")

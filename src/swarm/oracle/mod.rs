@@ -3,9 +3,13 @@
 //! termination. It uses none of the code that decides what to do.
 
 mod acts;
+mod rollouts;
 mod states;
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use navarch_fleet::FleetState;
 use navarch_proto::api::NodeStatus;
@@ -46,6 +50,10 @@ pub enum Invariant {
     MachinesAreUsed,
     /// Every pool reaches its target, unless there is a true cause.
     PoolsRecover,
+    /// A rollout takes a node out of service only within its `--max-unavailable`.
+    RolloutsKeepLimit,
+    /// A running rollout goes on while nothing is in its way.
+    RolloutsProgress,
 }
 
 /// A broken promise.
@@ -84,6 +92,10 @@ pub(crate) struct Oracle {
     impaired_at: u64,
     /// Since when each state that must not last has been true.
     since: BTreeMap<(Invariant, String), u64>,
+    /// The machines that were draining for a rollout at the last check.
+    in_turn: BTreeSet<usize>,
+    /// What was unavailable in each pool with a rollout at the last check.
+    availability: BTreeMap<usize, rollouts::Availability>,
 }
 
 impl Oracle {
@@ -94,6 +106,7 @@ impl Oracle {
         let mut findings: Vec<_> =
             disruptions.iter().filter_map(|one| self.judge(one, world, fleet)).collect();
         self.remember(world, fleet);
+        findings.extend(self.judge_rollouts(world, fleet));
         findings.extend(self.judge_states(world, fleet));
         let at = |(invariant, message)| Violation { invariant, at: elapsed(world.now), message };
         findings.into_iter().next().map(at)
@@ -113,6 +126,8 @@ impl Oracle {
                 machine.request.take_if(|request| request.at + 5 * MINUTE < now);
             }
         }
+        let in_turn = world.live().filter(|machine| rollouts::is_in_turn(machine, fleet));
+        self.in_turn = in_turn.map(|machine| machine.number).collect();
         for pool in 0..world.pools.len() {
             let members = world.members(pool).filter(|one| one.launched_at + REACTION <= now);
             if members.count() > wanted(world, fleet, pool) {

@@ -1,9 +1,9 @@
 //! The invariants about states that must not occur, or must not last.
 
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{FleetState, LogTime, RolloutState};
 use navarch_proto::api::NodeStatus;
 
-use super::{Finding, Invariant, Oracle, REACTION, status, target, wanted};
+use super::{Finding, Invariant, Oracle, REACTION, rollouts::is_in_turn, status, target, wanted};
 use crate::{
     scenario::Remedy,
     setup::{Preflight, Workloads, pool_name},
@@ -30,6 +30,7 @@ impl Oracle {
                 findings.extend(self.exceeds_budget(world, fleet, pool));
                 lasting.extend(has_surplus(world, fleet, pool));
                 lasting.extend(is_short(world, fleet, pool));
+                lasting.extend(super::rollouts::is_stalled(world, fleet, pool));
             }
         }
         self.since.retain(|finding, _| lasting.contains(finding));
@@ -134,8 +135,15 @@ fn is_parked(machine: &Machine, world: &World) -> bool {
     machine.hold.is_some()
         || machine.request.is_some()
         || machine.has_stale_record
+        || machine.awaits_reboot
         || machine.disk_full_until > world.now
         || is_misspelled
+}
+
+/// Returns whether the machine is drained for a rollout that is paused.
+fn awaits_resume(machine: &Machine, world: &World, fleet: &FleetState) -> bool {
+    let rollout = world.pools[machine.pool].rollout.as_ref().and_then(|one| fleet.rollout(one.id));
+    rollout.is_some_and(|one| one.state == RolloutState::Paused) && is_in_turn(machine, fleet)
 }
 
 /// Returns whether the node is out of service for an XID that Navarch cannot know to be fixed.
@@ -153,6 +161,7 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
         && !has_stale_fault(machine, fleet)
         && (machine.is_orphan || !world.accepts_work(machine, fleet))
         && !is_parked(machine, world)
+        && !awaits_resume(machine, world, fleet)
         && !is_interrupted(machine, world.now)
         && !is_stopped(world, fleet, machine.pool)
         && fleet.node(&machine.id).is_none_or(|node| node.spare_since.is_none());
@@ -171,7 +180,11 @@ fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
 fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     let is_idle = |machine: &&Machine| machine.job_until.is_none();
     let usable = world.members(pool).filter(|machine| {
+        // A machine whose replacement a rollout has launched is no surplus.
+        let has_surge = world.pools[pool].rollout.is_some()
+            && fleet.find_instance(&machine.id).is_some_and(|one| one.is_being_replaced());
         machine.is_sound(world.now)
+            && !has_surge
             && !is_parked(machine, world)
             && !is_interrupted(machine, world.now)
             && (is_idle(machine) || world.accepts_work(machine, fleet))
@@ -201,6 +214,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
         is_parked(machine, world)
             || fleet.open_commands_of(&machine.id).next().is_some()
             || has_stale_fault(machine, fleet)
+            || is_in_turn(machine, fleet)
             || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
     };
     let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);
@@ -209,7 +223,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
 }
 
 /// Returns whether the pool has lost machines recently, which limits its relaunches.
-fn has_losses(world: &World, pool: usize) -> bool {
+pub(super) fn has_losses(world: &World, pool: usize) -> bool {
     let is_recent = |at: u64| world.now < at + 2 * HOUR;
     world.machines.iter().any(|one| one.pool == pool && one.terminated_at.is_some_and(is_recent))
 }

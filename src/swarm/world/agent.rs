@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{CommandState, LogTime, NodeCommand};
+use navarch_fleet::{AWAIT_IDLE, CommandState, LogTime, NodeCommand};
 use navarch_health::HealthEvaluator;
 use navarch_proto::{
     api::CommandResult,
@@ -12,12 +12,12 @@ use navarch_proto::{
 use navarch_reports::command_failure;
 use navarch_store::liveness::interval_hint_ms;
 
-use super::{Act, Machine, World};
+use super::{Act, FLAWED_UPGRADE, Machine, World};
 use crate::{
     control_plane::ControlPlane,
     scenario::{Defect, Remedy},
     setup::BURN_IN,
-    time::{MINUTE, SECOND},
+    time::{MINUTE, NEVER, SECOND},
 };
 
 /// The interval between the health reports of a node in service that has nothing to report. It is
@@ -175,7 +175,9 @@ impl World {
                 "not begun, because it could not be remembered in --state-dir: No space left",
             ));
         }
-        let Some(remedy) = remedy else { return machine.preflight(command, now) };
+        if remedy.is_none() && parameter("for") != "rollout" {
+            return machine.preflight(command, now);
+        }
         let task = machine.task.get_or_insert_with(|| Task {
             command_id: command.id.to_string(),
             until: now + parameter("idle_seconds").parse().unwrap_or(0) * SECOND,
@@ -183,12 +185,26 @@ impl World {
             is_repair: true,
         });
         if !task.is_waiting {
-            return (task.until <= now).then(|| machine.check_gpus(now));
+            let is_flawed = parameter("name") == FLAWED_UPGRADE && number.is_multiple_of(3);
+            return (task.until <= now).then(|| match remedy {
+                Some(_) => machine.check_gpus(now),
+                None if is_flawed => Outcome::Failed("exit status: 1: the driver did not build"),
+                None => Outcome::Succeeded,
+            });
         }
         if machine.job_until.is_some() && task.until > now {
             return None;
         }
+        if parameter("name") == AWAIT_IDLE {
+            return Some(Outcome::Succeeded);
+        }
         (task.until, task.is_waiting) = (now + 30 * SECOND, false);
+        let Some(remedy) = remedy else {
+            self.disrupt(number, Act::Run, command.issued_at.as_ms());
+            let machine = &mut self.machines[number];
+            (machine.awaits_reboot, machine.driver_unloaded_until) = (true, NEVER);
+            return None;
+        };
         self.disrupt(number, Act::Repair(remedy), command.issued_at.as_ms());
         match remedy {
             Remedy::ResetGpu => self.machines[number].repair(remedy),

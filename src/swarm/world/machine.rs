@@ -50,6 +50,8 @@ pub(crate) struct Machine {
     pub(crate) hold: Option<Hold>,
     pub(crate) driver_unloaded_until: u64,
     pub(crate) request: Option<Request>,
+    /// Whether a rollout's program has unloaded the driver, which a reboot loads again.
+    pub(crate) awaits_reboot: bool,
 
     /// The last times at which the machine had a fault, and at which its agent was silent.
     pub(crate) faulty_at: u64,
@@ -164,6 +166,9 @@ impl Machine {
         self.crash = self.crash.filter(|needed| *needed > remedy);
         self.up_at = self.up_at.max(up_at);
         self.boots += 1;
+        if std::mem::take(&mut self.awaits_reboot) {
+            self.driver_unloaded_until = 0;
+        }
         (self.job_until, self.task, self.is_registered) = (None, None, false);
         if self.defect != Some(Defect::NoAgent) {
             self.agent_dead_until = 0;

@@ -9,7 +9,7 @@ mod workloads;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use navarch_fleet::FleetState;
+use navarch_fleet::{FleetState, RolloutId};
 use navarch_proto::api::NodeStatus;
 
 pub(crate) use self::{
@@ -18,7 +18,7 @@ pub(crate) use self::{
     machine::{GpuFault, Hold, Machine, Notice, Request},
 };
 use crate::{
-    scenario::{NoticeKind, Remedy},
+    scenario::{NoticeKind, Remedy, RolloutOrder},
     setup::{Setup, Workloads},
     time::{MINUTE, NEVER, SECOND, START},
 };
@@ -27,6 +27,10 @@ use crate::{
 pub(crate) const MAINTENANCE_WINDOW: u64 = 10 * MINUTE;
 /// How the message of every cloud notice starts.
 pub(crate) const ANNOUNCEMENT: &str = "the cloud announced";
+
+/// The programs that new agents allow.
+pub(crate) const UPGRADE: &str = "upgrade";
+pub(crate) const FLAWED_UPGRADE: &str = "flawed-upgrade";
 
 /// The world, as the provider, the scheduler and the webhook that the controllers call.
 #[derive(Clone)]
@@ -55,6 +59,20 @@ pub(crate) struct PoolControls {
     /// The start and the end of the time for which the operator opened the pool's breaker.
     pub(crate) breaker_open: (u64, u64),
     pub(crate) scaled_at: u64,
+    pub(crate) rollout: Option<OrderedRollout>,
+}
+
+/// A rollout as the operator knows it.
+#[derive(Clone)]
+pub(crate) struct OrderedRollout {
+    pub(crate) id: RolloutId,
+    pub(crate) order: RolloutOrder,
+    /// The numbers of the selected machines are below this one.
+    pub(crate) machines: usize,
+    /// Since when the operator has paused or canceled the rollout, or has seen it pause.
+    pub(crate) stopped_at: Option<u64>,
+    /// The last time at which the rollout was stopped.
+    pub(crate) resumed_at: u64,
 }
 
 /// Something that Navarch did to a machine.
@@ -71,6 +89,8 @@ pub(crate) enum Act {
     Launch,
     Evict,
     Repair(Remedy),
+    /// A rollout's program.
+    Run,
     /// A reboot by the provider.
     Restart,
     Terminate,

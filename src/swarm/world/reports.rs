@@ -1,13 +1,15 @@
 //! The requests that a machine's agent sends.
 
-use navarch_fleet::REPAIR_LABEL;
+use navarch_fleet::{AGENT_LABEL, PROGRAMS_LABEL, REPAIR_LABEL};
 use navarch_proto::api::{
     GpuInfo, GpuMetrics, HealthCheckResult, HealthEvent, HealthEventType, HealthStatus,
     NodeMetadata, NodeMetrics, NoticeSet, RegisterNodeRequest, ReportHealthRequest,
 };
 use navarch_provider::labels;
 
-use super::{ANNOUNCEMENT, MAINTENANCE_WINDOW, Machine, Notice, machine::GPUS};
+use super::{
+    ANNOUNCEMENT, FLAWED_UPGRADE, MAINTENANCE_WINDOW, Machine, Notice, UPGRADE, machine::GPUS,
+};
 use crate::{scenario::NoticeKind, setup::INSTANCE_TYPE, time::SECOND};
 
 impl Machine {
@@ -20,6 +22,10 @@ impl Machine {
         let mut labels = (*self.labels).clone();
         if allows_repairs {
             labels.insert(REPAIR_LABEL.to_owned(), "reset-gpu,reboot".to_owned());
+        }
+        if !self.has_old_agent {
+            labels.insert(AGENT_LABEL.to_owned(), "new".to_owned());
+            labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
         }
         RegisterNodeRequest {
             node_id: self.id.clone(),

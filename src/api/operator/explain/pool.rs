@@ -3,7 +3,7 @@ use navarch_proto::{
     api::{ExplainResponse, Finding},
     fleet::{DecisionInputs, LastDecision, PoolSpec},
 };
-use navarch_provider::drift::drifted;
+use navarch_provider::drift::Drift;
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use tonic::Status;
 
@@ -224,14 +224,17 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
 
 /// Reports instances that were launched with an earlier configuration.
 fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
-    let drifted = drifted(fleet, spec);
+    let drift = Drift::current(fleet, &spec.name)?;
+    let drifted = drift.instances();
     let first = drifted.first()?;
     let text = format!(
         "{} of the pool's instances differ from the current configuration, starting with {} \
-         ({}); replace one with `navarch instance terminate ID`",
+         ({}) in its {}; `navarch rollout start --pool {} --drifted --action replace` replaces them",
         drifted.len(),
         first.id,
-        first.launch_place()
+        first.launch_place(),
+        drift.difference(first)?,
+        spec.name
     );
     Some(finding("drift", text))
 }

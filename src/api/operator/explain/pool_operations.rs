@@ -1,7 +1,8 @@
 //! Describes a pool's operations and the machines that Navarch leaves alone, from feature level 2 on.
 
-use navarch_fleet::{FleetState, LogTime, OperationState, Pool};
-use navarch_proto::api::{Finding, OperationInfo};
+use navarch_fleet::{FleetState, LogTime, OperationState, Pool, RolloutState};
+use navarch_proto::api::{Finding, OperationInfo, RolloutInfo};
+use navarch_rollout::progress;
 
 use super::finding;
 
@@ -24,7 +25,8 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
         let text = format!("{id} ({cause}) on node {node_id} is {state} at {step}: {message}");
         finding("operation", text)
     });
-    let mut findings: Vec<_> = listed.collect();
+    let mut findings = rollouts(fleet, name, now);
+    findings.extend(listed);
     if let more @ 1.. = operations.len().saturating_sub(MAX_OPERATIONS) {
         let text = format!("{more} more; see `navarch operation list --pool {name}`");
         findings.push(finding("operation", text));
@@ -42,6 +44,23 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
         findings.push(finding("observe mode", text));
     }
     findings
+}
+
+/// Lists the pool's current rollouts, and its last automatic one if that was not completed.
+fn rollouts(fleet: &FleetState, pool: &str, now: LogTime) -> Vec<Finding> {
+    let stopped = fleet.last_automatic_rollout(pool).filter(|one| {
+        let is_wanted = fleet.pool_spec(pool).is_some_and(|spec| spec.drift.is_some());
+        is_wanted && !one.is_at_work() && one.state != RolloutState::Succeeded
+    });
+    let current = fleet.rollouts().filter(|one| one.is_at_work() && one.has_pool(pool));
+    let line = |info: RolloutInfo| {
+        let ((done, all), RolloutInfo { id, action, state, message, .. }) = (progress(&info), info);
+        finding(
+            "rollout",
+            format!("{id} ({action}), {state}, {done} of {all} nodes done: {message}"),
+        )
+    };
+    current.chain(stopped).map(|one| line(navarch_rollout::info(fleet, one, now))).collect()
 }
 
 /// Describes what happens to the `surplus` machines by which a pool exceeds its target.

@@ -2,6 +2,7 @@
 //! may start now. Controllers ask it when they plan, and apply asks it again.
 
 mod orphans;
+mod planned;
 mod removal;
 mod rules;
 mod usage;
@@ -11,7 +12,7 @@ use std::{collections::BTreeMap, fmt};
 use navarch_proto::fleet::Witness;
 
 use self::usage::Usage;
-use super::{Cause, LIFECYCLE_LEVEL, Operation, Step};
+use super::{Cause, LIFECYCLE_LEVEL, Operation, Rollout, RolloutId, RolloutLoad, Step};
 use crate::{
     ids::PoolName,
     model::{Instance, InstanceState, Node},
@@ -36,6 +37,8 @@ named_enum! {
         Backoff = "backoff",
         /// The interruption is not near, and the machine may be working.
         NotNear = "not-near",
+        /// The rollout is paused, waits for its canary, or has reached its limit.
+        Rollout = "rollout",
         /// The pool's disruption budget is used up.
         Budget = "budget",
         /// The pool needs the machine.
@@ -82,6 +85,9 @@ pub struct Gate<'a> {
     fleet: &'a FleetState,
     now: LogTime,
     usage: BTreeMap<PoolName, Usage>,
+    loads: BTreeMap<RolloutId, RolloutLoad>,
+    /// The nodes whose turn in a rollout has been charged.
+    turns: usize,
 }
 
 /// A step that asks to start.
@@ -94,12 +100,22 @@ struct Request<'a> {
     witness: Witness,
     /// `None` for a standalone node.
     usage: Option<Usage>,
+    planned: Option<Planned<'a>>,
+}
+
+/// The rollout of a planned step.
+#[derive(Clone, Copy)]
+struct Planned<'a> {
+    rollout: &'a Rollout,
+    load: &'a RolloutLoad,
+    /// The rollout's nodes in progress if the request is for a node's turn, and otherwise `None`.
+    ahead: Option<usize>,
 }
 
 impl FleetState {
     /// Returns the gate for this state at `now`.
     pub fn gate(&self, now: LogTime) -> Gate<'_> {
-        Gate { fleet: self, now, usage: BTreeMap::new() }
+        Gate { fleet: self, now, usage: BTreeMap::new(), loads: BTreeMap::new(), turns: 0 }
     }
 
     /// Returns whether the instance's provider is in observe mode.
@@ -122,11 +138,12 @@ impl Gate<'_> {
         };
         let (fleet, now) = (self.fleet, self.now);
         let usage = self.usage_of(node).copied();
-        let request = Request { fleet, now, node, operation, step, witness, usage };
-        GateRule::ALL
-            .iter()
-            .find_map(|rule| rules::check(*rule, &request))
-            .map_or(Ok(Permit(())), Err)
+        let planned = fleet.rollout_of(operation).map(|rollout| {
+            let load = self.load_of(rollout);
+            Planned { rollout, load, ahead: None }
+        });
+        let request = Request { fleet, now, node, operation, step, witness, usage, planned };
+        rules::first_denial(&request).map_or(Ok(Permit(())), Err)
     }
 
     /// Decides whether an instance may be marked for termination outside an operation. That is for
@@ -171,12 +188,21 @@ impl Gate<'_> {
     /// Counts a step that is about to be proposed against its pool's disruption budget.
     pub fn charge(&mut self, node: &Node) {
         let fleet = self.fleet;
+        if let Some(operation) = node.operation().filter(|one| one.cause == Cause::Planned) {
+            return self.charge_drain(operation);
+        }
         let operation = node.operation().filter(|one| !fleet.has_begun(node, one));
         if let Some((operation, usage)) = operation.zip(self.usage_of(node))
             && !matches!(operation.cause, Cause::ScaleDown | Cause::Orphan | Cause::Preflight)
         {
             usage.charge(operation.cause);
         }
+    }
+
+    /// Returns how many nodes the disruption budget of the node's pool lets rollouts have in
+    /// progress, or `None` if the node has no configured pool.
+    pub fn planned_budget(&mut self, node: &Node) -> Option<usize> {
+        self.usage_of(node).map(|usage| usage.at_once)
     }
 
     /// Returns by how many machines the node's pool exceeds its target, not counting those that are

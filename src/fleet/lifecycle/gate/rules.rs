@@ -16,6 +16,10 @@ const FEW: usize = 2;
 /// A rule's reason, and the time at which it stops applying.
 type Objection = (String, Option<LogTime>);
 
+pub(super) fn first_denial(request: &Request<'_>) -> Option<Denial> {
+    GateRule::ALL.iter().find_map(|rule| check(*rule, request))
+}
+
 pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
     let (reason, until) = match rule {
         GateRule::Suspended => request.suspended(),
@@ -25,6 +29,7 @@ pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
         GateRule::Breaker => request.breaker(),
         GateRule::Backoff => request.backoff(),
         GateRule::NotNear => request.not_near(),
+        GateRule::Rollout => request.rollout_objection().map(|reason| (reason, None)),
         GateRule::Budget => request.budget(),
         GateRule::Needed => request.needed(),
         GateRule::NotDrained => request.not_drained(),
@@ -109,7 +114,10 @@ impl Request<'_> {
     }
 
     fn breaker(&self) -> Option<Objection> {
-        if !matches!(self.cause(), Cause::Fault | Cause::Unreachable | Cause::Orphan) {
+        if !matches!(
+            self.cause(),
+            Cause::Fault | Cause::Unreachable | Cause::Orphan | Cause::Planned
+        ) {
             return None;
         }
         match self.fleet.stopped_by(self.node, self.now) {
@@ -157,6 +165,13 @@ impl Request<'_> {
     fn budget(&self) -> Option<Objection> {
         let usage = self.usage.filter(|_| !self.fleet.has_begun(self.node, self.operation))?;
         let at_once = match self.cause() {
+            // The hourly limit is for failures, and would stretch a rollout over ten hours.
+            Cause::Planned => {
+                let is_turn = self.planned?.ahead.is_some();
+                let reason =
+                    "the pool's disruption budget is used up; see `health.replace_at_once_percent`";
+                return objection(is_turn && usage.planned >= usage.at_once, reason);
+            }
             Cause::Unreachable => usage.lost_at_once,
             Cause::Fault => usage.at_once,
             Cause::Interruption if !self.is_near() => usage.at_once,
@@ -193,6 +208,17 @@ impl Request<'_> {
                 self.witness == Witness::Busy && self.step.ends_work(),
                 "the scheduler reports work on the node",
             ),
+            Cause::Planned => {
+                let deadline = self.operation.drain.and_then(|drain| drain.deadline);
+                let is_protected = deadline.is_none_or(|at| self.now < at);
+                objection(
+                    self.witness == Witness::Busy
+                        && self.step.ends_work()
+                        && is_protected
+                        && !self.operation.has_acted(),
+                    "the scheduler reports work on the node",
+                )
+            }
             _ => None,
         }
     }

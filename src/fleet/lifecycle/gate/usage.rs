@@ -18,6 +18,9 @@ pub(super) struct Usage {
     /// Lost machines are out of service already, so only other lost machines count against them.
     pub(super) lost_at_once: usize,
     pub(super) per_hour: usize,
+    /// The nodes that rollouts have in progress. They use only what is left of `at_once`, so that
+    /// they never delay a repair.
+    pub(super) planned: usize,
     /// See `Gate::surplus`.
     pub(super) surplus: i64,
     /// The nodes that have a fault outside maintenance.
@@ -47,7 +50,9 @@ impl Usage {
             + counts.pending_registration
             + target.saturating_sub(counts.size());
         let going = counts.terminating + counts.failed_with_machine;
-        let out = missing.saturating_sub(counts.being_replaced).max(going) as usize;
+        let planned = || fleet.members_in_progress(Some(&pool.name));
+        let out = (missing.saturating_sub(counts.being_replaced).max(going) as usize)
+            .saturating_sub(planned().filter(|(id, _)| fleet.has_left(id)).count());
         let at_once = part(spec.map(|one| one.replace_at_once_percent), AT_ONCE_PERCENT);
         let per_hour = part(spec.map(|one| one.replace_per_hour_percent), PER_HOUR_PERCENT);
         let replaced = pool.replaced_at.iter().filter(|at| at.plus_ms(HOUR_MS) > now).count();
@@ -55,6 +60,7 @@ impl Usage {
             at_once: at_once.saturating_sub(out),
             lost_at_once: at_once.saturating_sub(out),
             per_hour: per_hour.saturating_sub(replaced),
+            planned: planned().count(),
             surplus: i64::from(counts.size()) - i64::from(target),
             faulty: 0,
             nodes: counts.running as usize + standalone,
@@ -90,7 +96,7 @@ fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogT
         Cause::Fault => node.faults().next().is_some() || operation.has_done(Step::Drain),
         Cause::Unreachable | Cause::Operator => true,
         Cause::Interruption => operation.step() == Some(Step::LaunchReplacement),
-        Cause::ScaleDown | Cause::Orphan | Cause::Preflight => false,
+        Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::Planned => false,
     };
     let is_stalled = operation.state == OperationState::Blocked
         || (operation.cause != Cause::Operator && fleet.is_protected(node, now));

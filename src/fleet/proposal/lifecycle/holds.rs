@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{Accepted, CordonNode, DrainNode, RefuseDrain, UncordonNode},
 };
 
-use super::{Note, edit, operations, results, settle, settle_from};
+use super::{Note, edit, operations, results, rollout_turns, settle, settle_from};
 use crate::{
     event::{Context, EventKind},
     lifecycle::{
@@ -135,6 +135,7 @@ pub(in crate::proposal) fn uncordon(
     if !keep_verdict {
         edit(state, id, |lifecycle| dismiss(lifecycle, is_meant, now));
         let message = format!("{} uncordoned the node", context.actor);
+        rollout_turns::leave_out(state, context, &node, &message);
         operations::finish(state, context, id, OperationState::Canceled, &message);
         commands::cancel_repairs(state, context, id);
         state.end_spare(&node);

@@ -6,7 +6,8 @@
 //! | `reports` | health reports and other sources of conditions |
 //! | `holds` | cordon, drain and uncordon |
 //! | `requests` | proposals that create, cancel, retry or refresh operations |
-//! | `steps` | the start of a step, through the gate |
+//! | `rollouts`, `rollout_turns` | rollouts, and the turns of their nodes |
+//! | `steps`, `step_commands` | the start of a step, through the gate |
 //! | `results` | the end of a step |
 //! | `operations` | the creation and end of an operation |
 //! | `convert` | the conversion of the state when the level is raised |
@@ -17,6 +18,9 @@ mod operations;
 pub(super) mod reports;
 pub(super) mod requests;
 pub(super) mod results;
+pub(super) mod rollout_turns;
+pub(super) mod rollouts;
+mod step_commands;
 pub(super) mod steps;
 
 use std::{mem::discriminant, sync::Arc};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{edit, edit_operation};
+use super::{edit, edit_operation, rollout_turns};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     lifecycle::{
@@ -12,7 +12,7 @@ use crate::{
     model::Node,
     proposal::commands,
     state::FleetState,
-    text::{cut, stored},
+    text::stored,
 };
 
 /// Returns an event about an operation.
@@ -23,10 +23,6 @@ pub(super) fn event(kind: EventKind, operation: &Operation, reason: &str) -> Eve
 
 fn plan_line(plan: &[Step]) -> String {
     plan.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ")
-}
-
-fn descriptions(need: &Need) -> Vec<String> {
-    need.conditions.iter().map(|text| cut(text, MAX_REASON_BYTES).to_owned()).collect()
 }
 
 /// Creates an operation. It takes over the drain and the replacement of the node's current one.
@@ -42,40 +38,26 @@ pub(super) fn create(
         let message = format!("operation {id} took over: {}", need.reason);
         finish(state, context, node.id.as_str(), OperationState::Canceled, &message);
     }
-    let was_interrupted = earlier.is_some_and(|one| one.cause == Cause::Interruption);
+    let had_own_date =
+        earlier.is_some_and(|one| matches!(one.cause, Cause::Interruption | Cause::Planned));
     let drain = earlier.and_then(|earlier| earlier.drain).and_then(|drain| match need.cause {
-        Cause::Preflight => None,
+        Cause::Preflight | Cause::Planned => None,
         Cause::Interruption if !node.is_interruption_near(&state.settings, now) => None,
         Cause::ScaleDown | Cause::Orphan => Some(DrainRequest { deadline: None }),
-        // The date of a notice is no deadline for another cause.
-        _ if was_interrupted => Some(DrainRequest { deadline: None }),
+        // The date of a notice or a rollout is no deadline for another cause.
+        _ if had_own_date => Some(DrainRequest { deadline: None }),
         _ => Some(drain),
     });
     let operation = Operation {
         id,
-        node_id: node.id.clone(),
-        pool: node.pool.clone(),
-        cause: need.cause,
         actor: state.texts.share(context.actor),
-        reason: stored(&need.reason, MAX_REASON_BYTES),
-        conditions: descriptions(&need),
-        state: OperationState::Running,
-        created_at: now,
-        finished_at: None,
-        goal: need.goal,
-        done: Vec::new(),
-        plan: state.steps(node, need.cause, need.goal),
-        started_at: None,
-        attempts: 0,
+        plan: state.steps(node, &need),
         // An agent that has just answered gets time for its first heartbeat.
         retry_at: earlier
             .filter(|one| one.attempts == 0 && node.is_lost())
             .and_then(|one| one.retry_at),
-        message: Arc::default(),
-        command: None,
-        is_confirmed: false,
         drain,
-        waits_for: Arc::default(),
+        ..need.to_operation(node, now)
     };
     let created = event(EventKind::OperationCreated, &operation, &operation.reason);
     context.emit(created.change("cause", "", need.cause).change(
@@ -90,7 +72,7 @@ pub(super) fn create(
 /// Gives a node's operation the goal of `need`.
 pub(super) fn replan(state: &mut FleetState, context: &mut Context<'_>, node: &Node, need: Need) {
     let Some(operation) = node.operation() else { return };
-    let mut plan = state.steps(node, need.cause, need.goal);
+    let mut plan = state.steps(node, &need);
     if operation.drain.is_some() && operation.has_done(Step::Drain) {
         plan.retain(|step| *step != Step::Drain);
     }
@@ -111,7 +93,7 @@ pub(super) fn replan(state: &mut FleetState, context: &mut Context<'_>, node: &N
 pub(super) fn restate(state: &mut FleetState, id: &str, need: &Need) {
     edit_operation(state, id, |operation| {
         operation.reason = stored(&need.reason, MAX_REASON_BYTES);
-        operation.conditions = descriptions(need);
+        operation.conditions = need.descriptions();
     });
 }
 
@@ -134,15 +116,21 @@ pub(super) fn finish(
         end,
     ));
     let message = stored(message, MAX_REASON_BYTES);
-    // Nothing else would keep work away from a machine whose requested repair went wrong.
-    let needs_operator = (operation.cause, end) == (Cause::Operator, OperationState::Failed)
-        && node.broken_since().is_none();
+    let needs_operator = end == OperationState::Failed
+        && match operation.cause {
+            // Nothing else would keep work away from a machine whose requested repair went wrong.
+            Cause::Operator => node.broken_since().is_none(),
+            // The action is the likely cause, so the machine is not replaced as a broken one.
+            Cause::Planned => operation.has_acted(),
+            _ => false,
+        };
     edit(state, id, |lifecycle| {
         lifecycle.operation = None;
         if needs_operator && lifecycle.hold.is_none() {
             lifecycle.hold = Some(OperatorHold::cordon(&operation.actor, &message, context.now));
         }
     });
+    rollout_turns::end(state, context, operation, end, &message);
     let finished = Operation {
         pool: node.pool.clone(),
         state: end,

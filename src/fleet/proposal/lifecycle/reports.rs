@@ -10,7 +10,7 @@ use navarch_proto::{
 use super::{Note, edit, settle_from};
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    lifecycle::{Condition, ConditionClass, ConditionSource, Lifecycle, Step},
+    lifecycle::{Condition, ConditionClass, ConditionSource, Lifecycle, Operation, Step},
     limits::{MAX_CONDITIONS, MAX_REASON_BYTES},
     model::{Health, HealthFinding, Node, kept_event, verdict_word},
     proposal::{gpu_records, launch_failures, shared},
@@ -204,8 +204,8 @@ fn condition(observation: &Observation, is_listed: bool, now: LogTime) -> Option
     (!condition.is_expired(now)).then_some(condition)
 }
 
-/// Adds to a new fault what the state knows: whether a person is working on the node, and which
-/// repair the same GPU had within a week.
+/// Adds to a new fault what the state knows: whether a person or a rollout is working on the node,
+/// and which repair the same GPU had within a week.
 pub(super) fn with_past(
     state: &FleetState,
     node: &Node,
@@ -213,7 +213,8 @@ pub(super) fn with_past(
     now: LogTime,
 ) -> Condition {
     if seen.class == ConditionClass::Fault {
-        seen.in_maintenance = node.maintenance_since().is_some();
+        seen.in_maintenance = node.maintenance_since().is_some()
+            || node.operation().is_some_and(Operation::explains_outage);
         seen.tried = state.recent_repair(node, seen.event.as_deref(), now);
     }
     seen

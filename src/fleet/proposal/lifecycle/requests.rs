@@ -6,7 +6,7 @@ use navarch_proto::fleet::{
     Accepted, CancelOperation, CreateOperation, RefreshNodes, RetryOperation,
 };
 
-use super::{Note, edit, edit_operation, operations, settle, settle_from};
+use super::{Note, edit, edit_operation, operations, rollout_turns, settle, settle_from};
 use crate::{
     event::{Context, EventKind},
     lifecycle::{Cause, Need, Operation, OperationId, OperationState, OperatorHold, Step},
@@ -152,8 +152,14 @@ pub(in crate::proposal) fn cancel(
         }
         None => reason.clone(),
     };
+    rollout_turns::leave_out(state, context, &node, &reason);
     operations::finish(state, context, node_id, OperationState::Canceled, &message);
-    if proposal.by_operator && operation.cause != Cause::Operator {
+    let stays_out = match operation.cause {
+        Cause::Operator => false,
+        Cause::Planned => operation.explains_outage(),
+        _ => true,
+    };
+    if proposal.by_operator && stays_out {
         let hold = OperatorHold::cordon(context.actor, &reason, context.now);
         edit(state, node_id, |lifecycle| {
             lifecycle.hold.get_or_insert(hold).since = context.now;
@@ -183,6 +189,9 @@ pub(in crate::proposal) fn retry(
     let (id, node_id) = (operation.id, node.id.as_str());
     let refuse = |why: String| Err(Refusal::precondition(why));
     match (operation.state, node.operation()) {
+        (OperationState::Failed, _) if let Some(rollout) = operation.rollout => {
+            refuse(format!("it is part of a rollout; run `navarch rollout resume {rollout}`"))
+        }
         (OperationState::Failed, Some(other)) => {
             refuse(format!("node {node_id} now has operation {}", other.id))
         }

@@ -56,7 +56,7 @@ impl CommandEnd<'_> {
         let was_delivered = self.command.state == CommandState::Delivered;
         // A timeout is a failure only if the machine went down for its repair and did not return.
         let stays_down = match operation.step()? {
-            Step::Reboot => was_delivered && node.is_lost(),
+            Step::Run | Step::Reboot => was_delivered && node.is_lost(),
             Step::Restart => operation.is_confirmed && node.is_lost(),
             Step::RepairHost => was_delivered,
             _ => false,
@@ -75,7 +75,8 @@ impl CommandEnd<'_> {
         context: &Context<'_>,
         node: &Node,
     ) -> Option<(RepairAction, Arc<str>)> {
-        let action = self.command.repair()?;
+        let is_planned = node.operation().is_some_and(|one| one.cause == Cause::Planned);
+        let action = self.command.repair().filter(|_| !is_planned)?;
         let kind = match self.result(state, node)? {
             StepResult::Succeeded => GpuIncidentKind::Repaired,
             _ if self.command.is_by_provider() && action == RepairAction::Reboot => return None,
@@ -151,7 +152,7 @@ pub(super) fn conclude(
             message: stored(message, MAX_REASON_BYTES),
         });
         operation.plan = match (step, result) {
-            (Step::LaunchReplacement, _) | (_, StepResult::Succeeded) => {
+            (Step::LaunchReplacement, StepResult::Skipped) | (_, StepResult::Succeeded) => {
                 operation.plan.split_off(1)
             }
             (Step::Preflight, _) => vec![Step::Terminate],

@@ -3,36 +3,21 @@
 
 use std::sync::Arc;
 
-use navarch_proto::{
-    api::NodeCommandType,
-    fleet::{Accepted, AdvanceOperation, FailureKind, QueueCommand, advance_operation::Change},
-};
+use navarch_proto::fleet::{Accepted, AdvanceOperation, FailureKind, advance_operation::Change};
 
-use super::{Note, edit_operation, operations::event, results, settle_from};
+use super::{Note, edit_operation, operations::event, results, settle_from, step_commands::send};
 use crate::{
     event::{Context, EventKind},
     gpu_driver::GPU_DRIVER_CHECK,
-    ids::CommandId,
     lifecycle::{Cause, Condition, DrainRequest, Operation, Permit, Step, StepResult},
     model::{Instance, InstanceState, Node},
     outcome::Refusal,
     proposal::{
-        commands, fail_instance, launch_failures, quarantined_gpus, queue_command, shared,
-        terminate_instance,
+        commands, fail_instance, launch_failures, quarantined_gpus, shared, terminate_instance,
     },
     repairs::gpu_of,
-    restarts::BY_PROVIDER,
     state::FleetState,
 };
-
-/// The time for a GPU reset, which waits for the agent's other commands, or for a provider's
-/// restart: 15 minutes.
-const SHORT_STEP_MS: u64 = 900_000;
-/// The time for a reboot, in which large machines test their memory, or for the longer DCGM
-/// diagnostics: 30 minutes.
-const LONG_STEP_MS: u64 = 1_800_000;
-/// The default time for a provider to repair a host: one day.
-const HOST_REPAIR_MS: u64 = 86_400_000;
 
 pub(in crate::proposal) fn advance(
     proposal: &AdvanceOperation,
@@ -100,10 +85,16 @@ fn start(
     match step {
         Step::Drain => {
             let deadline = drain.and_then(|drain| drain.deadline);
-            let deadline = deadline.or(state.new_drain_deadline(node, operation.cause, now));
+            let deadline = deadline.or(state.new_drain_deadline(node, operation, now));
             drain = Some(DrainRequest { deadline });
         }
-        Step::Preflight | Step::ResetGpu | Step::Reboot | Step::Restart | Step::RepairHost => {
+        Step::AwaitIdle
+        | Step::Preflight
+        | Step::Run
+        | Step::ResetGpu
+        | Step::Reboot
+        | Step::Restart
+        | Step::RepairHost => {
             command = Some(send(state, context, node, step, permit)?);
         }
         Step::Terminate => {
@@ -125,51 +116,6 @@ fn start(
             (drain, command, Arc::default());
     });
     Ok(())
-}
-
-/// Queues the command of a step for the node's agent or provider.
-fn send(
-    state: &mut FleetState,
-    context: &mut Context<'_>,
-    node: &Node,
-    step: Step,
-    _: &Permit,
-) -> Result<CommandId, Refusal> {
-    let (now, spec) = (context.now, state.spec_of(node));
-    let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
-    // Without a workload system, only the agent knows whether the GPUs are still in use.
-    let idle_ms = deadline.map_or(0, |at| at.as_ms().saturating_sub(now.as_ms()));
-    let (idle, by_provider) = (
-        ("idle_seconds", (idle_ms / 1_000).to_string()),
-        (BY_PROVIDER.0, BY_PROVIDER.1.to_owned()),
-    );
-    let host_repair_ms = spec.map(|spec| spec.host_repair_timeout_ms).filter(|ms| *ms > 0);
-    let (takes_ms, detail) = match step {
-        Step::ResetGpu => (idle_ms + SHORT_STEP_MS, idle),
-        Step::Reboot => (idle_ms + LONG_STEP_MS, idle),
-        Step::Restart => (SHORT_STEP_MS, by_provider),
-        Step::RepairHost => (host_repair_ms.unwrap_or(HOST_REPAIR_MS), by_provider),
-        _ => (LONG_STEP_MS, ("for", "preflight".to_owned())),
-    };
-    let mut parameters = vec![detail, ("gpus", node.gpu_count.to_string())];
-    parameters.extend(match step.repair() {
-        Some(action) => [("name", action.name().to_owned()), ("boot_id", node.boot_id())],
-        // Agents of earlier releases would enforce `gpus` even without NVML.
-        None => [
-            ("name", spec.map(|spec| spec.preflight.clone()).unwrap_or_default()),
-            ("expected_gpus", state.expected_gpus(node).to_string()),
-        ],
-    });
-    // Agents remember command IDs, and log indexes repeat after a restore.
-    let id = CommandId::new(&format!("{step}-{}-{}", context.index, now.as_ms()))?;
-    let command = QueueCommand {
-        command_id: id.to_string(),
-        node_id: node.id.to_string(),
-        r#type: NodeCommandType::RunDiagnostic.into(),
-        parameters: parameters.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
-        deadline_ms: now.plus_ms(takes_ms).as_ms(),
-    };
-    queue_command::apply(command, state, context).map(|_| id)
 }
 
 /// Marks an instance as failed if it is broken, or else for plain termination.

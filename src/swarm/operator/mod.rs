@@ -1,5 +1,7 @@
 //! The operator. Commands become the proposals that the API's handlers make of them.
 
+mod rollouts;
+
 use navarch_fleet::{FleetState, InstanceState};
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus, NodeStatus},
@@ -34,6 +36,7 @@ pub(crate) struct Operator {
 enum Plan {
     Release(usize),
     Resume(usize),
+    ResumeRollout(usize),
     StopObserving,
     /// Restores the snapshot. The list has the machines that Navarch was acting on at that time.
     Restore(View, Vec<usize>),
@@ -62,6 +65,7 @@ impl Operator {
         self.is_restoring |= matches!(command, Command::Restore { .. });
         let mut context = Context { world, plane, plans: &mut self.plans };
         context.fleet_command(command, target)?;
+        context.rollout_command(command, target);
         Ok(context.node_command(command, target))
     }
 
@@ -74,6 +78,9 @@ impl Operator {
             let (_, plan) = self.plans.remove(index);
             self.is_restoring &= !matches!(plan, Plan::EndAdoption);
             Context { world, plane, plans: &mut self.plans }.perform(plan)?;
+        }
+        if !self.is_restoring {
+            Context { world, plane, plans: &mut self.plans }.attend_to_rollouts();
         }
         Ok(())
     }
@@ -301,12 +308,17 @@ impl Context<'_> {
     fn perform(&mut self, plan: Plan) -> Result<(), SwarmError> {
         match plan {
             Plan::Release(number) => {
-                let hold = self.world.machines[number].hold.take();
+                let machine = &mut self.world.machines[number];
+                if std::mem::take(&mut machine.awaits_reboot) {
+                    machine.driver_unloaded_until = 0;
+                }
+                let hold = machine.hold.take();
                 if hold.is_some_and(|hold| !hold.is_in_scheduler) {
                     self.uncordon(number);
                 }
             }
             Plan::Resume(pool) => self.pause(pool, false),
+            Plan::ResumeRollout(pool) => self.resume_rollout(pool),
             Plan::StopObserving => {
                 self.world.setup.observe = false;
                 self.apply()?;

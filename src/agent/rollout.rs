@@ -1,0 +1,63 @@
+//! The commands of rollouts, other than repairs.
+
+use std::time::Duration;
+
+use navarch_fleet::AWAIT_IDLE;
+use navarch_proto::api::NodeCommand;
+use navarch_reports::command_failure::program_is_retried;
+
+use super::{Diagnostic, command_history::Outcome, repair, shared::Shared};
+
+fn has(command: &NodeCommand, name: &str, value: &str) -> bool {
+    command.parameters.get(name).is_some_and(|given| given == value)
+}
+
+/// Returns whether the command only waits until the GPUs are idle.
+pub(super) fn is_wait(command: &NodeCommand) -> bool {
+    has(command, "for", "rollout") && has(command, "name", AWAIT_IDLE)
+}
+
+/// Returns whether the command runs a rollout's program.
+pub(super) fn is_program(command: &NodeCommand) -> bool {
+    has(command, "for", "rollout") && !is_wait(command)
+}
+
+/// Waits until no process uses the GPUs. If their processes cannot be listed, the word of a workload
+/// system that has drained the node is enough.
+pub(super) async fn await_idle(
+    shared: &Shared,
+    command: &NodeCommand,
+    elapsed: Duration,
+) -> Outcome {
+    if has(command, "drained", "true") && shared.probe.processes().await.is_err() {
+        return Outcome::succeeded("the node is drained, and its GPUs' processes are unknown");
+    }
+    match repair::until_idle(shared, command, elapsed).await {
+        true => Outcome::succeeded("the GPUs are idle, or the drain's deadline has passed"),
+        false => Outcome::could_not_run("the wait was canceled"),
+    }
+}
+
+/// Runs a rollout's program while the agent keeps the GPU driver closed, so that it can be unloaded.
+pub(super) async fn run(
+    shared: &Shared,
+    command: &NodeCommand,
+    name: &str,
+    program: &Diagnostic,
+) -> Outcome {
+    if !repair::until_idle(shared, command, Duration::ZERO).await {
+        return Outcome::could_not_run("the program was canceled before it started");
+    }
+    repair::release_driver(shared).await;
+    let limit = shared.config.diagnostic_timeout;
+    let mut outcome = program.run(name, &shared.clock, limit, &command.command_id).await;
+    outcome.could_not_run &= program_is_retried(&outcome.error);
+    // The program is no repair, so it clears no fault.
+    shared.check_requests.set_repaired_ms(None);
+    repair::resume_driver(shared);
+    // A new driver may not work before the reboot.
+    match has(command, "then_reboot", "true") {
+        true => outcome,
+        false => repair::with_gpu_check(shared, command, outcome).await,
+    }
+}

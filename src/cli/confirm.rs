@@ -1,0 +1,58 @@
+use std::io::{self, BufRead as _, IsTerminal as _};
+
+use clap::{Args, builder::BoolishValueParser};
+
+use crate::{failure::Failure, output::message, snapshot::blocking};
+
+/// The number of names that a question lists.
+const NAMED: usize = 5;
+
+/// The flags of a command that can change many machines.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct Confirmation {
+    /// Print what would happen, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short = 'y', env = "NAVARCH_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
+}
+
+impl Confirmation {
+    /// Returns whether a released command asks before it changes `count` things. It does not without
+    /// a terminal, so that scripts keep working.
+    pub(crate) fn asks(self, count: usize) -> bool {
+        count > 1 && !self.yes && io::stdin().is_terminal()
+    }
+
+    /// Asks whether to do `what` to the things that are named, if [`Self::asks`].
+    pub(crate) async fn ask(self, what: &str, names: &[String]) -> Result<(), Failure> {
+        if !self.asks(names.len()) {
+            return Ok(());
+        }
+        let more = if names.len() > NAMED { ", ..." } else { "" };
+        let named = names[..names.len().min(NAMED)].join(", ");
+        confirm(&format!("This {what} ({named}{more})"), "yes", "--yes").await
+    }
+}
+
+/// Prompts the user to type `word`. If stdin is not a terminal, fails with a hint to pass `flag`.
+pub(crate) async fn confirm(question: &str, word: &str, flag: &str) -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::usage(format!(
+            "{question}: confirmation is required, but stdin is not a terminal"
+        ))
+        .help(format!("confirm with {flag}")));
+    }
+    message(&format!("{question}. Type {word} to continue:"));
+    let typed = blocking(|| {
+        let mut line = String::new();
+        let read = io::stdin().lock().read_line(&mut line);
+        read.map_err(|error| Failure::refused(format!("cannot read the confirmation: {error}")))?;
+        Ok(line)
+    });
+    if typed.await?.trim() == word {
+        return Ok(());
+    }
+    Err(Failure::refused("not confirmed; nothing was changed"))
+}

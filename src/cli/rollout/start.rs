@@ -1,0 +1,196 @@
+use std::time::Duration;
+
+use clap::Args;
+use navarch_client::rpc::StartRollout;
+use navarch_proto::api::{PlannedNode, RolloutInfo, RolloutPlan, StartRolloutRequest};
+
+use super::{present, status};
+use crate::{
+    choices::parse_pair,
+    confirm::{Confirmation, confirm},
+    duration,
+    failure::Failure,
+    invocation::Invocation,
+    output::{
+        Cell, CellStyle, Column, Format, Record as _, Screen, age::humanize, message,
+        message_value, render, render_pairs,
+    },
+    rows::dollars,
+};
+
+/// The number of nodes that a plan lists before a confirmation.
+const CONFIRMED_NODES: usize = 10;
+const COLUMNS: &[Column] = &[
+    Column::always("Order"),
+    Column::always("Node"),
+    Column::always("Pool"),
+    Column::always("Work"),
+    Column::always("Note"),
+];
+
+/// `navarch rollout start`
+#[derive(Clone, Debug, Args)]
+pub(crate) struct StartArguments {
+    /// Node IDs
+    #[arg(value_name = "NODE_ID")]
+    node_ids: Vec<String>,
+    /// Select the nodes in this pool
+    #[arg(long, value_name = "NAME")]
+    pool: Option<String>,
+    /// Select the nodes with this label; may be repeated
+    #[arg(short = 'l', long = "label", visible_alias = "selector", value_name = "K=V", value_parser = parse_pair)]
+    labels: Vec<(String, String)>,
+    /// Select the nodes in this zone
+    #[arg(long)]
+    zone: Option<String>,
+    /// Select the nodes whose machines differ from their pool's configuration
+    #[arg(long)]
+    drifted: bool,
+    /// replace, reboot, reset-gpu, repair-host, or run:NAME for a program that the agents allow
+    /// with --diagnostic NAME=/PROGRAM
+    #[arg(long)]
+    action: String,
+    /// Reboot each machine after the program of run:NAME
+    #[arg(long, value_parser = ["reboot"])]
+    then: Option<String>,
+    /// Nodes of the selected pools that may be out of service, for whatever reason [default: 10%]
+    #[arg(long, value_name = "N|N%")]
+    max_unavailable: Option<String>,
+    /// For replace: always launch first, up to this many extra machines; 0 always terminates first
+    /// [default: launch first if there is room]
+    #[arg(long, value_name = "N|N%")]
+    max_surge: Option<String>,
+    /// Pause after this many failed nodes; a failed canary always pauses [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    max_failures: Option<u32>,
+    /// End the jobs that remain this long after a node's drain has started [default: wait for them]
+    #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
+    deadline: Option<Duration>,
+    /// Start steps only in this window, such as '{days: [sat], start: 2, end: 6, time_zone:
+    /// Europe/Berlin}'; may be repeated
+    #[arg(long = "window", value_name = "WINDOW")]
+    windows: Vec<String>,
+    /// Also work outside the pools' maintenance_windows
+    #[arg(long)]
+    ignore_pool_windows: bool,
+    /// Reason to record on the nodes and in the event log
+    #[arg(long, default_value = "")]
+    reason: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
+    /// Show the progress until the rollout ends or pauses
+    #[arg(long, conflicts_with = "dry_run")]
+    watch: bool,
+}
+
+impl StartArguments {
+    pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        let (Confirmation { dry_run, yes }, watch) = (self.confirmation, self.watch);
+        let mut request = self.request();
+        let (screen, format) = (invocation.printer.screen(), invocation.printer.format());
+        if dry_run {
+            let plan = request_plan(&request, invocation).await?;
+            let names: Vec<_> = plan.nodes.iter().map(|node| node.node_id.as_str()).collect();
+            let value = message_value("navarch.RolloutPlan", &plan)?;
+            let text = plan_text(&plan, usize::MAX, screen);
+            invocation.printer.result(&text, &names.join("\n"), &value)?;
+            message("nothing was changed (--dry-run)");
+            return Ok(());
+        }
+        if !yes {
+            let plan = request_plan(&request, invocation).await?;
+            message(&plan_text(&plan, CONFIRMED_NODES, screen));
+            let question = format!("This starts {} on {} nodes", plan.action, plan.nodes.len());
+            confirm(&question, "yes", "--yes").await?;
+            // Nodes that have joined since were not confirmed.
+            request.node_ids = plan.nodes.into_iter().map(|node| node.node_id).collect();
+        }
+        let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
+        for note in answer.plan.iter().filter(|_| yes).flat_map(|plan| &plan.notes) {
+            message(&format!("note: {note}"));
+        }
+        let rollout = present(answer.rollout)?;
+        let RolloutInfo { id, action, max_unavailable, .. } = &rollout;
+        let text = format!(
+            "rollout {id} has started: {action} on {} nodes, with --max-unavailable \
+             {max_unavailable}; see `navarch rollout status {id} --watch`",
+            status::total(&rollout)
+        );
+        if watch {
+            if matches!(format, Format::Table | Format::Wide) {
+                message(&text);
+            }
+            return status::watch(id, invocation).await;
+        }
+        invocation.printer.result(&text, id, &message_value(RolloutInfo::MESSAGE, &rollout)?)
+    }
+
+    fn request(self) -> StartRolloutRequest {
+        StartRolloutRequest {
+            node_ids: self.node_ids,
+            pool: self.pool.unwrap_or_default(),
+            labels: self.labels.into_iter().collect(),
+            zone: self.zone.unwrap_or_default(),
+            drifted: self.drifted,
+            action: self.action,
+            then_reboot: self.then.is_some(),
+            max_unavailable: self.max_unavailable.unwrap_or_default(),
+            max_surge: self.max_surge.unwrap_or_default(),
+            max_failures: self.max_failures.unwrap_or(0),
+            drain_deadline_ms: self.deadline.map_or(0, duration::millis),
+            windows: self.windows,
+            ignore_pool_windows: self.ignore_pool_windows,
+            reason: self.reason,
+            dry_run: false,
+            exclude_unsuitable: false,
+        }
+    }
+}
+
+/// Returns the plan of a request, without starting anything.
+pub(crate) async fn request_plan(
+    request: &StartRolloutRequest,
+    invocation: &Invocation,
+) -> Result<RolloutPlan, Failure> {
+    let request = StartRolloutRequest { dry_run: true, ..request.clone() };
+    let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
+    answer.plan.ok_or_else(|| Failure::refused("the response contains no plan"))
+}
+
+/// Formats a plan with its first `limit` nodes.
+pub(crate) fn plan_text(plan: &RolloutPlan, limit: usize, screen: Screen) -> String {
+    let row = |(at, node): (usize, &PlannedNode)| {
+        let texts = [&(at + 1).to_string(), &node.node_id, &node.pool, &node.work, &node.note];
+        texts.map(|text| Cell::from(text.as_str())).to_vec()
+    };
+    let rows: Vec<_> = plan.nodes.iter().take(limit).enumerate().map(row).collect();
+    let mut text = render(COLUMNS, &rows, false, screen);
+    if let more @ 1.. = plan.nodes.len().saturating_sub(limit) {
+        text += &format!("\nand {more} more");
+    }
+    let time = |seconds: u64| humanize(seconds.saturating_mul(1_000));
+    let cost =
+        plan.expected_cents.map_or("unknown, because a machine has no price".to_owned(), |cents| {
+            format!("about {} for machine time without work", dollars(cents as f64 / 100.0))
+        });
+    let (limit, at_once) = (plan.max_unavailable, plan.concurrency);
+    let duration = format!(
+        "about {}, plus any wait for jobs and windows; {} for each node ({})",
+        time(plan.expected_seconds),
+        time(plan.node_seconds),
+        plan.basis
+    );
+    let mut pairs = vec![
+        ("Action", Cell::from(plan.action.as_str())),
+        (
+            "Pace",
+            format!("a canary, then {at_once} at a time; --max-unavailable is {limit}").into(),
+        ),
+        ("Duration", duration.into()),
+        ("Cost", cost.into()),
+    ];
+    pairs.extend(
+        plan.notes.iter().map(|note| ("Note", Cell::styled(note.as_str(), CellStyle::Warning))),
+    );
+    format!("{text}\n\n{}", render_pairs(&pairs, screen))
+}

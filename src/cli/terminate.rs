@@ -1,0 +1,186 @@
+use std::time::Duration;
+
+use clap::Args;
+use navarch_client::rpc::{TerminateInstance, TerminateOrphans};
+use navarch_proto::api;
+
+use super::{
+    confirm::Confirmation,
+    drain, duration,
+    failure::{Failure, FailureKind},
+    instance::fetch,
+    invocation::Invocation,
+    level,
+    output::{Cell, Column, Record, ResultLine, message, message_value},
+};
+
+/// `navarch instance terminate ID...`
+#[derive(Clone, Debug, Args)]
+pub(crate) struct TerminateArguments {
+    /// Instance IDs, either Navarch's or the provider's
+    #[arg(value_name = "INSTANCE_ID", required_unless_present = "orphans")]
+    instance_id: Vec<String>,
+    /// Drain and terminate the orphaned machines that are on hold because there are too many
+    #[arg(long, conflicts_with_all = ["instance_id", "force", "deadline"])]
+    orphans: bool,
+    /// Terminate immediately without draining; running workloads are lost
+    #[arg(long, conflicts_with = "deadline")]
+    force: bool,
+    /// Time after which the drain completes even if workloads remain; 0s means no deadline
+    /// [default: 1h]
+    #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
+    deadline: Option<Duration>,
+    /// Reason to record in the event log
+    #[arg(long)]
+    reason: Option<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+fn has_node(instance: &api::InstanceInfo) -> bool {
+    instance.state() == api::InstanceState::Running && !instance.node_id.is_empty()
+}
+
+impl TerminateArguments {
+    /// Drains the instances' nodes, unless `--force` is set, and terminates each when it is drained.
+    pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        if self.orphans {
+            return self.terminate_orphans(invocation).await;
+        }
+        level::require(1, "terminating an instance manually", invocation).await?;
+        let instances = self.read(invocation).await?;
+        let what = match (self.force, instances.len()) {
+            (true, count) => format!("terminates {count} instances at once, with their jobs"),
+            (false, count) => format!(
+                "drains and terminates {count} instances at once, {}",
+                drain::jobs_text(self.deadline)
+            ),
+        };
+        if self.confirmation.dry_run {
+            invocation.printer.list(&instances, "no instances")?;
+            message(&format!("without --dry-run, this {what}; nothing was changed"));
+            return Ok(());
+        }
+        let ids: Vec<_> = instances.iter().map(|one| one.instance_id.clone()).collect();
+        self.confirmation.ask(&what, &ids).await?;
+        let (mut draining, mut done, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+        for instance in &instances {
+            let request =
+                drain::drain_request(&instance.node_id, self.deadline, self.reason.clone());
+            match self.drains(instance) {
+                true if let Err(failure) = request.send(invocation).await => failures.push(failure),
+                _ => draining.push(instance),
+            }
+        }
+        let ends = draining.into_iter().map(|instance| self.terminate(instance, invocation));
+        for end in futures::future::join_all(ends).await {
+            match end {
+                Ok(line) => done.push(line),
+                Err(failure) => failures.push(failure),
+            }
+        }
+        invocation.printer.results(&done, self.instance_id.len() > 1)?;
+        Failure::of_many(failures, instances.len())
+    }
+
+    /// Reads all instances first, so that a mistyped ID changes nothing.
+    async fn read(&self, invocation: &Invocation) -> Result<Vec<api::InstanceInfo>, Failure> {
+        let mut instances = Vec::<api::InstanceInfo>::new();
+        for id in &self.instance_id {
+            let instance = fetch(id, invocation).await?;
+            if has_node(&instance) && instance.observed {
+                let provider = &instance.provider;
+                let why = format!(
+                    "cannot terminate instance {id}: provider {provider} is in observe mode"
+                );
+                return Err(Failure::refused(why).help("the node was not drained"));
+            }
+            if instances.iter().all(|known| known.instance_id != instance.instance_id) {
+                instances.push(instance);
+            }
+        }
+        Ok(instances)
+    }
+
+    fn drains(&self, instance: &api::InstanceInfo) -> bool {
+        has_node(instance) && !self.force
+    }
+
+    async fn terminate(
+        &self,
+        instance: &api::InstanceInfo,
+        invocation: &Invocation,
+    ) -> Result<ResultLine, Failure> {
+        if self.drains(instance) {
+            let drained = drain::await_drained(&instance.node_id, invocation).await;
+            drained.map_err(|failure| match failure.kind() {
+                FailureKind::TimedOut => failure.help(
+                    "the drain continues, but the instance is not terminated when it completes; \
+                     run this command again",
+                ),
+                _ => failure,
+            })?;
+        }
+        let (id, reason) = (instance.instance_id.clone(), self.reason.clone().unwrap_or_default());
+        let request =
+            api::TerminateInstanceRequest { instance_id: id.clone(), reason, force: self.force };
+        let answer = invocation
+            .call::<TerminateInstance>(&format!("terminate instance {id}"), request)
+            .await?;
+        let mut text = format!("instance {id} is terminating");
+        if !instance.pool_name.is_empty() {
+            let pool = &instance.pool_name;
+            text += &format!(
+                "; pool {pool} will launch a replacement unless its target is lowered with `navarch \
+                 pool scale {pool}`"
+            );
+        }
+        let value =
+            message_value(api::InstanceInfo::MESSAGE, &answer.instance.unwrap_or_default())?;
+        Ok(ResultLine { text, name: id, value })
+    }
+
+    async fn terminate_orphans(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        let (dry_run, reason) = (self.confirmation.dry_run, self.reason.unwrap_or_default());
+        let list = "list the orphaned machines whose termination is on hold";
+        if !dry_run && self.confirmation.asks(usize::MAX) {
+            let request = api::TerminateOrphansRequest { dry_run: true, reason: String::new() };
+            let held = invocation.call::<TerminateOrphans>(list, request).await?.orphans;
+            let names: Vec<_> = held.iter().map(Record::name).collect();
+            self.confirmation
+                .ask(&format!("drains and terminates {} orphaned machines", names.len()), &names)
+                .await?;
+        }
+        let request = api::TerminateOrphansRequest { dry_run, reason };
+        let what =
+            if dry_run { list } else { "allow the termination of the orphaned machines on hold" };
+        let orphans = invocation.call::<TerminateOrphans>(what, request).await?.orphans;
+        invocation.printer.list(&orphans, "no orphaned machines are on hold")?;
+        if !(dry_run || orphans.is_empty()) {
+            message(
+                "these machines are released, and are terminated after their nodes are drained; \
+             `navarch status` says why any of them is kept",
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Record for api::OrphanInfo {
+    const MESSAGE: &'static str = "navarch.OrphanInfo";
+    const COLUMNS: &'static [Column] = &[
+        Column::always("Machine"),
+        Column::always("Provider"),
+        Column::always("Pool"),
+        Column::always("Node"),
+    ];
+
+    fn name(&self) -> String {
+        self.provider_ref.clone()
+    }
+
+    fn cells(&self, _now_ms: u64) -> Vec<Cell> {
+        let texts = [&self.provider_ref, &self.provider, &self.pool, &self.node_id];
+        texts.into_iter().map(|text| text.as_str().into()).collect()
+    }
+}

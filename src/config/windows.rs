@@ -1,0 +1,182 @@
+//! Weekly periods, which scheduled scaling and maintenance windows share.
+
+use jiff::{Timestamp, civil::Weekday, tz::TimeZone};
+use navarch_proto::fleet::MaintenanceWindow;
+
+use super::{document, nearest::nearest, problem::Report, section::Section};
+
+pub(super) const KEYS: [&str; 4] = ["days", "start", "end", "time_zone"];
+const DAYS: [&str; 7] =
+    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+
+/// Time zones without daylight saving time that are often used by mistake, each with the zone that
+/// was probably intended.
+const FIXED_ZONES: [(&str, &str); 2] = [("EST", "America/New_York"), ("MST", "America/Denver")];
+
+/// Maximum number of maintenance windows of a pool or a rollout.
+pub const MAX_WINDOWS: usize = 32;
+const EXAMPLE: &str = "{days: [sat, sun], start: 2, end: 6, time_zone: Europe/Berlin}";
+
+pub(super) fn read_time_zone(section: &Section<'_>) -> String {
+    let time_zone = section.text("time_zone").unwrap_or_default();
+    if !time_zone.is_empty() && jiff::tz::TimeZone::get(&time_zone).is_err() {
+        let message =
+            format!("`{time_zone}` is not a time zone; write an IANA name such as `Europe/Berlin`");
+        section.problem("time_zone", message);
+    }
+    if let Some((_, suggestion)) = FIXED_ZONES.iter().find(|(zone, _)| *zone == time_zone) {
+        let message =
+            format!("`{time_zone}` has no daylight saving time; did you mean `{suggestion}`?");
+        section.warning("time_zone", message);
+    }
+    time_zone
+}
+
+pub(super) fn read_hours(window: &Section<'_>) -> (u32, u32) {
+    for (key, example) in [("start", "9"), ("end", "18")] {
+        if !window.has(key) {
+            window.missing(key, example);
+        }
+    }
+    let (start, end) = (window.whole("start", 0..=23), window.whole("end", 0..=24));
+    if let (Some(start), Some(end)) = (start, end)
+        && start == end
+    {
+        let message = format!(
+            "`start` and `end` are both {start}, so the window is empty; the whole day is 0 to 24"
+        );
+        window.problem("end", message);
+    }
+    (start.unwrap_or(0), end.unwrap_or(24))
+}
+
+/// Reads a window's days as full lowercase names. An empty list means every day.
+pub(super) fn read_days(window: &Section<'_>) -> Vec<String> {
+    let mut days: Vec<String> = Vec::new();
+    for given in window.texts("days").unwrap_or_default() {
+        let lower = given.to_lowercase();
+        let matches = |day: &&&str| **day == lower || (lower.len() == 3 && day.starts_with(&lower));
+        match DAYS.iter().find(matches) {
+            Some(day) if days.iter().any(|other| other == day) => {}
+            Some(day) => days.push((*day).to_owned()),
+            None => {
+                let near = nearest(&lower, &DAYS).unwrap_or("monday");
+                window.problem(
+                    "days",
+                    format!("`{given}` is not a day of the week; did you mean `{near}`?"),
+                );
+            }
+        }
+    }
+    days
+}
+
+/// Reads a pool's `maintenance_windows`.
+pub(super) fn read(pool: &Section<'_>) -> Vec<MaintenanceWindow> {
+    const KEY: &str = "maintenance_windows";
+    let windows = pool.sections(KEY, &KEYS);
+    if pool.has(KEY) && !(1..=MAX_WINDOWS).contains(&windows.len()) {
+        let message = format!(
+            "expected 1 to {MAX_WINDOWS} windows such as `[{EXAMPLE}]`; without the key, rollouts \
+             may run at any time"
+        );
+        pool.problem(KEY, message);
+    }
+    windows.iter().map(read_one).collect()
+}
+
+fn read_one(window: &Section<'_>) -> MaintenanceWindow {
+    let (start_hour, end_hour) = read_hours(window);
+    let (days, time_zone) = (read_days(window), read_time_zone(window));
+    MaintenanceWindow { days, start_hour, end_hour, time_zone }
+}
+
+/// Parses one maintenance window, written as in a pool's configuration.
+///
+/// # Errors
+///
+/// Returns a message with the first mistake and an example.
+pub fn parse_window(text: &str) -> Result<MaintenanceWindow, String> {
+    let report = Report::new("window", text);
+    let node = document::parse(&report, text);
+    let section =
+        node.as_ref().and_then(|node| Section::open(&report, String::new(), 0..0, node, &KEYS));
+    let window = section.as_ref().map(read_one);
+    let problem = report.finish().err().and_then(|problems| {
+        let first = problems.iter().next()?;
+        let separator = if first.key.is_empty() { "" } else { ": " };
+        Some(format!("{}{separator}{}", first.key, first.message))
+    });
+    match (window, problem) {
+        (Some(window), None) => Ok(window),
+        (_, problem) => Err(format!(
+            "invalid window {text:?}: {}. A window is written like `{EXAMPLE}`",
+            problem.unwrap_or_default()
+        )),
+    }
+}
+
+/// Describes a window, such as `saturday, sunday 2 to 6 h Europe/Berlin`.
+pub fn describe_window(window: &MaintenanceWindow) -> String {
+    let MaintenanceWindow { days, start_hour, end_hour, time_zone } = window;
+    let days = if days.is_empty() { "every day".to_owned() } else { days.join(", ") };
+    let zone = if time_zone.is_empty() { "UTC" } else { time_zone };
+    format!("{days} {start_hour} to {end_hour} h {zone}")
+}
+
+/// The day of the week and the hour in one time zone.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalHour {
+    day: Weekday,
+    hour: u32,
+}
+
+impl LocalHour {
+    /// Returns the local hour at `unix_ms`, or `None` if the time zone is unknown. An empty name
+    /// means UTC.
+    pub fn at(unix_ms: u64, time_zone: &str) -> Option<Self> {
+        let zone = match time_zone {
+            "" => TimeZone::UTC,
+            name => TimeZone::get(name).ok()?,
+        };
+        let time = zone.to_datetime(Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?);
+        Some(Self { day: time.date().weekday(), hour: time.hour().try_into().ok()? })
+    }
+
+    /// Returns whether the hour is in a weekly period. A period whose end is not after its start
+    /// spans midnight, and `days` are those on which it starts. No days mean every day.
+    pub fn is_within(self, days: &[String], start: u32, end: u32) -> bool {
+        let starts_on = |day: Weekday| {
+            let name = DAYS[usize::from(day.to_monday_zero_offset().unsigned_abs())];
+            days.is_empty() || days.iter().any(|one| one == name)
+        };
+        if start < end {
+            return starts_on(self.day) && (start..end).contains(&self.hour);
+        }
+        (self.hour >= start && starts_on(self.day))
+            || (self.hour < end && starts_on(self.day.previous()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn window_is_parsed_or_its_mistake_is_named() {
+        let window = parse_window(EXAMPLE).unwrap();
+        assert_eq!(describe_window(&window), "saturday, sunday 2 to 6 h Europe/Berlin");
+        for (text, expected) in [
+            ("{start: 3, end: 3}", "the window is empty"),
+            ("{days: [caturday], start: 1, end: 2}", "did you mean `saturday`"),
+            ("{start: 1, end: 2, time_zone: Berlin}", "not a time zone"),
+            ("{start: 1}", "end: missing"),
+            ("sat 2-6", "expected a map"),
+            ("{start: 1", "A window is written like"),
+            ("", "A window is written like"),
+        ] {
+            let error = parse_window(text).unwrap_err();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+}

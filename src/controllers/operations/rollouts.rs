@@ -1,0 +1,54 @@
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_fleet::{EventKind, FleetState, LogTime, MemberState, Node};
+use navarch_store::{
+    leader::{Controller, LeaderSession, Report},
+    liveness::Liveness,
+};
+
+use crate::periods::{BUSY_PERIOD, IDLE_PERIOD};
+
+/// A rollout may be started, record results, skip nodes and start others in one pass.
+const ROUNDS: usize = 4;
+
+/// The controller that gives the nodes of rollouts their turns, and starts rollouts for drift.
+pub(crate) struct Rollouts(pub(crate) Arc<Liveness>);
+
+#[async_trait]
+impl Controller for Rollouts {
+    fn name(&self) -> &'static str {
+        "rollouts"
+    }
+
+    fn period(&self, fleet: &FleetState, _: u64) -> Duration {
+        let is_busy = fleet.rollouts().any(|one| one.count(MemberState::InProgress) > 0);
+        if is_busy { BUSY_PERIOD } else { IDLE_PERIOD }
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[
+            EventKind::RolloutStarted,
+            EventKind::RolloutResumed,
+            EventKind::RolloutNodeFinished,
+            EventKind::PoolChanged,
+            EventKind::PoolResumed,
+        ]
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        for _ in 0..ROUNDS {
+            let steps = {
+                let (fleet, now_ms) = (leader.view().fleet, leader.now_ms());
+                let is_busy = |node: &Node| self.0.is_busy(&fleet, node, now_ms);
+                navarch_rollout::plan(&fleet, LogTime::from_ms(now_ms), &is_busy)
+            };
+            let before = report.steps;
+            if leader.apply_steps(steps, &mut report).await.is_break() || report.steps == before {
+                break;
+            }
+        }
+        report
+    }
+}

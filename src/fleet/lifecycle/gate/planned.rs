@@ -1,0 +1,81 @@
+//! The gate for rollouts.
+
+use navarch_proto::fleet::Witness;
+
+use super::{Denial, Gate, GateRule, Planned, Request, rules};
+use crate::{
+    lifecycle::{MemberState, Operation, Rollout, RolloutLoad, RolloutState, Step},
+    model::Node,
+    state::FleetState,
+};
+
+impl Gate<'_> {
+    /// Decides whether a ready node's turn in a rollout may begin now, and counts it if so. Use one
+    /// gate for the turns of only one rollout.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first rule that denies the turn.
+    pub fn take_turn(&mut self, rollout: &Rollout, node: &Node) -> Result<(), Denial> {
+        let (fleet, now, step, witness) = (self.fleet, self.now, Step::Drain, Witness::Unspecified);
+        let operation = &FleetState::planned_need(rollout).to_operation(node, now);
+        let usage = self.usage_of(node).copied();
+        let ahead = Some(rollout.count(MemberState::InProgress) + self.turns);
+        let load = self.load_of(rollout);
+        // A node that is tried again is out of service already, in the rollout's own maintenance.
+        let is_retry = rollout.member(node.id.as_str()).is_some_and(|one| node.is_held_for(one));
+        let mut own = load.clone();
+        own.others.retain(|id| *id != node.id);
+        let planned = Some(Planned { rollout, load: &own, ahead });
+        let request = Request { fleet, now, node, operation, step, witness, usage, planned };
+        let rules =
+            GateRule::ALL.iter().filter(|rule| !is_retry || **rule != GateRule::Maintenance);
+        rules.copied().find_map(|rule| rules::check(rule, &request)).map_or(Ok(()), Err)?;
+        *load = RolloutLoad { in_progress: own.in_progress + 1, waiting: own.waiting + 1, ..own };
+        self.turns += 1;
+        if let Some(usage) = self.usage_of(node) {
+            usage.planned += 1;
+        }
+        Ok(())
+    }
+
+    /// Returns what counts against a rollout's limit.
+    pub(super) fn load_of(&mut self, rollout: &Rollout) -> &mut RolloutLoad {
+        self.loads.entry(rollout.id).or_insert_with(|| self.fleet.rollout_load(rollout))
+    }
+
+    /// Counts a planned drain that is about to be proposed.
+    pub(super) fn charge_drain(&mut self, operation: &Operation) {
+        let begins = operation.step() == Some(Step::Drain) && !operation.holds_node();
+        if let Some(rollout) = self.fleet.rollout_of(operation).filter(|_| begins) {
+            let load = self.load_of(rollout);
+            load.waiting = load.waiting.saturating_sub(1);
+        }
+    }
+}
+
+impl Request<'_> {
+    /// Returns why the node's rollout denies the step.
+    pub(super) fn rollout_objection(&self) -> Option<String> {
+        let Planned { rollout, load, ahead } = self.planned?;
+        let (id, limit) = (rollout.id, rollout.spec.max_unavailable as usize);
+        let at_limit = || format!("max-unavailable is {limit}, with {}", load.describe());
+        if rollout.state != RolloutState::Running {
+            // A machine on which the program has run still gets its reboot.
+            let reason = format!("rollout {id} is {}", rollout.state);
+            return (!self.operation.has_acted()).then_some(reason);
+        }
+        let Some(ahead) = ahead else {
+            // Faults since the node's turn began come first.
+            let takes_out = self.step == Step::Drain && !self.operation.holds_node();
+            return (takes_out && load.total() - load.waiting >= limit).then(at_limit);
+        };
+        match rollout.spec.max_surge {
+            _ if ahead > 0 && !rollout.has_passed_canary => {
+                Some("the canary has to be verified first".to_owned())
+            }
+            Some(surge @ 1..) if ahead >= surge as usize => Some(format!("max-surge is {surge}")),
+            _ => (load.total() >= limit).then(at_limit),
+        }
+    }
+}

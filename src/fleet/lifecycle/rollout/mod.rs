@@ -1,0 +1,294 @@
+//! Rollouts, which perform one action on many healthy nodes, a few at a time.
+//!
+//! | module | contents |
+//! |---|---|
+//! | this one | the records |
+//! | `load` | the nodes that count against a rollout's limit |
+//! | `turn` | whether a node can take part, and how its part has ended |
+
+mod load;
+mod turn;
+
+use std::{collections::BTreeSet, fmt, str::FromStr, sync::Arc};
+
+use imbl::{OrdMap, OrdSet};
+use navarch_proto::fleet::RolloutSpec;
+
+pub use self::{
+    load::RolloutLoad,
+    turn::{AGENT_LABEL, AWAIT_IDLE, PROGRAMS_LABEL, Readiness},
+};
+use super::{Operation, Step};
+use crate::{
+    ids::{InstanceId, NodeId, PoolName},
+    limits::MAX_REASON_BYTES,
+    repairs::RepairAction,
+    state::FleetState,
+    text::stored,
+    time::LogTime,
+};
+
+/// The number of a rollout, written `ro-3`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RolloutId(pub u64);
+
+impl fmt::Display for RolloutId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "ro-{}", self.0)
+    }
+}
+
+impl FromStr for RolloutId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let number = text.strip_prefix("ro-").unwrap_or(text);
+        number.parse().map(Self).map_err(|_| {
+            format!("{text:?} is not a rollout id such as ro-3; see `navarch rollout list --all`")
+        })
+    }
+}
+
+named_enum! {
+    /// Whether a rollout is under way, and how it ended.
+    RolloutState {
+        /// Nodes start as the limits allow.
+        Running = "running",
+        /// The action starts on no further node until an operator resumes the rollout.
+        Paused = "paused",
+        /// Every node has succeeded or was skipped.
+        Succeeded = "succeeded",
+        /// Every node has had its turn, and at least one has failed.
+        Failed = "failed",
+        /// The rollout was ended early.
+        Canceled = "canceled",
+    }
+}
+
+named_enum! {
+    /// How far a rollout has come with one node.
+    MemberState {
+        /// The node waits for its turn.
+        Pending = "pending",
+        /// The node has a planned operation, or its machine's replacement is not verified yet.
+        InProgress = "in-progress",
+        /// The action is done.
+        Succeeded = "succeeded",
+        /// The action, or the verification after it, has failed.
+        Failed = "failed",
+        /// The rollout leaves the node out.
+        Skipped = "skipped",
+    }
+}
+
+/// A node's part in a rollout.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// The node's pool when the rollout started.
+    pub pool: Option<PoolName>,
+    /// How far the rollout has come with the node.
+    pub state: MemberState,
+    /// Why the node is in that state.
+    pub message: Arc<str>,
+    /// When the node entered that state.
+    pub since: LogTime,
+    /// The last instance that was launched to replace the node's machine.
+    pub successor: Option<InstanceId>,
+}
+
+/// One action on a fixed set of nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rollout {
+    /// The rollout's number.
+    pub id: RolloutId,
+    /// The action and its limits.
+    pub spec: RolloutSpec,
+    /// The operator or component that started the rollout.
+    pub actor: Arc<str>,
+    /// Whether the rollout is under way.
+    pub state: RolloutState,
+    /// Why the rollout is paused, or how it ended.
+    pub message: Arc<str>,
+    /// When the rollout started.
+    pub created_at: LogTime,
+    /// When the rollout ended.
+    pub finished_at: Option<LogTime>,
+    /// Whether a node has been verified. Until then, only one node is in progress at a time.
+    pub has_passed_canary: bool,
+    /// The nodes that have failed since the rollout was started or last resumed.
+    pub failures: u32,
+    members: OrdMap<NodeId, Member>,
+    /// The following fields are derived from `members`.
+    in_progress: OrdSet<NodeId>,
+    counts: [usize; MemberState::ALL.len()],
+    pools: BTreeSet<Option<PoolName>>,
+}
+
+impl Rollout {
+    /// Creates a running rollout without nodes.
+    pub fn new(id: RolloutId, spec: RolloutSpec, actor: Arc<str>, now: LogTime) -> Self {
+        Self {
+            id,
+            spec,
+            actor,
+            state: RolloutState::Running,
+            message: Arc::default(),
+            created_at: now,
+            finished_at: None,
+            has_passed_canary: false,
+            failures: 0,
+            members: OrdMap::new(),
+            in_progress: OrdSet::new(),
+            counts: [0; MemberState::ALL.len()],
+            pools: BTreeSet::new(),
+        }
+    }
+
+    /// Adds a node that waits for its turn.
+    pub fn add(&mut self, node: &crate::model::Node) {
+        let (pool, state, since) = (node.pool.clone(), MemberState::Pending, self.created_at);
+        let member = Member { pool, state, message: Arc::default(), since, successor: None };
+        self.put(node.id.clone(), member);
+    }
+
+    pub(crate) fn put(&mut self, id: NodeId, member: Member) {
+        match member.state {
+            MemberState::InProgress => self.in_progress.insert(id.clone()),
+            _ => self.in_progress.remove(&id),
+        };
+        self.pools.insert(member.pool.clone());
+        self.counts[member.state as usize] += 1;
+        if let Some(earlier) = self.members.insert(id, member) {
+            self.counts[earlier.state as usize] -= 1;
+        }
+    }
+
+    /// Moves a node to `state`. A node that is to have another turn forgets its replacement.
+    pub(crate) fn set(&mut self, id: &NodeId, state: MemberState, message: &str, now: LogTime) {
+        let Some(member) = self.members.get(id) else { return };
+        let successor = member.successor.clone().filter(|_| state > MemberState::InProgress);
+        let (pool, message) = (member.pool.clone(), stored(message, MAX_REASON_BYTES));
+        self.put(id.clone(), Member { pool, state, message, since: now, successor });
+    }
+
+    /// Returns all nodes, sorted by id.
+    pub fn members(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
+        self.members.iter()
+    }
+
+    /// Returns one node's part.
+    pub fn member(&self, id: &str) -> Option<&Member> {
+        self.members.get(id)
+    }
+
+    /// Returns the nodes that are in progress, without scanning the others.
+    pub fn in_progress(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
+        self.in_progress.iter().filter_map(|id| Some((id, self.members.get(id)?)))
+    }
+
+    /// Returns the number of nodes in `state`.
+    pub fn count(&self, state: MemberState) -> usize {
+        self.counts[state as usize]
+    }
+
+    /// Returns the pools of the nodes. `None` stands for the nodes without a pool.
+    pub fn pools(&self) -> impl Iterator<Item = Option<&PoolName>> {
+        self.pools.iter().map(Option::as_ref)
+    }
+
+    /// Returns the pool that all of the nodes are in, if there is one.
+    pub fn only_pool(&self) -> Option<&PoolName> {
+        self.pools().next().flatten().filter(|_| self.pools.len() == 1)
+    }
+
+    /// Returns whether any of the nodes is in `pool`.
+    pub fn has_pool(&self, pool: &str) -> bool {
+        self.pools().flatten().any(|name| name.as_str() == pool)
+    }
+
+    /// Returns whether the rollout is running or paused.
+    pub fn is_open(&self) -> bool {
+        self.finished_at.is_none()
+    }
+
+    /// Returns whether so many nodes have failed that the rollout pauses.
+    pub fn has_too_many_failures(&self) -> bool {
+        self.failures >= if self.has_passed_canary { self.spec.max_failures } else { 1 }
+    }
+
+    /// Returns whether the rollout is open, or was canceled and still has nodes in progress.
+    pub fn is_at_work(&self) -> bool {
+        self.is_open() || !self.in_progress.is_empty()
+    }
+
+    /// Returns whether the rollout is working on the node, or is going to.
+    pub fn claims(&self, node_id: &str) -> bool {
+        self.member(node_id).is_some_and(|member| match member.state {
+            MemberState::InProgress => true,
+            MemberState::Pending | MemberState::Failed => self.is_open(),
+            MemberState::Succeeded | MemberState::Skipped => false,
+        })
+    }
+
+    /// Returns the step that performs the action.
+    pub fn goal(&self) -> Step {
+        RepairAction::named(&self.spec.action).map_or(Step::Run, Step::of_repair)
+    }
+
+    /// Describes the action, such as `run:upgrade-driver, then reboot`.
+    pub fn action(&self) -> String {
+        let RolloutSpec { action, program, then_reboot, .. } = &self.spec;
+        let then = if *then_reboot { ", then reboot" } else { "" };
+        if self.goal() == Step::Run { format!("{action}:{program}{then}") } else { action.clone() }
+    }
+}
+
+impl FleetState {
+    /// Returns the retained rollouts, oldest first.
+    pub fn rollouts(&self) -> impl DoubleEndedIterator<Item = &Arc<Rollout>> {
+        self.rollouts.values()
+    }
+
+    /// Returns a rollout, unless it is no longer retained.
+    pub fn rollout(&self, id: RolloutId) -> Option<&Arc<Rollout>> {
+        self.rollouts.get(&id)
+    }
+
+    /// Returns the rollout of a planned operation.
+    pub fn rollout_of(&self, operation: &Operation) -> Option<&Arc<Rollout>> {
+        self.rollout(operation.rollout?)
+    }
+
+    /// Returns the newest rollout that the pool's `drift` block has started.
+    pub fn last_automatic_rollout(&self, pool: &str) -> Option<&Arc<Rollout>> {
+        self.rollouts().rfind(|one| !one.spec.drift_digest.is_empty() && one.has_pool(pool))
+    }
+
+    /// Checks that no rollout other than `own` claims any of the nodes.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message that names the other rollout.
+    pub fn check_unclaimed<'a>(
+        &self,
+        nodes: impl IntoIterator<Item = &'a str>,
+        own: Option<RolloutId>,
+    ) -> Result<(), String> {
+        let others = self.rollouts().filter(|one| one.is_at_work() && Some(one.id) != own);
+        let others: Vec<_> = others.collect();
+        let claimed = |node| Some((node, others.iter().find(|one| one.claims(node))?));
+        let Some((node, other)) = nodes.into_iter().find_map(claimed) else { return Ok(()) };
+        let id = other.id;
+        Err(match other.is_open() {
+            true => format!(
+                "node {node} is already part of rollout {id}, which is {}; wait for it to end, or \
+                 run `navarch rollout cancel {id}`",
+                other.state
+            ),
+            false => format!(
+                "the canceled rollout {id} is still finishing node {node}; see `navarch rollout \
+                 status {id}`"
+            ),
+        })
+    }
+}

@@ -1,0 +1,120 @@
+//! Finds the results of the steps that no command reports.
+
+use super::{
+    Cause, Condition, ConditionSource, Operation, OperationState, Step, StepResult, Transition,
+    projection::DRAIN_LIMIT_MS,
+};
+use crate::{
+    model::{InstanceState, Node, SchedulingState},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// How long a verification waits for a clear health report before it is blocked, in addition to the
+/// check interval: 15 minutes, which is longer than a GPU driver may take to start.
+const VERIFY_WITHIN_MS: u64 = 900_000;
+
+impl FleetState {
+    /// Returns the result of the current step, if the state shows one. Commands report theirs.
+    pub(super) fn step_result(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+        now: LogTime,
+    ) -> Option<Transition> {
+        let conclude =
+            |result, message: &str| Some(Transition::Conclude(result, message.to_owned()));
+        let is_stranded = node.is_lost() && !self.expects_silence(operation, now);
+        match step {
+            Step::LaunchReplacement if let Some(rollout) = self.rollout_of(operation) => {
+                match self.successor_result(rollout.member(node.id.as_str())?, now)? {
+                    Ok(message) => conclude(StepResult::Succeeded, &message),
+                    Err(message) => conclude(StepResult::Failed, &message),
+                }
+            }
+            Step::LaunchReplacement => match self.serving_replacement(node) {
+                Some(id) => conclude(StepResult::Succeeded, &format!("instance {id} is running")),
+                None if self.rank(node, operation.cause, now) == (false, Cause::Interruption) => {
+                    conclude(
+                        StepResult::Skipped,
+                        "the cloud will interrupt the machine too soon to wait for a replacement",
+                    )
+                }
+                None => None,
+            },
+            Step::Drain => drain_result(node, operation, now),
+            Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
+                // Otherwise the notice was withdrawn before anything happened.
+                let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
+                (has_passed || node.registered_at > operation.created_at).then_some(())?;
+                conclude(StepResult::Succeeded, "the notice has ended")
+            }
+            Step::ResetGpu | Step::Reboot if is_stranded && operation.cause == Cause::Operator => {
+                conclude(StepResult::Skipped, "the node sends no heartbeats")
+            }
+            Step::Reboot if is_stranded && operation.explains_outage() => {
+                conclude(StepResult::Failed, "the node sends no heartbeats")
+            }
+            Step::Verify if is_stranded => {
+                conclude(StepResult::Failed, "the node sends no heartbeats")
+            }
+            Step::Verify => self.verification(node, operation, now),
+            _ => None,
+        }
+    }
+
+    /// Returns the ID of the node's replacement once it is running and has passed its preflight
+    /// check.
+    fn serving_replacement(&self, node: &Node) -> Option<&str> {
+        let new = self.instance(self.instance_of(node)?.replaced_by.as_ref()?.as_str())?;
+        let is_checked =
+            self.node_of_instance(new.id.as_str()).is_none_or(|one| !one.awaits_preflight);
+        (new.state == InstanceState::Running && is_checked).then_some(new.id.as_str())
+    }
+
+    fn verification(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+        let has_report = operation.is_confirmed || self.settings.enabled_health_checks.is_empty();
+        let repairs_faults =
+            matches!(operation.cause, Cause::Fault | Cause::Operator | Cause::Planned);
+        let is_certain = |one: &&Condition| {
+            one.source == ConditionSource::Event || self.is_confirmed(node, one, now)
+        };
+        let is_in_doubt = |one: &&Condition| {
+            one.may_be_fault() && (one.tried.is_some() || operation.cause == Cause::Planned)
+        };
+        let doubt = node.conditions().iter().find(is_in_doubt).filter(|_| repairs_faults);
+        let reason = match (node.faults().find(is_certain).filter(|_| repairs_faults), doubt) {
+            _ if !has_report || node.is_lost() => "the agent has sent no health report".to_owned(),
+            (Some(fault), _) => {
+                return Some(Transition::Conclude(StepResult::Failed, fault.description()));
+            }
+            (None, None) => {
+                return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+            }
+            (None, Some(doubt)) => format!("health check {} has no clear result", doubt.rule),
+        };
+        let within_ms = VERIFY_WITHIN_MS.saturating_add(self.settings.health_check_interval_ms);
+        let is_overdue = operation.started_at?.plus_ms(within_ms) <= now;
+        (is_overdue && operation.state != OperationState::Blocked)
+            .then_some(Transition::Block(reason))
+    }
+}
+
+/// Concludes a finished drain. A lost node's drain without a deadline is blocked after an hour, so
+/// that a person decides whether its jobs are alive.
+fn drain_result(node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+    let SchedulingState::Draining(drain) = node.administrative else { return None };
+    let is_long = operation.started_at?.plus_ms(DRAIN_LIMIT_MS) <= now;
+    if drain.drained {
+        return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+    }
+    let is_stuck = operation.cause == Cause::Unreachable && is_long && drain.deadline.is_none();
+    (is_stuck && operation.state != OperationState::Blocked).then(|| {
+        Transition::Block(
+            "the workload system has not reported the lost node as drained for an hour; if its \
+             jobs are dead, run `navarch instance terminate --force`"
+                .to_owned(),
+        )
+    })
+}

@@ -1,0 +1,89 @@
+//! The image, disk and user data that a configuration gives a machine.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use navarch_proto::fleet::{BootDisk, FleetSpec, MachineSettings, PoolProvider, PoolSpec};
+
+use crate::{model::Instance, state::FleetState};
+
+/// Returns the boot disk settings that a pool, or its entry for a provider, overrides.
+pub fn boot_disk(pool: &PoolSpec, entry: &PoolProvider) -> BootDisk {
+    let layers = [&entry.boot_disk, &pool.boot_disk];
+    layers.into_iter().flatten().cloned().fold(BootDisk::default(), or)
+}
+
+fn or(first: BootDisk, second: BootDisk) -> BootDisk {
+    let text = |first: String, second| if first.is_empty() { second } else { first };
+    BootDisk {
+        image: text(first.image, second.image),
+        size_gb: if first.size_gb == 0 { second.size_gb } else { first.size_gb },
+        r#type: text(first.r#type, second.r#type),
+    }
+}
+
+/// Returns the settings with which `spec` would launch a machine in the instance's place, or `None`
+/// if it lacks the pool or the provider.
+pub fn machine_settings(spec: &FleetSpec, instance: &Instance) -> Option<MachineSettings> {
+    let pool = spec.pools.iter().find(|pool| pool.name == instance.pool.as_str())?;
+    let provider = spec.providers.iter().find(|one| one.name == instance.provider.as_str())?;
+    let region = instance.launch_place().region;
+    let option = |key: &str| provider.options.get(key).cloned();
+    let of_provider = BootDisk {
+        image: option(&format!("images.{region}")).or(option("image")).unwrap_or_default(),
+        size_gb: option("disk_gb").and_then(|size| size.parse().ok()).unwrap_or(0),
+        r#type: option("disk_type").unwrap_or_default(),
+    };
+    // An instance does not record its entry, so the first one that fits it best is taken.
+    let fit = |entry: &&PoolProvider| {
+        let (name, market) =
+            instance.instance_type.split_once(':').unwrap_or((&instance.instance_type, ""));
+        (
+            entry.regions.is_empty() || entry.regions.iter().any(|one| *one == *region),
+            entry.instance_type == name,
+            entry.instance_type.is_empty(),
+            (entry.market == "spot") == (market == "spot"),
+        )
+    };
+    let entries = pool.providers.iter().filter(|entry| entry.name == provider.name);
+    let entry = entries.rev().max_by_key(fit)?;
+    let boot_disk = Some(or(boot_disk(pool, entry), of_provider));
+    Some(MachineSettings { boot_disk, setup_digest: setup_digest(pool) })
+}
+
+fn setup_digest(pool: &PoolSpec) -> Bytes {
+    let commands = pool.bootstrap.iter().flat_map(|bootstrap| &bootstrap.setup_commands);
+    let mut hasher = blake3::Hasher::new();
+    for text in [&pool.user_data, &pool.agent_package].into_iter().chain(commands) {
+        hasher.update(&(text.len() as u64).to_le_bytes()).update(text.as_bytes());
+    }
+    Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..16])
+}
+
+impl FleetState {
+    /// Returns the settings that the instance's machine has, as far as they are known. A machine that
+    /// was adopted, or launched below feature level 2, is taken to have those that were configured
+    /// when it was adopted or the level was raised.
+    pub fn settings_of(&self, instance: &Instance) -> Option<Arc<MachineSettings>> {
+        let configured = || machine_settings(self.spec.as_ref()?, instance).map(Arc::new);
+        instance.launched_with.clone().or_else(configured)
+    }
+
+    /// Records the settings of the machines to which `next` would give other ones.
+    pub(crate) fn remember_machine_settings(&mut self, next: &FleetSpec) {
+        let Some(spec) = self.spec.clone().filter(|_| self.has_operations()) else { return };
+        let is_changed =
+            |pool: &&PoolSpec| spec.providers != next.providers || !next.pools.contains(pool);
+        let pools = spec.pools.iter().filter(is_changed);
+        let machines = pools.flat_map(|pool| self.instances_in_pool(&pool.name));
+        let changed = machines.filter(|one| one.is_live() && one.launched_with.is_none());
+        let changed = changed.filter_map(|one| {
+            let settings = machine_settings(&spec, one)?;
+            (machine_settings(next, one).as_ref() != Some(&settings))
+                .then(|| (one.id.clone(), Arc::new(settings)))
+        });
+        for (id, settings) in changed.collect::<Vec<_>>() {
+            self.instances.update(id.as_str(), |record| record.launched_with = Some(settings));
+        }
+    }
+}

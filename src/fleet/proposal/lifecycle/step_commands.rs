@@ -1,0 +1,98 @@
+//! Builds the commands with which agents and providers perform steps.
+
+use navarch_proto::{api::NodeCommandType, fleet::QueueCommand};
+
+use crate::{
+    event::Context,
+    ids::CommandId,
+    lifecycle::{AWAIT_IDLE, Permit, Step},
+    model::Node,
+    outcome::Refusal,
+    proposal::queue_command,
+    restarts::BY_PROVIDER,
+    state::FleetState,
+    time::{DAY_MS, LogTime},
+};
+
+/// The time for a GPU reset, which waits for the agent's other commands, or for a provider's
+/// restart: 15 minutes.
+const SHORT_STEP_MS: u64 = 900_000;
+/// The time for a reboot, in which large machines test their memory, or for the longer DCGM
+/// diagnostics: 30 minutes.
+const LONG_STEP_MS: u64 = 1_800_000;
+/// The default time for a provider to repair a host: one day.
+const HOST_REPAIR_MS: u64 = 86_400_000;
+/// The time for a rollout's program, which the agent's `--diagnostic-timeout` limits too: two hours.
+const PROGRAM_MS: u64 = 7_200_000;
+/// How long planned work without a deadline waits for idle GPUs. Agents need a number.
+const NO_DEADLINE_MS: u64 = 3_650 * DAY_MS;
+
+/// A command's parameters, and the time in which it must end.
+type Details = (Vec<(&'static str, String)>, u64);
+
+/// Queues the command of a step for the node's agent or provider.
+pub(super) fn send(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    step: Step,
+    _: &Permit,
+) -> Result<CommandId, Refusal> {
+    let now = context.now;
+    let (mut parameters, takes_ms) = details(state, node, step, now);
+    parameters.push(("gpus", node.gpu_count.to_string()));
+    if let Some(action) = step.repair() {
+        parameters.extend([("name", action.name().to_owned()), ("boot_id", node.boot_id())]);
+    }
+    // Agents remember command IDs, and log indexes repeat after a restore.
+    let id = CommandId::new(&format!("{step}-{}-{}", context.index, now.as_ms()))?;
+    let command = QueueCommand {
+        command_id: id.to_string(),
+        node_id: node.id.to_string(),
+        r#type: NodeCommandType::RunDiagnostic.into(),
+        parameters: parameters.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
+        deadline_ms: now.plus_ms(takes_ms).as_ms(),
+    };
+    queue_command::apply(command, state, context).map(|_| id)
+}
+
+fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details {
+    let spec = state.spec_of(node);
+    let rollout = node.operation().and_then(|operation| state.rollout_of(operation));
+    let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
+    let left_ms = deadline.map(|at| at.as_ms().saturating_sub(now.as_ms()));
+    let is_drained = state.has_workload_system(node);
+    // Without a workload system, only the agent knows whether the GPUs are still in use. Planned
+    // work has waited for that in its own step, so its commands get no extra time.
+    let (idle_ms, extra_ms) = match (rollout, step) {
+        (None, _) => (left_ms.unwrap_or(0), left_ms.unwrap_or(0)),
+        (Some(_), step) if step != Step::AwaitIdle && is_drained => (0, 0),
+        (Some(_), _) => (left_ms.unwrap_or(NO_DEADLINE_MS), 0),
+    };
+    let text = |key, value: &str| (key, value.to_owned());
+    let idle = ("idle_seconds", (idle_ms / 1_000).to_string());
+    let (by_provider, for_rollout) = (text(BY_PROVIDER.0, BY_PROVIDER.1), text("for", "rollout"));
+    match (step, rollout) {
+        (Step::AwaitIdle, _) => {
+            let drained = ("drained", is_drained.to_string());
+            (vec![text("name", AWAIT_IDLE), for_rollout, idle, drained], idle_ms + SHORT_STEP_MS)
+        }
+        (Step::Run, Some(rollout)) => {
+            let reboots = ("then_reboot", rollout.spec.then_reboot.to_string());
+            (vec![text("name", &rollout.spec.program), for_rollout, idle, reboots], PROGRAM_MS)
+        }
+        (Step::ResetGpu, _) => (vec![idle], extra_ms + SHORT_STEP_MS),
+        (Step::Reboot, _) => (vec![idle], extra_ms + LONG_STEP_MS),
+        (Step::Restart, _) => (vec![by_provider], SHORT_STEP_MS),
+        (Step::RepairHost, _) => {
+            let limit_ms = spec.map(|spec| spec.host_repair_timeout_ms).filter(|ms| *ms > 0);
+            (vec![by_provider], limit_ms.unwrap_or(HOST_REPAIR_MS))
+        }
+        _ => {
+            let name = text("name", spec.map_or("", |spec| &spec.preflight));
+            // Agents of earlier releases would enforce `gpus` even without NVML.
+            let expected = ("expected_gpus", state.expected_gpus(node).to_string());
+            (vec![name, text("for", "preflight"), expected], LONG_STEP_MS)
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Plans rollouts. Everything here is a pure function of the fleet state and the time. The state
+//! machine enforces a rollout's limits; this crate adds what only the leader can decide.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `request` | turns an operator's request into a rollout, or refuses it |
+//! | `preview` | the expected order, duration and cost |
+//! | `next` | the nodes whose turn has come, or what the rollout waits for |
+//! | `windows` | maintenance windows |
+//! | `drift` | the automatic rollouts of pools with drifted machines |
+//! | `info` | API messages |
+
+mod drift;
+mod info;
+mod next;
+mod preview;
+mod request;
+mod windows;
+
+pub use drift::drift_changes;
+pub use info::{info, nodes_info, progress};
+use navarch_fleet::{FleetState, LogTime, Node};
+use navarch_proto::fleet::proposal::Kind;
+pub use request::{Prepared, RequestError, max_unavailable, prepare};
+pub use windows::window_wait;
+
+/// Returns whether a node has work, or `None` if that is not known.
+pub type IsBusy<'a> = &'a dyn Fn(&Node) -> Option<bool>;
+
+/// Returns the proposals that move all rollouts forward now.
+pub fn plan(fleet: &FleetState, now: LogTime, is_busy: IsBusy<'_>) -> Vec<Kind> {
+    if !fleet.has_operations() {
+        return Vec::new();
+    }
+    let rollouts = fleet.rollouts().filter(|rollout| rollout.is_at_work());
+    let steps = rollouts.filter_map(|rollout| next::next(fleet, rollout, now, is_busy).ok());
+    steps.map(Kind::AdvanceRollout).chain(drift::plan(fleet, now)).collect()
+}
+
+/// Converts a count for an API message.
+fn count(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+/// Formats a count with its noun, such as `1 node` or `3 nodes`.
+fn nodes(number: usize) -> String {
+    format!("{number} node{}", if number == 1 { "" } else { "s" })
+}

@@ -1,0 +1,195 @@
+//! The expected order, duration and cost of a rollout that has not started.
+
+use navarch_fleet::{FleetState, LogTime, Node, Rollout, Step, StepResult};
+use navarch_proto::api::{PlannedNode, RolloutPlan};
+
+use crate::{IsBusy, count, next::Queue, nodes, windows::window_wait};
+
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: f64 = 3_600_000.0;
+
+pub(crate) fn preview(
+    fleet: &FleetState,
+    rollout: &Rollout,
+    now: LogTime,
+    is_busy: IsBusy<'_>,
+) -> RolloutPlan {
+    let queue = Queue::of(fleet, rollout, is_busy);
+    let occupied = queue.occupied.iter().filter_map(|(id, _)| fleet.node(id.as_str()));
+    let expected: Vec<&Node> =
+        queue.ready.iter().copied().chain(occupied.map(|node| &**node)).collect();
+    let (concurrency, mut notes) = concurrency(fleet, rollout, &expected, now);
+    let (node_ms, basis) = node_time(fleet, rollout);
+    // The canary is alone.
+    let rounds = expected.len().min(1) + expected.len().saturating_sub(1).div_ceil(concurrency);
+    notes.extend(rollout.pools().filter_map(|pool| {
+        let wait = window_wait(fleet, rollout, pool, now)?;
+        Some(pool.map_or(wait.clone(), |pool| format!("in pool {pool}, {wait}")))
+    }));
+    notes.extend(job_notes(fleet, rollout, &expected, is_busy));
+    if !queue.held.is_empty() {
+        let held = nodes(queue.held.len());
+        notes.push(format!("{held} will be skipped, unless back in service before the end"));
+    }
+    RolloutPlan {
+        action: rollout.action(),
+        nodes: order(fleet, &queue, is_busy),
+        excluded: Vec::new(),
+        max_unavailable: rollout.spec.max_unavailable,
+        unavailable: count(fleet.rollout_load(rollout).total()),
+        concurrency: count(concurrency),
+        node_seconds: node_ms.div_ceil(1_000),
+        basis,
+        expected_seconds: node_ms.div_ceil(1_000) * rounds as u64,
+        expected_cents: cost(fleet, &expected, node_ms),
+        notes,
+    }
+}
+
+fn order(fleet: &FleetState, queue: &Queue<'_>, is_busy: IsBusy<'_>) -> Vec<PlannedNode> {
+    let canary = |at: usize| if at == 0 { "canary".to_owned() } else { String::new() };
+    let ready = queue.ready.iter().enumerate().map(|(at, node)| (&node.id, canary(at)));
+    let occupied = queue.occupied.iter().map(|(id, why)| (*id, format!("after {why}")));
+    let held = queue.held.iter().map(|(id, why)| (*id, format!("skipped while {why}")));
+    let planned = ready.chain(occupied).chain(held).filter_map(|(id, note)| {
+        let node = fleet.node(id.as_str())?;
+        let work = is_busy(node).map_or("unknown", |is_busy| if is_busy { "busy" } else { "idle" });
+        let pool = node.pool.as_ref().map(ToString::to_string).unwrap_or_default();
+        Some(PlannedNode { node_id: id.to_string(), pool, work: work.to_owned(), note })
+    });
+    planned.collect()
+}
+
+/// Returns how many nodes can be in progress at once, at least one, and a note on each limit that
+/// is lower than the operator's.
+fn concurrency(
+    fleet: &FleetState,
+    rollout: &Rollout,
+    expected: &[&Node],
+    now: LogTime,
+) -> (usize, Vec<String>) {
+    let (load, limit) = (fleet.rollout_load(rollout), rollout.spec.max_unavailable as usize);
+    let (mut free, mut notes) = (limit.saturating_sub(load.total()), Vec::new());
+    if free == 0 {
+        notes.push(format!(
+            "no node can start yet, because --max-unavailable is {limit}, with {}",
+            load.describe()
+        ));
+    } else if free < limit {
+        notes.push(format!("--max-unavailable already counts {}", load.describe()));
+    }
+    let mut gate = fleet.gate(now);
+    let budgets = rollout.pools().filter_map(|pool| {
+        let node = expected.iter().find(|node| node.pool.as_ref() == pool)?;
+        Some(gate.planned_budget(node).unwrap_or(limit))
+    });
+    let budget: usize = budgets.sum();
+    if budget < free.min(expected.len()) {
+        notes.push(format!(
+            "the disruption budget allows only {} at a time; see `health.replace_at_once_percent`",
+            nodes(budget)
+        ));
+        free = budget;
+    }
+    let surge = rollout.spec.max_surge.filter(|surge| *surge > 0).map_or(free, |one| one as usize);
+    (free.min(surge).min(expected.len().saturating_sub(1)).max(1), notes)
+}
+
+/// Returns what the operator should know about running jobs and capacity.
+fn job_notes(
+    fleet: &FleetState,
+    rollout: &Rollout,
+    expected: &[&Node],
+    is_busy: IsBusy<'_>,
+) -> Vec<String> {
+    let how_many = |test: &dyn Fn(&Node) -> bool| expected.iter().filter(|node| test(node)).count();
+    let mut notes = Vec::new();
+    if let busy @ 1.. = how_many(&|node| is_busy(node) == Some(true)) {
+        let deadline = navarch_config::format_millis(rollout.spec.drain_deadline_ms);
+        notes.push(match rollout.spec.drain_deadline_ms {
+            0 => format!("the jobs on {} finish first, however long that takes", nodes(busy)),
+            _ => format!(
+                "the jobs on {} are ended if they outlast a drain by {deadline}",
+                nodes(busy)
+            ),
+        });
+    }
+    if rollout.goal() != Step::Terminate {
+        return notes;
+    }
+    let is_blind = |node: &Node| !fleet.has_workload_system(node) && !node.has_current_agent();
+    if let blind @ 1.. = how_many(&is_blind) {
+        notes.push(format!(
+            "any job on {} is ended, because neither a workload system nor an agent newer than \
+             0.2.0 reports it",
+            nodes(blind)
+        ));
+    }
+    let is_full = |pool: &str| {
+        let occupancy = fleet.pool_counts(pool).occupancy();
+        fleet.pool_spec(pool).is_some_and(|spec| occupancy >= spec.max_nodes)
+    };
+    let terminates_first = match rollout.spec.max_surge {
+        Some(0) => "each machine is terminated before its replacement is launched",
+        Some(_) => return notes,
+        None if rollout.pools().flatten().all(|pool| is_full(pool.as_str())) => {
+            "max_nodes leaves no room, so each machine is terminated before its replacement is launched"
+        }
+        None => {
+            "a machine is terminated before its replacement runs if max_nodes or the provider has no \
+             room; --max-surge prevents that"
+        }
+    };
+    notes.push(terminates_first.to_owned());
+    notes
+}
+
+/// Returns the time for one node, and what that is based on.
+fn node_time(fleet: &FleetState, rollout: &Rollout) -> (u64, String) {
+    let reboot = rollout.spec.then_reboot.then_some(Step::Reboot);
+    let parts = [rollout.goal()].into_iter().chain(reboot).map(|step| {
+        let mut samples = samples(fleet, rollout, step);
+        samples.sort_unstable();
+        let name = if step == Step::Terminate { "launch" } else { step.name() };
+        match samples.get(samples.len() / 2) {
+            Some(median) => (*median, format!("{name}: median of the last {}", samples.len())),
+            None if step == Step::ResetGpu => (2 * MINUTE_MS, format!("{name}: assumed")),
+            None if step == Step::RepairHost => (1_440 * MINUTE_MS, format!("{name}: assumed")),
+            None => (10 * MINUTE_MS, format!("{name}: assumed")),
+        }
+    });
+    let (times, bases): (Vec<u64>, Vec<String>) = parts.unzip();
+    (times.into_iter().sum(), bases.join("; "))
+}
+
+/// Returns how long a step has taken in the rollout's pools. For a replacement, that is the time
+/// from a launch to the registration.
+fn samples(fleet: &FleetState, rollout: &Rollout, step: Step) -> Vec<u64> {
+    let between = |from: LogTime, to: LogTime| to.as_ms().saturating_sub(from.as_ms());
+    if step == Step::Terminate {
+        let all = rollout.pools().flatten().flat_map(|pool| fleet.instances_in_pool(pool.as_str()));
+        let launched = all.filter(|one| !one.adopted);
+        return launched.filter_map(|one| Some(between(one.created_at, one.ready_at?))).collect();
+    }
+    let comparable = fleet.finished_operations().filter(|operation| {
+        let program = fleet.rollout_of(operation).map(|earlier| &earlier.spec.program);
+        rollout.pools().any(|pool| pool == operation.pool.as_ref())
+            && (step != Step::Run || program == Some(&rollout.spec.program))
+    });
+    let pairs = comparable.flat_map(|operation| operation.done.windows(2));
+    let done = pairs.filter(|pair| pair[1].step == step && pair[1].result == StepResult::Succeeded);
+    done.map(|pair| between(pair[0].at, pair[1].at)).collect()
+}
+
+/// Returns the price of `node_ms` on each machine, or `None` if any price is unknown.
+#[allow(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "float-to-integer casts saturate"
+)]
+fn cost(fleet: &FleetState, expected: &[&Node], node_ms: u64) -> Option<u64> {
+    let price =
+        |node: &&Node| Some(fleet.instance_of(node)?.price_per_hour).filter(|one| *one > 0.0);
+    let an_hour: f64 = expected.iter().map(price).sum::<Option<f64>>()?;
+    Some((an_hour * node_ms as f64 / HOUR_MS * 100.0).round() as u64)
+}

@@ -1,0 +1,32 @@
+use std::{
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use navarch_fleet::{FleetState, Node};
+
+/// Returns whether a node's scheduler reports work on it at a time, or `None` if it has no
+/// scheduler or no recent report.
+pub type WorkQuery = Arc<dyn Fn(&FleetState, &Node, u64) -> Option<bool> + Send + Sync>;
+
+/// Gives the API access to what the leader's controllers have read from the schedulers.
+#[derive(Default)]
+pub struct SchedulerWork(Mutex<Option<WorkQuery>>);
+
+impl SchedulerWork {
+    /// Sets the source of the current leader session.
+    pub fn set(&self, query: WorkQuery) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(query);
+    }
+
+    pub(crate) fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
+        let query = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        query(fleet, node, now_ms)
+    }
+}
+
+impl fmt::Debug for SchedulerWork {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("SchedulerWork")
+    }
+}

@@ -1,0 +1,84 @@
+//! The invariants about rollouts.
+
+use std::collections::BTreeSet;
+
+use navarch_fleet::{FleetState, MemberState, Node, RolloutState};
+use navarch_proto::api::NodeStatus;
+
+use super::{Finding, Invariant, Oracle, wanted};
+use crate::{
+    setup::pool_name,
+    world::{Machine, World},
+};
+
+/// What Navarch displayed as unavailable in one pool.
+#[derive(Default)]
+pub(super) struct Availability {
+    /// The machines whose nodes are out of service, except spares.
+    out: BTreeSet<usize>,
+    /// The most registered machines that the pool has had, as far as it still wants them.
+    size: usize,
+    /// How many of those are gone.
+    missing: usize,
+}
+
+/// Returns whether Navarch displays the machine as draining for a rollout.
+pub(super) fn is_in_turn(machine: &Machine, fleet: &FleetState) -> bool {
+    fleet.node(&machine.id).is_some_and(|node| {
+        node.status() == NodeStatus::Draining && node.administrative_reason.starts_with("rollout ")
+    })
+}
+
+impl Oracle {
+    /// Checks the limit whenever a rollout has taken a node out of service. Whatever else has become
+    /// unavailable since the last check may have come after that, and is not counted.
+    pub(super) fn judge_rollouts(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (pool, controls) in world.pools.iter().enumerate() {
+            let Some(rollout) = &controls.rollout else { continue };
+            let before = self.availability.remove(&pool).unwrap_or_default();
+            let now = availability(world, fleet, pool, before.size);
+            let new = now.out.difference(&before.out);
+            let taken = new.filter(|one| is_in_turn(&world.machines[**one], fleet)).count();
+            let total =
+                taken + now.out.intersection(&before.out).count() + now.missing.min(before.missing);
+            let limit = rollout.order.max_unavailable as usize;
+            if taken > 0 && total > limit && fleet.restored_ms() == 0 {
+                let name = pool_name(pool);
+                let message = format!("{name} has {total} nodes unavailable; its limit is {limit}");
+                findings.push((Invariant::RolloutsKeepLimit, message));
+            }
+            self.availability.insert(pool, now);
+        }
+        findings
+    }
+}
+
+fn availability(world: &World, fleet: &FleetState, pool: usize, size: usize) -> Availability {
+    let nodes = world.machines.iter().filter(|one| one.pool == pool).filter_map(|machine| {
+        Some((machine.number, &**fleet.node(&machine.id).filter(|node| !node.is_gone())?))
+    });
+    let nodes: Vec<(usize, &Node)> = nodes.collect();
+    let registered = nodes.iter().filter(|(_, node)| node.instance_id.is_some()).count();
+    let size = size.max(registered).min(wanted(world, fleet, pool));
+    let is_out = |node: &Node| node.status() != NodeStatus::Active && node.spare_since.is_none();
+    let out = nodes.iter().filter(|(_, node)| is_out(node)).map(|(number, _)| *number).collect();
+    Availability { out, size, missing: size.saturating_sub(registered) }
+}
+
+/// Finds a running rollout that works on no node, although its whole pool is sound and in service.
+pub(super) fn is_stalled(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    let rollout = fleet.rollout(world.pools[pool].rollout.as_ref()?.id)?;
+    let is_fine = |machine: &Machine| {
+        let node = fleet.node(&machine.id).filter(|_| machine.is_sound(world.now));
+        machine.hold.is_none()
+            && node.is_some_and(|node| node.status() == NodeStatus::Active || node.is_ready_spare())
+    };
+    let is_stalled = rollout.state == RolloutState::Running
+        && rollout.count(MemberState::InProgress) == 0
+        && world.members(pool).count() == wanted(world, fleet, pool)
+        && world.live().filter(|one| one.pool == pool).all(is_fine)
+        && !super::states::has_losses(world, pool);
+    let message = || format!("the rollout of {} has started no node", pool_name(pool));
+    is_stalled.then(|| (Invariant::RolloutsProgress, message()))
+}
