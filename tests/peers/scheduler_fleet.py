@@ -1,12 +1,16 @@
-"""Navarch's side of schedulers.py: three replicas, the fake cloud, and an agent for each machine."""
+"""Navarch's side of schedulers.py and rollouts.py: three replicas, the fake cloud, and an agent for each machine."""
 
 from __future__ import annotations
 
 import json
 import os
+import pathlib
 import re
 import subprocess
+import sys
 import urllib.request
+import uuid
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 import yaml
@@ -16,6 +20,13 @@ from cluster import ROOT
 
 POOL = "training"
 REPLICAS = ("r1", "r2", "r3")
+DIAGNOSTICS = ("upgrade-driver", "upgrade-agent", "reboot")
+# Stands in for each of those programs. It runs until the test ends it, so that the test can inspect the fleet meanwhile.
+DIAGNOSTIC = """#!/bin/sh
+touch "$1.$$.running"
+while [ -e "$1.$$.running" ]; do sleep 0.1; done
+exit "$(cat "$1.$$.status" || echo 1)"
+"""
 
 
 class Scheduler(Protocol):
@@ -35,6 +46,9 @@ class Scheduler(Protocol):
 
     def power_off(self, machine: str) -> None:
         """Stops everything on the machine without notifying the scheduler."""
+
+    def restore_services(self, machine: str) -> None:
+        """Starts again what a drain has evicted from the machine."""
 
     def submit(self, job: str) -> None:
         """Submits a job for 8 GPUs, which runs until `finish`."""
@@ -80,16 +94,25 @@ def documented_pool(page: str, replacements: dict[str, str]) -> dict[str, Any]:
     return yaml.safe_load(text)["pools"][POOL]
 
 
+def addresses(first_port: int = 18051) -> dict[str, str]:
+    """Returns an address for each replica. A unique loopback host prevents other processes from taking a killed replica's ports."""
+    high, middle, low = os.getpid().to_bytes(3, "big")
+    return {name: f"127.{high + 1}.{middle}.{low}:{first_port + index}" for index, name in enumerate(REPLICAS)}
+
+
+def print_logs(name: str, folder: pathlib.Path, group: Group | None) -> None:
+    for log in sorted([*folder.glob("*.log"), *folder.glob("slurm/*.log")]):
+        print(f"== {name}: {log.name}\n{log.read_text(errors='replace')[-1000:]}", file=sys.stderr)
+    if group:
+        print(f"== {name}: the group\n{group.explain()}", file=sys.stderr)
+
+
 class Group:
     """Three replicas."""
 
     def __init__(self, programs: Programs, cloud: str) -> None:
         self.programs, self.cloud = programs, cloud
-        # A unique loopback address prevents other processes from taking a killed replica's ports.
-        high, middle, low = os.getpid().to_bytes(3, "big")
-        host = f"127.{high + 1}.{middle}.{low}"
-        self.addresses = {name: f"{host}:{18051 + index}" for index, name in enumerate(REPLICAS)}
-        self.peers = {name: f"{host}:{18061 + index}" for index, name in enumerate(REPLICAS)}
+        self.addresses, self.peers = addresses(), addresses(18061)
         self.servers = ",".join(self.addresses.values())
         self.kills = 0
         self.processes = {name: self.start(name) for name in REPLICAS}
@@ -156,43 +179,113 @@ class Group:
         self.processes[name] = self.start(name)
 
     def explain(self) -> str:
-        lines = ("status", f"explain pool {POOL}", "list", "events --since 0")
+        lines = ("status", f"explain pool {POOL}", "list", "rollout status", "events --since 0")
         return "\n".join(self.call(*line.split()).stdout for line in lines)
+
+    def ledger(self, effect: str) -> list[dict[str, Any]]:
+        """Returns the fake cloud's ledger entries with this effect: `created` or `terminated`."""
+        (file,) = self.programs.folder.glob("*.jsonl")
+        # The cloud may still be writing the last line.
+        entries = (json.loads(line) for line in file.read_text().split("\n")[:-1])
+        return [entry for entry in entries if entry.get("effect") == effect]
+
+    def rollout(self) -> dict[str, Any]:
+        """Returns the newest rollout."""
+        return self.query("rollout", "status")
+
+
+@dataclass(frozen=True)
+class Run:
+    """A run of one of the `DIAGNOSTICS` on a machine."""
+
+    machine: str
+    program: str
+    file: pathlib.Path
+
+    def end(self, status: int = 0) -> None:
+        self.file.with_suffix(".status").write_text(str(status))
+        self.file.unlink()
 
 
 class Machines:
-    """The machines of the fake cloud. Each runs an agent and joins the scheduler."""
+    """The machines of the fake cloud. Each runs an agent, and joins the scheduler if there is one."""
 
-    def __init__(self, group: Group, scheduler: Scheduler) -> None:
-        self.group, self.scheduler, self.folder = group, scheduler, group.programs.folder
+    def __init__(self, group: Group, scheduler: Scheduler | None = None, metadata: str = "") -> None:
+        """With `metadata`, each agent polls for the notices of AWS at that URL, followed by its machine's ID."""
+        self.group, self.scheduler, self.metadata, self.folder = group, scheduler, metadata, group.programs.folder
         self.agents: dict[str, subprocess.Popen[bytes]] = {}
         # Whether new machines join the scheduler cordoned.
         self.cordoned = False
+        # Whether new machines boot.
+        self.booting = True
+        (self.folder / "runs").mkdir()
+        self.diagnostic = self.folder / "diagnostic"
+        self.diagnostic.write_text(DIAGNOSTIC)
+        self.diagnostic.chmod(0o755)
 
     def follow_cloud(self) -> None:
         with urllib.request.urlopen(f"{self.group.cloud}/v1/instances?page_size=100") as answer:
             running = {one["id"] for one in json.load(answer)["instances"] if one["state"] == "running"}
-        for machine in sorted(running - self.agents.keys()):
+        for machine in sorted(running - self.agents.keys()) if self.booting else ():
             self.boot(machine)
         for machine in self.agents.keys() - running:
             self.agents.pop(machine).kill()
-            self.scheduler.power_off(machine)
+            if self.scheduler:
+                self.scheduler.power_off(machine)
 
     def boot(self, machine: str) -> None:
-        log = self.folder / f"{machine}.kmsg"
-        log.touch()
+        (self.folder / f"{machine}.kmsg").touch()
+        self.new_boot_id(machine)
+        self.start_agent(machine)
+        if self.scheduler:
+            self.scheduler.join(machine, self.cordoned)
+
+    def new_boot_id(self, machine: str) -> None:
+        proc = self.folder / f"{machine}.proc"
+        (proc / "sys/kernel/random").mkdir(parents=True, exist_ok=True)
+        (proc / "sys/kernel/random/boot_id").write_text(str(uuid.uuid4()))
+        (proc / "uptime").write_text("600.00 0.00")
+
+    def start_agent(self, machine: str) -> None:
+        home = self.folder / machine
         command = [PROGRAM, "agent", "--server", self.group.servers, "--node-id", machine, "--fake-gpus", "8"]
-        files = ["--kmsg", str(log), "--state-dir", str(self.folder / machine)]
-        self.agents[machine] = self.group.programs.start(machine, [*command, *files])
-        self.scheduler.join(machine, self.cordoned)
+        command += ["--kmsg", f"{home}.kmsg", "--state-dir", str(home), "--proc-dir", f"{home}.proc"]
+        command += [f"--diagnostic={name}={self.diagnostic} {self.folder}/runs/{machine}.{name}" for name in DIAGNOSTICS]
+        if self.metadata:
+            command += ["--notices", "aws", "--metadata-url", f"{self.metadata}/{machine}"]
+        self.agents[machine] = self.group.programs.start(f"{machine}-{len(self.group.programs.started)}", command)
+
+    def reboot(self, machine: str) -> None:
+        """Restarts the agent with a new boot ID. The scheduler does not notice."""
+        self.agents[machine].kill()
+        self.agents[machine].wait()
+        self.new_boot_id(machine)
+        self.start_agent(machine)
 
     def lose_gpu(self, machine: str) -> None:
         with (self.folder / f"{machine}.kmsg").open("a") as log:
             log.write("3,1,1,-;NVRM: Xid (PCI:0000:04:00): 79, pid=7, name=train, GPU has fallen off the bus.\n")
 
-    def ledger(self, effect: str) -> list[dict[str, Any]]:
-        """Returns the ledger entries with this effect: `created` or `terminated`."""
-        (file,) = self.folder.glob("*.jsonl")
-        # The cloud may still be writing the last line.
-        entries = (json.loads(line) for line in file.read_text().split("\n")[:-1])
-        return [entry for entry in entries if entry.get("effect") == effect]
+    def runs(self) -> list[Run]:
+        """Returns the programs that are running."""
+        return [Run(*file.name.split(".")[:2], file) for file in sorted(self.folder.glob("runs/*.running"))]
+
+    def history(self) -> dict[str, list[str]]:
+        """Maps each machine on which programs have ended to those programs, in order."""
+        history: dict[str, list[str]] = {}
+        for file in sorted(self.folder.glob("runs/*.status"), key=lambda file: file.stat().st_mtime_ns):
+            machine, program = file.name.split(".")[:2]
+            history.setdefault(machine, []).append(program)
+        return history
+
+    def complete(self, run: Run) -> None:
+        """Lets a program succeed. The first `upgrade-agent` on a machine restarts the agent instead, as systemd would."""
+        if run.program == "upgrade-agent" and run.program not in self.history().get(run.machine, []):
+            self.agents[run.machine].terminate()
+            self.agents[run.machine].wait(timeout=30)
+            run.end()
+            self.start_agent(run.machine)
+            return
+        run.end()
+        if run.program == "reboot":
+            self.reboot(run.machine)

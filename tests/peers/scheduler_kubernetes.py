@@ -100,12 +100,16 @@ class Kubernetes:
         })
         # Neither Pod may block the machine's termination. Navarch has to evict the second one.
         self.api.send("POST", PODS, pod(f"plugin-{machine}", ("apps/v1", "DaemonSet"), {}, nodeName=name))
-        self.api.send("POST", PODS, pod(f"dns-{machine}", ("apps/v1", "ReplicaSet"), {}, nodeName=name))
+        self.restore_services(machine)
         # The API server taints a new node as not ready. kube-controller-manager would remove that taint.
         self.api.send("PATCH", f"{NODES}/{name}", {"spec": {"taints": taints}})
 
     def power_off(self, machine: str) -> None:
         assert not self.api.send("GET", f"{PODS}/dns-{machine}"), f"{machine} was terminated before its Pod was evicted"
+
+    def restore_services(self, machine: str) -> None:
+        assert not self.api.send("GET", f"{PODS}/dns-{machine}"), f"the Pod on {machine} was not evicted"
+        self.api.send("POST", PODS, pod(f"dns-{machine}", ("apps/v1", "ReplicaSet"), {}, nodeName=f"gpu-{machine}"))
 
     def submit(self, job: str) -> None:
         self.api.send("POST", PODS, pod(job, ("batch/v1", "Job"), {GPU: "8"}, nodeSelector=LABELS, restartPolicy="Never"))

@@ -78,6 +78,9 @@ class Slurm:
     def power_off(self, machine: str) -> None:
         self.daemons[machine].kill()
 
+    def restore_services(self, machine: str) -> None:
+        pass
+
     def submit(self, job: str) -> None:
         self.command("sbatch", "--quiet", "--gpus=8", f"--job-name={job}", "--output=/dev/null", "--wrap", JOB.format(job))
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from programs import wait_for
-from scheduler_fleet import POOL, Group, Machines, Scheduler
+from scheduler_fleet import POOL, Group, Machines, Run, Scheduler
 
 # A drain on one side has to show on the other side within this many seconds.
 SEEN_WITHIN = 10.0
@@ -27,17 +27,22 @@ class Story:
         self.finished: set[str] = set()
         # Maps each manually drained machine to its drain reason, which must be preserved.
         self.manual_drains: dict[str, str] = {}
+        # The programs that were running at the last `step`, which has checked that their machines have no job.
+        self.runs: list[Run] = []
         self.begun = time.monotonic()
 
     def play(self) -> None:
         self.grow()
+        self.canary_fails()
+        self.driver_is_upgraded()
+        earlier = set(self.finished)
         ours, theirs, broken, busy = sorted(self.machines.agents)[:4]
         self.drain_from_both_sides(ours, theirs)
         self.replace_after_its_job(broken)
         self.empty_the_queue(busy)
         self.freeze_scheduler()
         self.shrink(ours, theirs, busy)
-        self.audit([ours, theirs, broken])
+        self.audit([ours, theirs, broken], earlier)
 
     def log(self, text: str) -> None:
         print(f"{self.name}: {time.monotonic() - self.begun:3.0f} s: {text}", flush=True)
@@ -45,21 +50,24 @@ class Story:
     def step(self) -> None:
         """Boots and powers off machines to match the cloud, and checks the invariants."""
         self.machines.follow_cloud()
+        self.runs = self.machines.runs()
         running = self.scheduler.running()
         self.placed = {**running, **self.placed}
         for job, machine in self.unfinished().items():
             assert running.get(job) == machine, f"{job} was killed on {machine}"
             assert machine in self.machines.agents, f"{machine} was terminated while {job} ran"
+        for run in self.runs:
+            assert run.machine not in running.values(), f"{run.program} ran on {run.machine} while it had a job: {running}"
         drains = self.scheduler.drains() if self.manual_drains else {}
         for machine, reason in self.manual_drains.items():
             assert reason in drains.get(machine, ""), f"{machine} lost its manual drain ({reason}): {drains}"
 
-    def wait(self, what: str, condition: Callable[[], Any]) -> None:
+    def wait(self, what: str, condition: Callable[[], Any]) -> Any:
         def holds() -> Any:
             self.step()
             return condition()
 
-        wait_for(what, holds)
+        return wait_for(what, holds)
 
     def watch(self) -> None:
         until = time.monotonic() + WATCH
@@ -96,13 +104,59 @@ class Story:
         return set(self.machines.agents) == set(machines) == set(self.scheduler.drains())
 
     def grow(self) -> None:
-        assert self.only() and not self.machines.ledger("created"), "the cluster is not empty"
+        assert self.only() and not self.group.ledger("created"), "the cluster is not empty"
         for job in self.jobs:
             self.scheduler.submit(job)
-        wait_for("the first launch", lambda: self.machines.ledger("created"))
+        wait_for("the first launch", lambda: self.group.ledger("created"))
         self.group.kill_leader()
         self.wait("a job on each machine", lambda: len(self.placed) == self.size and len(self.group.nodes("active")) == self.size)
         self.log(f"{len(self.jobs)} jobs submitted, leader killed, {self.size} machines joined and run jobs")
+
+    def awaited_jobs(self) -> list[str]:
+        """Returns the running jobs that a drain waits for."""
+        waits = {node["node_id"]: node["waits_for"] for node in self.group.query("list")}
+        return [job for job, machine in self.unfinished().items() if job in waits[machine]]
+
+    def canary_fails(self) -> None:
+        # The rollout ends with as many jobs in the queue as there are now.
+        for number in range(self.size + 1):
+            self.jobs.append(f"extra-{number:02}")
+            self.scheduler.submit(self.jobs[-1])
+        action = ("--action", "run:upgrade-driver", "--then", "reboot")
+        self.group.run("rollout", "start", "--pool", POOL, *action, "--max-unavailable", str(self.size - 1), "--yes")
+        (job,) = self.wait("a drain that names the canary's job", self.awaited_jobs)
+        self.finish(job)
+        self.wait("the program on the canary", lambda: self.runs)
+        self.runs[0].end(1)
+        self.wait("the pause of the rollout", lambda: self.group.rollout()["state"] == "paused")
+        canary, (other_job, other) = self.placed[job], min(self.unfinished().items())
+        self.finish(other_job)
+        self.wait("a new job on another machine", lambda: other in self.unfinished().values())
+        assert self.machines.history() == {canary: ["upgrade-driver"]} and not self.runs, (self.machines.history(), self.runs)
+        drains = self.scheduler.drains()
+        assert [machine for machine in drains if drains[machine]] == [canary], drains
+        self.log("a failed canary stopped the rollout at one machine; the others take jobs")
+
+    def driver_is_upgraded(self) -> None:
+        """Resumes the rollout. A job finishes only when Navarch says that it waits for it."""
+        (canary,) = self.machines.history()
+        self.group.run("rollout", "resume", self.group.rollout()["id"])
+
+        def has_ended() -> bool:
+            for run in self.runs:
+                self.machines.complete(run)
+            for job in self.awaited_jobs():
+                self.finish(job)
+            return self.group.rollout()["state"] != "running"
+
+        self.wait("the end of the rollout", has_ended)
+        assert self.group.rollout()["state"] == "succeeded", self.group.rollout()
+        expected = {machine: ["upgrade-driver"] * (1 + (machine == canary)) + ["reboot"] for machine in self.machines.agents}
+        assert self.machines.history() == expected, self.machines.history()
+        self.wait("a job on each upgraded machine", lambda: len(self.unfinished()) == self.size)
+        for machine in self.machines.agents:
+            self.scheduler.restore_services(machine)
+        self.log(f"the resumed rollout upgraded and rebooted {self.size} machines, each after its job")
 
     def drain_from_both_sides(self, ours: str, theirs: str) -> None:
         group, scheduler = self.group, self.scheduler
@@ -158,13 +212,13 @@ class Story:
 
     def freeze_scheduler(self) -> None:
         """The pool is above its target and has idle machines, which must be kept while the scheduler is unresponsive."""
-        before = (self.machines.ledger("terminated"), self.group.nodes("active"))
+        before = (self.group.ledger("terminated"), self.group.nodes("active"))
         self.scheduler.freeze(True)
         try:
             why = wait_for("the scale-down hold in navarch status", self.scale_down_hold_reason)
             self.group.scale(self.size - 1, "1s")
             time.sleep(WATCH)
-            after = (self.machines.ledger("terminated"), self.group.nodes("active"))
+            after = (self.group.ledger("terminated"), self.group.nodes("active"))
             assert after == before, f"a machine was drained or terminated while the scheduler was unresponsive: {after}"
         finally:
             self.scheduler.freeze(False)
@@ -231,11 +285,13 @@ class Story:
         self.wait("a job on the spare", lambda: spare in self.unfinished().values())
         self.log("ok: the spare got a job only after the fault")
 
-    def audit(self, drained: list[str]) -> None:
+    def audit(self, drained: list[str], earlier: set[str]) -> None:
+        """`earlier` are the jobs that had finished before the machines were drained."""
         assert self.scheduler.succeeded() == set(self.jobs), f"only these jobs succeeded: {self.scheduler.succeeded()}"
         for machine in drained:
-            assert list(self.placed.values()).count(machine) == 1, f"{machine} got a job after its drain: {self.placed}"
-        created, ended = self.machines.ledger("created"), self.machines.ledger("terminated")
+            jobs = {job for job, host in self.placed.items() if host == machine} - earlier
+            assert len(jobs) == 1, f"{machine} got a job after its drain: {self.placed}"
+        created, ended = self.group.ledger("created"), self.group.ledger("terminated")
         assert len(created) == len({one["idempotency_key"] for one in created}) == self.size + 1, created
         assert sorted(one["instance_id"] for one in created) == sorted(one["instance_id"] for one in ended), ended
         assert max(one["live_by_pool"][POOL] for one in created) == self.size, created

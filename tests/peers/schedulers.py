@@ -16,7 +16,7 @@ import tempfile
 import scheduler_kubernetes
 import scheduler_slurm
 from programs import Programs
-from scheduler_fleet import Group, Scheduler, documented_pool
+from scheduler_fleet import Group, Scheduler, documented_pool, print_logs
 from scheduler_kubernetes import Kubernetes, RealApi
 from scheduler_mock import MockApi
 from scheduler_story import Story
@@ -39,17 +39,17 @@ def play(name: str, short: bool, programs: Programs) -> None:
         jobs, size = (12, 5) if short else (40, pool["max_nodes"])
         group = Group(programs, programs.fake_cloud("http"))
         pool |= {"max_nodes": size, "scale_up_cooldown": "1s", "scale_down_cooldown": "1s"}
-        group.apply(pool)
+        # The agents can reboot, but the story needs faulty machines replaced. The default budget allows one machine at a time.
+        replacing = {**pool, "health": {"repair": ["replace"], "replace_at_once_percent": 100}}
+        group.apply(replacing)
         story = Story(name, group, scheduler, jobs, size)
         story.play()
         if not short:
+            group.apply(pool)
             story.job_outlives_its_agent()
-            story.spare_is_activated(pool)
+            story.spare_is_activated(replacing)
     except BaseException:
-        for log in sorted([*programs.folder.glob("*.log"), *programs.folder.glob("slurm/*.log")]):
-            print(f"== {name}: {log.name}\n{log.read_text(errors='replace')[-1000:]}", file=sys.stderr)
-        if group:
-            print(f"== {name}: the group\n{group.explain()}", file=sys.stderr)
+        print_logs(name, programs.folder, group)
         raise
     finally:
         # Use SIGKILL, because kube-apiserver shuts down slowly after etcd has exited, and `unshare` ignores SIGTERM.
