@@ -99,7 +99,7 @@ fn drift_text(drift: &api::PoolDrift, dry_run: bool) -> String {
         }
     };
     format!(
-        "pool {pool}: {machines} machines {verb} drifted, {newly} because of this change; {remedy}"
+        "pool {pool}: {machines} of its machines {verb} drifted, {newly} because of this change; {remedy}"
     )
 }
 

@@ -1,6 +1,6 @@
 use std::io::{self, BufRead as _, IsTerminal as _};
 
-use clap::{Args, builder::BoolishValueParser};
+use clap::{Args, builder::FalseyValueParser};
 
 use crate::{failure::Failure, output::message, snapshot::blocking};
 
@@ -14,7 +14,7 @@ pub(crate) struct Confirmation {
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Do not ask for confirmation
-    #[arg(long, short = 'y', env = "NAVARCH_YES", value_parser = BoolishValueParser::new())]
+    #[arg(long, short = 'y', env = "NAVARCH_YES", value_parser = FalseyValueParser::new())]
     pub(crate) yes: bool,
 }
 

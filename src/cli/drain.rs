@@ -16,7 +16,7 @@ use super::{
     issue::{CommandRequest, run_all, send_all},
     maintenance,
     node_selection::NodeSelection,
-    output::{ResultLine, message},
+    output::{ResultLine, counted, message},
 };
 
 /// Interval between event log polls for `--wait`.
@@ -52,8 +52,8 @@ impl DrainArguments {
             invocation.printer.list(&nodes, "no nodes")?;
             let live = nodes.iter().filter(|one| one.status() != api::NodeStatus::Terminated);
             message(&format!(
-                "without --dry-run, this drains {} nodes at once, {jobs}; nothing was changed",
-                live.count()
+                "without --dry-run, this drains {} at once, {jobs}; nothing was changed",
+                counted(live.count(), "node")
             ));
             let count = nodes.len() + failures.len();
             return Failure::of_many(failures, count);

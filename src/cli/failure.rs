@@ -117,8 +117,9 @@ impl Failure {
             |letter: char| navarch_outbound::is_unprintable(letter) && letter != '\n',
             " ",
         );
+        let has_remedy = kind == FailureKind::NotFound && text.contains("`navarch ");
         let failure = Self::new(kind, text);
-        match next_step(kind) {
+        match next_step(kind).filter(|_| !has_remedy) {
             // An authenticated caller that is denied needs more permissions, so the hint about
             // supplying a token would mislead.
             Some(help) if error.code() != Code::PermissionDenied => failure.help(help),

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use clap::{ArgGroup, Args, ValueEnum};
 use navarch_client::rpc::{RepairNode, StartRollout};
 use navarch_fleet::{LIFECYCLE_LEVEL, RepairAction};
@@ -9,7 +11,7 @@ use super::{
     invocation::Invocation,
     level,
     node_selection::NodeSelection,
-    output::{ResultLine, message, message_value, one_line_of},
+    output::{ResultLine, counted, message, message_value, one_line_of},
     rollout::{plan_text, request_plan},
 };
 
@@ -30,7 +32,7 @@ pub(crate) struct RepairArguments {
     reason: String,
     /// For several nodes: how many nodes of their pools may be out of service [default: 10%, or one
     /// more than are already]
-    #[arg(long, value_name = "N|N%")]
+    #[arg(long, value_name = "N|N%", value_parser = crate::rollout::parse_unavailable)]
     max_unavailable: Option<String>,
     #[command(flatten)]
     confirmation: Confirmation,
@@ -75,54 +77,62 @@ impl RepairArguments {
     }
 
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let Division { direct, rollout, mut failures } = self.divide(invocation).await?;
+        let (ids, dry_run) =
+            (self.nodes.resolve(invocation, |_| true).await?, self.confirmation.dry_run);
+        let Division { direct, rollout, mut failures } = self.divide(&ids, invocation).await?;
         let planned = rollout.iter().flat_map(|(request, _)| &request.node_ids);
         let all: Vec<_> = direct.iter().chain(planned).cloned().collect();
-        let (count, action) = (all.len() + failures.len(), self.action());
-        let what = format!(
-            "runs {action} on {} nodes: {} at once, and {} in a rollout",
-            all.len(),
-            direct.len(),
-            all.len() - direct.len()
-        );
-        let mut done = Vec::new();
-        if let Some((_, plan)) = &rollout
-            && (self.confirmation.dry_run || self.confirmation.asks(all.len()))
+        let what = self.summary(direct.len(), all.len() - direct.len());
+        if let Some((_, plan)) =
+            rollout.as_ref().filter(|_| dry_run || self.confirmation.asks(all.len()))
         {
             message(&plan_text(plan, 10, invocation.printer.screen()));
         }
-        if self.confirmation.dry_run {
-            for (at, node_id) in all.into_iter().enumerate() {
-                let when = if at < direct.len() { "at once" } else { "in a rollout" };
-                let next = format!("{action} would be requested {when}");
-                done.push(line(
-                    node_id,
-                    action,
-                    &api::RepairNodeResponse { next, ..Default::default() },
-                )?);
+        if !dry_run {
+            self.confirmation.ask(&what, &all).await?;
+        }
+        let mut done = match rollout {
+            Some((request, _)) => {
+                start(api::StartRolloutRequest { dry_run, ..request }, invocation).await?
             }
-            invocation.printer.results(&done, count > 1)?;
-            message(&format!("without --dry-run, this {what}; nothing was changed"));
-            return Failure::of_many(failures, count);
-        }
-        self.confirmation.ask(&what, &all).await?;
-        if let Some((request, _)) = rollout {
-            done = start(request, invocation).await?;
-        }
+            None => Vec::new(),
+        };
+        // An earlier leader would ignore the request's `dry_run`.
+        let is_sent = !dry_run || level::read(invocation).await?.level >= LIFECYCLE_LEVEL;
         for node_id in direct {
-            match self.repair(node_id, invocation).await {
+            match self.repair(node_id, is_sent, invocation).await {
                 Ok(line) => done.push(line),
                 Err(failure) => failures.push(failure),
             }
         }
-        invocation.printer.results(&done, count > 1)?;
-        Failure::of_many(failures, count)
+        let places: BTreeMap<_, _> = ids.iter().zip(0..).collect();
+        done.sort_by_key(|line| places.get(&line.name).copied());
+        invocation.printer.results(&done, ids.len() > 1)?;
+        if dry_run && !done.is_empty() {
+            message(&format!("without --dry-run, this {what}; nothing was changed"));
+        }
+        Failure::of_many(failures, ids.len())
     }
 
-    async fn divide(&self, invocation: &Invocation) -> Result<Division, Failure> {
-        let ids = self.nodes.resolve(invocation, |_| true).await?;
+    /// Says what the command does to nodes and jobs.
+    fn summary(&self, direct: usize, planned: usize) -> String {
+        let at_once = format!(
+            "on {} at once, and ends any job that outlasts the drain's deadline (1h, or the pool's \
+             drain_deadline)",
+            counted(direct, "node")
+        );
+        let (action, later) =
+            (self.action(), format!("on {} in a rollout", counted(planned, "node")));
+        match (direct, planned) {
+            (_, 0) => format!("requests {action} {at_once}"),
+            (0, _) => format!("requests {action} {later}"),
+            _ => format!("requests {action} {later}; also {at_once}"),
+        }
+    }
+
+    async fn divide(&self, ids: &[String], invocation: &Invocation) -> Result<Division, Failure> {
         if ids.len() < 2 && !self.confirmation.dry_run {
-            return Ok(Division { direct: ids, ..Division::default() });
+            return Ok(Division { direct: ids.to_vec(), ..Division::default() });
         }
         let (nodes, mut failures) = self.nodes.read(invocation).await?;
         let id = |node: &api::NodeInfo| node.node_id.clone();
@@ -143,6 +153,7 @@ impl RepairArguments {
             max_unavailable: self.max_unavailable.clone().unwrap_or_default(),
             reason: self.reason.clone(),
             exclude_unsuitable: true,
+            ignore_pool_windows: true,
             ..api::StartRolloutRequest::default()
         };
         let mut plan = request_plan(&request, invocation).await?;
@@ -165,6 +176,7 @@ impl RepairArguments {
     async fn repair(
         &self,
         node_id: String,
+        is_sent: bool,
         invocation: &Invocation,
     ) -> Result<ResultLine, Failure> {
         let (action, what) = (self.action(), format!("repair node {node_id}"));
@@ -172,9 +184,18 @@ impl RepairArguments {
             node_id: node_id.clone(),
             action: action.to_owned(),
             reason: self.reason.clone(),
+            dry_run: self.confirmation.dry_run,
         };
-        let answer = invocation.call::<RepairNode>(&what, request).await?;
-        line(node_id, action, &answer)
+        let answer = match is_sent {
+            true => invocation.call::<RepairNode>(&what, request).await?,
+            false => {
+                let next = format!(
+                    "{action} would be requested; below feature level 2, this is not checked"
+                );
+                api::RepairNodeResponse { next, ..Default::default() }
+            }
+        };
+        line(action, &api::RepairNodeResponse { node_id, ..answer })
     }
 }
 
@@ -184,39 +205,37 @@ fn is_in_service(node: &api::NodeInfo) -> bool {
         && node.holds.iter().all(|hold| hold.owner == "spare")
 }
 
-/// Starts a rollout, and returns a line for each of its nodes.
+/// Starts a rollout, unless this is a dry run, and returns a line for each of its nodes.
 async fn start(
     request: api::StartRolloutRequest,
     invocation: &Invocation,
 ) -> Result<Vec<ResultLine>, Failure> {
     let (node_ids, action) = (request.node_ids.clone(), request.action.clone());
-    let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
-    let api::RolloutInfo { id, max_unavailable, .. } = answer.rollout.unwrap_or_default();
-    for note in answer.plan.iter().flat_map(|plan| &plan.notes) {
-        message(&format!("note: {note}"));
+    let (mut next, mut rollout_id) = (format!("{action} would follow in a rollout"), String::new());
+    if !request.dry_run {
+        let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
+        let api::RolloutInfo { id, max_unavailable, .. } = answer.rollout.unwrap_or_default();
+        for note in answer.plan.iter().flat_map(|plan| &plan.notes) {
+            message(&format!("note: {note}"));
+        }
+        message(&format!(
+            "rollout {id} has started, with --max-unavailable {max_unavailable}; see `navarch \
+             rollout status {id} --watch`"
+        ));
+        (next, rollout_id) = (format!("{action} follows when its turn comes in rollout {id}"), id);
     }
-    message(&format!(
-        "rollout {id} has started, with --max-unavailable {max_unavailable}; see `navarch rollout \
-         status {id} --watch`"
-    ));
-    let next = format!("{action} follows when its turn comes in rollout {id}");
-    let response = api::RepairNodeResponse { next, rollout_id: id, ..Default::default() };
-    node_ids.into_iter().map(|node_id| line(node_id, &action, &response)).collect()
+    let response = api::RepairNodeResponse { next, rollout_id, ..Default::default() };
+    let of_node = |node_id| line(&action, &api::RepairNodeResponse { node_id, ..response.clone() });
+    node_ids.into_iter().map(of_node).collect()
 }
 
-fn line(
-    node_id: String,
-    action: &str,
-    response: &api::RepairNodeResponse,
-) -> Result<ResultLine, Failure> {
-    let value = message_value("navarch.RepairNodeResponse", response)?;
-    let next = match response.next.as_str() {
-        "" => format!("{action} requested"),
-        next => next.to_owned(),
-    };
-    let text = one_line_of(&match response.operation_id.as_str() {
+fn line(action: &str, response: &api::RepairNodeResponse) -> Result<ResultLine, Failure> {
+    let api::RepairNodeResponse { node_id, next, operation_id, .. } = response;
+    let next = if next.is_empty() { &format!("{action} requested") } else { next };
+    let text = one_line_of(&match operation_id.as_str() {
         "" => format!("node {node_id}: {next}"),
         id => format!("node {node_id}: operation {id}: {next}"),
     });
-    Ok(ResultLine { text, name: node_id, value })
+    let value = message_value("navarch.RepairNodeResponse", response)?;
+    Ok(ResultLine { text, name: node_id.clone(), value })
 }

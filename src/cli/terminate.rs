@@ -11,7 +11,7 @@ use super::{
     instance::fetch,
     invocation::Invocation,
     level,
-    output::{Cell, Column, Record, ResultLine, message, message_value},
+    output::{Cell, Column, Record, ResultLine, counted, message, message_value},
 };
 
 /// `navarch instance terminate ID...`
@@ -49,10 +49,10 @@ impl TerminateArguments {
         }
         level::require(1, "terminating an instance manually", invocation).await?;
         let instances = self.read(invocation).await?;
-        let what = match (self.force, instances.len()) {
-            (true, count) => format!("terminates {count} instances at once, with their jobs"),
+        let what = match (self.force, counted(instances.len(), "instance")) {
+            (true, count) => format!("terminates {count} at once, with their jobs"),
             (false, count) => format!(
-                "drains and terminates {count} instances at once, {}",
+                "drains and terminates {count} at once, {}",
                 drain::jobs_text(self.deadline)
             ),
         };

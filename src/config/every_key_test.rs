@@ -257,7 +257,7 @@ fn reference_config_is_valid_and_mentions_every_key() {
     const REFERENCE: &str = include_str!("../../deploy/examples/reference.yaml");
     let config = parse(REFERENCE, "reference.yaml").unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(config.warnings, Vec::<String>::new());
-    let lists: [&[&str]; 25] = [
+    let lists: [&[&str]; 27] = [
         &notifier::KEYS,
         &schedulers::SLURM_KEYS,
         &schedulers::KUBERNETES_KEYS,

@@ -110,7 +110,7 @@ pub fn parse_window(text: &str) -> Result<MaintenanceWindow, String> {
     match (window, problem) {
         (Some(window), None) => Ok(window),
         (_, problem) => Err(format!(
-            "invalid window {text:?}: {}. A window is written like `{EXAMPLE}`",
+            "invalid window {text:?} (a window is written like `{EXAMPLE}`): {}",
             problem.unwrap_or_default()
         )),
     }
@@ -172,8 +172,8 @@ mod tests {
             ("{start: 1, end: 2, time_zone: Berlin}", "not a time zone"),
             ("{start: 1}", "end: missing"),
             ("sat 2-6", "expected a map"),
-            ("{start: 1", "A window is written like"),
-            ("", "A window is written like"),
+            ("{start: 1", "a window is written like"),
+            ("", "a window is written like"),
         ] {
             let error = parse_window(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");

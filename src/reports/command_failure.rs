@@ -81,6 +81,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn rollout_program_is_retried_only_if_it_did_not_start_or_asks_for_it() {
+        for (error, is_retried) in [
+            ("exit status: 75", true),
+            ("signal: 15 (SIGTERM)", true),
+            ("cannot start /usr/bin/x: No such file or directory", true),
+            ("exit status: 127: dkms: not found", false),
+            ("signal: 9 (SIGKILL)", false),
+            ("/usr/bin/x ran longer than 600s and was killed", false),
+        ] {
+            assert_eq!(program_is_retried(error), is_retried, "{error}");
+        }
+    }
+
+    #[test]
     fn mistyped_argument_of_a_diagnostic_says_nothing_about_the_machine() {
         for program in ["ls --burn-in", "ls -9"] {
             let mut shell = std::process::Command::new("sh");

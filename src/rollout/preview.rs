@@ -86,7 +86,8 @@ fn concurrency(
     let budget: usize = budgets.sum();
     if budget < free.min(expected.len()) {
         notes.push(format!(
-            "the disruption budget allows only {} at a time; see `health.replace_at_once_percent`",
+            "the disruption budget allows only {} at a time; to raise it, set \
+             `replace_at_once_percent` beside `auto_replace` in the pool's `health` block",
             nodes(budget)
         ));
         free = budget;
@@ -104,7 +105,13 @@ fn job_notes(
 ) -> Vec<String> {
     let how_many = |test: &dyn Fn(&Node) -> bool| expected.iter().filter(|node| test(node)).count();
     let mut notes = Vec::new();
-    if let busy @ 1.. = how_many(&|node| is_busy(node) == Some(true)) {
+    // An agent of any release waits for idle GPUs before a reset or a reboot.
+    let is_blind = |node: &Node| {
+        rollout.goal() >= Step::RepairHost
+            && !fleet.has_workload_system(node)
+            && !node.has_current_agent()
+    };
+    if let busy @ 1.. = how_many(&|node| is_busy(node) == Some(true) && !is_blind(node)) {
         let deadline = navarch_config::format_millis(rollout.spec.drain_deadline_ms);
         notes.push(match rollout.spec.drain_deadline_ms {
             0 => format!("the jobs on {} finish first, however long that takes", nodes(busy)),
@@ -114,16 +121,15 @@ fn job_notes(
             ),
         });
     }
-    if rollout.goal() != Step::Terminate {
-        return notes;
-    }
-    let is_blind = |node: &Node| !fleet.has_workload_system(node) && !node.has_current_agent();
     if let blind @ 1.. = how_many(&is_blind) {
         notes.push(format!(
-            "any job on {} is ended, because neither a workload system nor an agent newer than \
-             0.2.0 reports it",
+            "any job on {} is ended, because they have no workload system, and agents of \
+             0.2.0 or earlier do not report jobs",
             nodes(blind)
         ));
+    }
+    if rollout.goal() != Step::Terminate {
+        return notes;
     }
     let is_full = |pool: &str| {
         let occupancy = fleet.pool_counts(pool).occupancy();

@@ -6,8 +6,8 @@ use navarch_fleet::{
     Cause, FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
 };
 
-/// The sort key for scale-down: draining nodes first, then unhealthy, cordoned, least utilized, and
-/// oldest.
+/// The sort key for scale-down: draining nodes first, then unhealthy ones, needless
+/// replacements, cordoned, least utilized, and oldest.
 type Rank = (u8, u8, LogTime);
 
 /// Returns how many of a pool's machines must be terminated to reach `target`. Unanswered launch
@@ -34,6 +34,10 @@ pub fn removal_order<'a>(
         | InstanceState::Failed => false,
     };
     let rank = |one: &Arc<Instance>| match fleet.node_of_instance(one.id.as_str()) {
+        // A machine with a fault still goes before it.
+        Some(node) if condition(node) > 1 && fleet.is_needless_replacement(one) => {
+            (1, u8::MAX, one.created_at)
+        }
         Some(node) => {
             let utilization = last_seen(node).and_then(|seen| seen.utilization);
             // A node whose utilization is unknown may be the busiest.

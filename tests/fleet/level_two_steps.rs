@@ -1,8 +1,9 @@
-//! Generates the proposals of operations for random histories.
+//! Generates the proposals of operations and rollouts for random histories.
 
 use navarch_fleet::{RepairAction, Step};
 use navarch_proto::fleet::{
-    AdvanceOperation, CancelOperation, CreateOperation, RetryOperation, advance_operation::Change,
+    AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
+    RetryOperation, RolloutSpec, StartRollout, advance_operation::Change, advance_rollout::Skip,
     proposal::Kind,
 };
 
@@ -10,6 +11,9 @@ use super::harness::Fleet;
 
 /// Builds a proposal for one of the current operations, or one that creates an operation.
 pub(super) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
+    if (one ^ two ^ three) % 3 == 0 {
+        return rollout_kind([one, two, three], fleet);
+    }
     let operations: Vec<_> = fleet.state.operations().map(|(_, operation)| operation).collect();
     let chosen = operations.get(usize::from(one) % operations.len().max(1));
     let Some(operation) = chosen.filter(|_| three > 0) else {
@@ -49,4 +53,34 @@ pub(super) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         witness: i32::from(two % 3),
         reason: String::new(),
     })
+}
+
+/// Builds a proposal for the newest rollout, or one that starts a rollout of all nodes.
+fn rollout_kind([one, two, three]: [u8; 3], fleet: &Fleet) -> Kind {
+    let node_ids: Vec<_> = fleet.state.nodes().map(|node| node.id.to_string()).collect();
+    let Some(rollout) = fleet.state.rollouts().next_back().filter(|_| one > 0) else {
+        let spec = RolloutSpec {
+            action: RepairAction::ALL[usize::from(two) % 4].name().to_owned(),
+            max_unavailable: three.into(),
+            max_failures: 1,
+            ..RolloutSpec::default()
+        };
+        return Kind::StartRollout(StartRollout { spec: Some(spec), node_ids });
+    };
+    let rollout_id = rollout.id.0;
+    let node = node_ids.into_iter().cycle().skip(two.into()).take(1);
+    let advance = AdvanceRollout { rollout_id, ..AdvanceRollout::default() };
+    match one {
+        1 => Kind::ChangeRollout(ChangeRollout {
+            rollout_id,
+            change: i32::from(two % 4),
+            skip_failed: three > 2,
+            ..ChangeRollout::default()
+        }),
+        2 => {
+            let skip = node.map(|node_id| Skip { node_id, reason: String::new() }).collect();
+            Kind::AdvanceRollout(AdvanceRollout { skip, ..advance })
+        }
+        _ => Kind::AdvanceRollout(AdvanceRollout { start: node.collect(), ..advance }),
+    }
 }

@@ -251,7 +251,7 @@ fn operator_route(method: &str) -> Option<Route> {
         "ListTokens" => at(Here, unary!(operator::list_tokens)).for_admins(),
         "RepairNode" => at(Leader, unary!(operator::repair_node))
             .for_pools::<RepairNodeRequest>()
-            .above_level(|_| 1),
+            .above_level(operator::level_of_repair),
         "GetGpuHistory" => at(Here, unary!(operator::get_gpu_history)).scanning().for_viewers(),
         "ForgiveGpu" => at(Leader, unary!(operator::forgive_gpu)).for_pools::<ForgiveGpuRequest>(),
         "ListGivenUpGpus" => at(Here, unary!(operator::list_given_up_gpus)).for_viewers(),

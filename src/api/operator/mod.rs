@@ -61,7 +61,7 @@ pub(super) use self::{
     override_breaker::{override_breaker, reset_breaker},
     pause_pool::{level_of_pause, pause_pool},
     providers::{check_provider, list_instance_types},
-    repair_node::repair_node,
+    repair_node::{level_of_repair, repair_node},
     report_pool_metrics::report_pool_metrics,
     retry_pool::retry_pool,
     rollouts::{

@@ -1,7 +1,11 @@
-use navarch_fleet::{Cause, FleetState, LogTime, Node, OperationId, RepairAction};
+use bytes::Bytes;
+use navarch_fleet::{
+    Cause, FleetState, LIFECYCLE_LEVEL, LogTime, Node, OperationId, RepairAction, Step,
+};
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus, RepairNodeRequest, RepairNodeResponse},
     fleet::{CreateOperation, RecordVerdict, proposal::Kind},
+    frame,
 };
 use navarch_store::Author;
 use tonic::Status;
@@ -30,6 +34,9 @@ pub(crate) async fn repair_node(
         ))
     })?;
     check(&fleet, node, action).map_err(Status::failed_precondition)?;
+    if request.dry_run {
+        return dry_run(&call, node, action);
+    }
     let reason = match request.reason.as_str() {
         "" => format!("{} requested {}", author.actor, action.name()),
         reason => reason.to_owned(),
@@ -63,9 +70,31 @@ pub(crate) async fn repair_node(
     let committed = call.propose(Kind::RecordVerdict(verdict), &author).await?;
     let fleet = call.api.store.view().fleet;
     let next = fleet.node(&request.node_id).and_then(|node| next_repair(&fleet, node));
-    let message =
-        RepairNodeResponse { next: next.unwrap_or_default(), ..RepairNodeResponse::default() };
+    let message = RepairNodeResponse {
+        next: next.unwrap_or_default(),
+        node_id: request.node_id,
+        ..RepairNodeResponse::default()
+    };
     Ok(Answer { message, index: committed.index })
+}
+
+fn dry_run(
+    call: &Call,
+    node: &Node,
+    action: RepairAction,
+) -> Result<Answer<RepairNodeResponse>, Status> {
+    let view = call.api.store.view();
+    let checked = view.fleet.check_repair_request(node, Step::of_repair(action), call.now());
+    checked.map_err(Status::failed_precondition)?;
+    let next = format!("{} would be requested at once", action.name());
+    let message = RepairNodeResponse { next, node_id: node.id.to_string(), ..Default::default() };
+    Ok(Answer { message, index: view.index })
+}
+
+/// Returns the feature level that a request needs. An earlier leader would ignore `dry_run`.
+pub(crate) fn level_of_repair(frame: &Bytes) -> u32 {
+    let request = frame::decode::<RepairNodeRequest>(frame.clone());
+    if request.is_ok_and(|request| request.dry_run) { LIFECYCLE_LEVEL } else { 1 }
 }
 
 async fn create_operation(
@@ -73,12 +102,14 @@ async fn create_operation(
     create: CreateOperation,
     author: &Author,
 ) -> Result<Answer<RepairNodeResponse>, Status> {
+    let node_id = create.node_id.clone();
     let committed = call.propose(Kind::CreateOperation(create), author).await?;
     let id = OperationId(committed.accepted.operation_id);
     let next = operations::info(call, &call.local_view(), id).as_ref().map(outlook);
     let message = RepairNodeResponse {
         next: next.unwrap_or_default(),
         operation_id: id.to_string(),
+        node_id,
         ..RepairNodeResponse::default()
     };
     Ok(Answer { message, index: committed.index })

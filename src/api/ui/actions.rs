@@ -86,6 +86,7 @@ pub(super) async fn of_node(
                 let request = RepairNodeRequest {
                     node_id: named.id.clone(),
                     action: "replace".to_owned(),
+                    dry_run: false,
                     reason: form.reason.clone(),
                 };
                 let path = format!("{OPERATOR}/RepairNode");

@@ -47,7 +47,7 @@ fn card(ctx: &PageContext, rollout: &Rollout) -> Markup {
             // The script does not refresh a part whose form is in use, so the progress is its own.
             div id=(format!("progress-{}", info.id)) data-live {
                 dl class="facts" {
-                    dt { "Progress" } dd { (done) " of " (all) " nodes" (bar(done * 100 / all.max(1))) }
+                    dt { "Progress" } dd { (done) " of " (all) " nodes have had their turn" (bar(done * 100 / all.max(1))) }
                     dt { "Selection" } dd { (untrusted(&info.selection)) }
                     @if let Some(unavailable) = info.unavailable {
                         dt { "Unavailable" } dd { (unavailable) ", with a limit of " (info.max_unavailable) }

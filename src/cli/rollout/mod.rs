@@ -19,7 +19,7 @@ use super::{
     failure::Failure,
     invocation::Invocation,
     level,
-    output::{Record as _, message_value},
+    output::{Record as _, message_value, one_line_of},
 };
 
 /// `navarch rollout ...`
@@ -46,7 +46,7 @@ pub(crate) enum RolloutCommand {
         #[command(flatten)]
         target: Target,
         /// Change the limit, also of a running rollout
-        #[arg(long, value_name = "N|N%")]
+        #[arg(long, value_name = "N|N%", value_parser = parse_unavailable)]
         max_unavailable: Option<String>,
         /// Skip the failed nodes instead of trying them again
         #[arg(long)]
@@ -54,6 +54,11 @@ pub(crate) enum RolloutCommand {
     },
     /// End a rollout; nodes on which the action has not started return to service
     Cancel(Target),
+}
+
+/// Checks the syntax of a limit. The leader converts a percentage to a number.
+pub(crate) fn parse_unavailable(text: &str) -> Result<String, String> {
+    navarch_config::Amount::parse_unavailable(text).map(|_| text.to_owned())
 }
 
 /// The rollout that a command changes.
@@ -136,6 +141,7 @@ fn changed_text(rollout: &api::RolloutInfo) -> String {
         ("canceled", 1..) => {
             text += &format!("; it finishes the {in_progress} that it has changed")
         }
+        ("running", _) => text += &format!("; {}", one_line_of(&rollout.message)),
         _ => {}
     }
     if *failed > 0 {

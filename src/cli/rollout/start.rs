@@ -2,9 +2,10 @@ use std::time::Duration;
 
 use clap::Args;
 use navarch_client::rpc::StartRollout;
+use navarch_fleet::RepairAction;
 use navarch_proto::api::{PlannedNode, RolloutInfo, RolloutPlan, StartRolloutRequest};
 
-use super::{present, status};
+use super::{parse_unavailable, present, status};
 use crate::{
     choices::parse_pair,
     confirm::{Confirmation, confirm},
@@ -12,7 +13,7 @@ use crate::{
     failure::Failure,
     invocation::Invocation,
     output::{
-        Cell, CellStyle, Column, Format, Record as _, Screen, age::humanize, message,
+        Cell, CellStyle, Column, Format, Record as _, Screen, age::humanize, counted, message,
         message_value, render, render_pairs,
     },
     rows::dollars,
@@ -48,17 +49,17 @@ pub(crate) struct StartArguments {
     drifted: bool,
     /// replace, reboot, reset-gpu, repair-host, or run:NAME for a program that the agents allow
     /// with --diagnostic NAME=/PROGRAM
-    #[arg(long)]
+    #[arg(long, value_parser = parse_action)]
     action: String,
     /// Reboot each machine after the program of run:NAME
     #[arg(long, value_parser = ["reboot"])]
     then: Option<String>,
     /// Nodes of the selected pools that may be out of service, for whatever reason [default: 10%]
-    #[arg(long, value_name = "N|N%")]
+    #[arg(long, value_name = "N|N%", value_parser = parse_unavailable)]
     max_unavailable: Option<String>,
     /// For replace: always launch first, up to this many extra machines; 0 always terminates first
     /// [default: launch first if there is room]
-    #[arg(long, value_name = "N|N%")]
+    #[arg(long, value_name = "N|N%", value_parser = parse_surge)]
     max_surge: Option<String>,
     /// Pause after this many failed nodes; a failed canary always pauses [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -68,7 +69,7 @@ pub(crate) struct StartArguments {
     deadline: Option<Duration>,
     /// Start steps only in this window, such as '{days: [sat], start: 2, end: 6, time_zone:
     /// Europe/Berlin}'; may be repeated
-    #[arg(long = "window", value_name = "WINDOW")]
+    #[arg(long = "window", value_name = "WINDOW", value_parser = parse_window)]
     windows: Vec<String>,
     /// Also work outside the pools' maintenance_windows
     #[arg(long)]
@@ -81,6 +82,20 @@ pub(crate) struct StartArguments {
     /// Show the progress until the rollout ends or pauses
     #[arg(long, conflicts_with = "dry_run")]
     watch: bool,
+}
+
+fn parse_action(text: &str) -> Result<String, String> {
+    let is_valid = text.starts_with("run:") || RepairAction::named(text).is_some();
+    let valid = "use replace, reboot, reset-gpu, repair-host or run:NAME";
+    is_valid.then(|| text.to_owned()).ok_or_else(|| valid.to_owned())
+}
+
+fn parse_surge(text: &str) -> Result<String, String> {
+    navarch_config::Amount::parse(text).map(|_| text.to_owned())
+}
+
+fn parse_window(text: &str) -> Result<String, String> {
+    navarch_config::parse_window(text).map(|_| text.to_owned())
 }
 
 impl StartArguments {
@@ -100,7 +115,8 @@ impl StartArguments {
         if !yes {
             let plan = request_plan(&request, invocation).await?;
             message(&plan_text(&plan, CONFIRMED_NODES, screen));
-            let question = format!("This starts {} on {} nodes", plan.action, plan.nodes.len());
+            let question =
+                format!("This starts {} on {}", plan.action, counted(plan.nodes.len(), "node"));
             confirm(&question, "yes", "--yes").await?;
             // Nodes that have joined since were not confirmed.
             request.node_ids = plan.nodes.into_iter().map(|node| node.node_id).collect();
@@ -112,9 +128,9 @@ impl StartArguments {
         let rollout = present(answer.rollout)?;
         let RolloutInfo { id, action, max_unavailable, .. } = &rollout;
         let text = format!(
-            "rollout {id} has started: {action} on {} nodes, with --max-unavailable \
+            "rollout {id} has started: {action} on {}, with --max-unavailable \
              {max_unavailable}; see `navarch rollout status {id} --watch`",
-            status::total(&rollout)
+            counted(status::total(&rollout) as usize, "node")
         );
         if watch {
             if matches!(format, Format::Table | Format::Wide) {

@@ -20,7 +20,9 @@ use navarch_proto::{
 };
 use navarch_store::leader::Controller;
 
-use super::{controller::Operations, host_repairs::HostRepairs, restarter::Restarter};
+use super::{
+    controller::Operations, host_repairs::HostRepairs, restarter::Restarter, rollouts::Rollouts,
+};
 use crate::{
     breaker::{breaker_controller::Breaker, missing_instances::MissingInstances},
     cleanup::retention::Retention,
@@ -79,6 +81,7 @@ impl Fixture {
             Box::new(Breaker::new(liveness(), MissingInstances::default())),
             Box::new(ScaleDown::new(liveness())),
             Box::new(Replacer::new(providers(), liveness())),
+            Box::new(Rollouts(liveness())),
             Box::new(Operations {
                 providers: providers(),
                 liveness: liveness(),
@@ -123,10 +126,14 @@ impl Fixture {
 
     /// Registers a node with a `pool` label, which is left out if it is empty.
     pub(super) fn register_in(&self, pool: &str, node: &str, boot_id: &str) {
+        self.register_with(&[("pool", pool)], node, boot_id);
+    }
+
+    pub(super) fn register_with(&self, labels: &[(&str, &str)], node: &str, boot_id: &str) {
         let gpu =
             |index| GpuInfo { index, uuid: format!("{node}-gpu{index}"), ..Default::default() };
-        let labels = [(REPAIR_LABEL, "reset-gpu,reboot"), ("pool", pool)];
-        let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
+        let labels = labels.iter().copied().chain([(REPAIR_LABEL, "reset-gpu,reboot")]);
+        let labels = labels.filter(|(_, value)| !value.is_empty());
         let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
         let request = Some(RegisterNodeRequest {
             node_id: node.to_owned(),

@@ -28,4 +28,8 @@ mod interruptions_test;
 #[cfg(test)]
 mod maintenance_test;
 #[cfg(test)]
+mod replacements_test;
+#[cfg(test)]
+mod rollouts_test;
+#[cfg(test)]
 mod setbacks_test;

@@ -1,4 +1,4 @@
-use navarch_fleet::REPAIR_LABEL;
+use navarch_fleet::{AGENT_LABEL, REPAIR_LABEL};
 use navarch_proto::api;
 use navarch_provider::{Machine, labels};
 
@@ -17,6 +17,7 @@ pub(super) fn registration(
     if let Some(pool) = machine.labels.get(labels::POOL) {
         node_labels.insert("pool".to_owned(), pool.clone());
     }
+    node_labels.insert(AGENT_LABEL.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
     // A configuration cannot set Navarch's reserved labels, so the repairs that simulated agents
     // support are listed in the pool's custom label `repairs`.
     let repairs = machine.labels.get("repairs");

@@ -20,6 +20,7 @@ pub(super) fn to_record(rollout: &Rollout) -> RolloutRecord {
         message: member.message.to_string(),
         since_ms: member.since.as_ms(),
         successor: text_of(member.successor.as_ref()),
+        is_retry: member.is_retry,
     });
     RolloutRecord {
         id: rollout.id.0,
@@ -50,6 +51,7 @@ pub(super) fn from_record(record: RolloutRecord) -> Result<Rollout, RecordError>
             message: Arc::from(one.message),
             since: LogTime::from_ms(one.since_ms),
             successor: optional_id(&one.successor, InstanceId::new)?,
+            is_retry: one.is_retry,
         };
         rollout.put(NodeId::new(&one.node_id)?, member);
     }

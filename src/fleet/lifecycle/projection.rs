@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use navarch_proto::api::HealthStatus;
 
-use super::{Cause, Condition, Operation, Step};
+use super::{Cause, Condition, Operation, RolloutState, Step};
 use crate::{
     limits::MAX_FINDINGS,
     model::{Drain, Health, Node, SchedulingState},
@@ -100,11 +100,10 @@ impl FleetState {
             Cause::ScaleDown if self.offers(node, Step::Terminate) => {
                 own.or(fault.map(|fault| fault.first_seen.plus_ms(DRAIN_LIMIT_MS)))
             }
-            Cause::ScaleDown
-            | Cause::Operator
-            | Cause::Orphan
-            | Cause::Preflight
-            | Cause::Planned => own,
+            Cause::Planned => own.filter(|_| {
+                self.rollout_of(operation).is_some_and(|one| one.state == RolloutState::Running)
+            }),
+            Cause::ScaleDown | Cause::Operator | Cause::Orphan | Cause::Preflight => own,
         }
     }
 
@@ -127,7 +126,11 @@ impl FleetState {
                 Some(self.rollout_of(operation)?.spec.drain_deadline_ms).filter(|ms| *ms > 0)
             }
             // Work on a healthy machine may run for weeks.
-            Cause::ScaleDown if !spec.is_some_and(|spec| spec.retiring) => configured,
+            Cause::ScaleDown if !spec.is_some_and(|spec| spec.retiring) => {
+                configured.filter(|_| {
+                    !self.instance_of(node).is_some_and(|one| self.is_needless_replacement(one))
+                })
+            }
             _ => configured.or(Some(DRAIN_LIMIT_MS)),
         };
         limit_ms.map(|limit_ms| now.plus_ms(limit_ms))

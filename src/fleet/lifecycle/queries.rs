@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use super::{Cause, LIFECYCLE_LEVEL, Operation, OperationId, OperationState, Step};
 use crate::{
-    model::{InstanceState, Node},
+    model::{Instance, InstanceState, Node},
     state::FleetState,
     time::LogTime,
 };
@@ -43,6 +43,46 @@ impl FleetState {
         }
         let first = node.faults().map(|fault| fault.first_seen).min();
         first.filter(|_| !self.is_outage_expected(node, now))
+    }
+
+    /// Checks that an operator's repair can run. A request that would only wait is refused, so that
+    /// it does not start unexpectedly later.
+    ///
+    /// # Errors
+    ///
+    /// Returns why the repair cannot run.
+    pub fn check_repair_request(
+        &self,
+        node: &Node,
+        goal: Step,
+        now: LogTime,
+    ) -> Result<(), String> {
+        let is_with_provider = node.operation().is_some_and(|one| self.is_irreversible(one));
+        let obstacle = match self.instance_of(node) {
+            Some(instance) if let Err(denial) = self.gate(now).check_instance(instance, true) => {
+                return Err(denial.reason);
+            }
+            None if goal >= Step::Restart => "Navarch did not launch the node's machine",
+            _ if node.is_interruption_near(&self.settings, now) => {
+                "the node is being drained because the cloud provider is about to interrupt the machine"
+            }
+            _ if goal != Step::Terminate && is_with_provider => {
+                "its provider is already restarting or repairing the machine; wait for that to end"
+            }
+            _ => return Ok(()),
+        };
+        Err(obstacle.to_owned())
+    }
+
+    /// Returns whether the instance was launched to replace a machine that is kept after all. It is
+    /// the first to go in a scale-down, and its jobs are not ended for that.
+    pub fn is_needless_replacement(&self, instance: &Instance) -> bool {
+        let replaced = instance.replaces.as_ref().and_then(|id| self.instance(id.as_str()));
+        self.has_operations()
+            && replaced.is_some_and(|old| {
+                old.state == InstanceState::Running
+                    && old.replaced_by.as_ref() != Some(&instance.id)
+            })
     }
 
     /// Returns whether the node's operation calls for the launch of another machine.

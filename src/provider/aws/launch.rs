@@ -217,6 +217,17 @@ mod tests {
     }
 
     #[test]
+    fn image_and_disk_size_of_a_pool_override_those_of_the_provider() {
+        let options = options(&[("images.us-east-1", "ami-1"), ("disk_gb", "100")]);
+        let terms = OrderTerms { image: "ami-2".into(), disk_gb: Some(500), ..order("") };
+        let mut parameters = options.parameters("i-1", "us-east-1", &terms).unwrap();
+        parameters.extend(options.disk("/dev/sda1", &terms));
+        let parameters: BTreeMap<_, _> = parameters.into_iter().collect();
+        assert_eq!(parameters["ImageId"], "ami-2");
+        assert_eq!(parameters["BlockDeviceMapping.1.Ebs.VolumeSize"], "500");
+    }
+
+    #[test]
     fn unsupported_ec2_launch_settings_fail_with_a_specific_error() {
         let options = options(&[("subnets.us-east-1a", "subnet-a")]);
         let refused = |terms: &OrderTerms| {

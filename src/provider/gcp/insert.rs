@@ -204,13 +204,19 @@ mod tests {
         let spec = ProviderSpec::default();
         let options = InsertOptions::new(CloudOptions(&spec));
         let order = OrderSpec { instance_type: "a4-highgpu-8g".into(), ..OrderSpec::default() };
-        let terms = OrderTerms { spec: order, market: "spot".into(), reservation: "mine".into() };
+        let (market, reservation) = ("spot".into(), "mine".into());
+        let terms = OrderTerms { spec: order, market, reservation, ..OrderTerms::default() };
         let body = options.body(&terms, "us-east1-b").unwrap();
         assert_eq!(body["scheduling"]["provisioningModel"], "SPOT");
         assert_eq!(body["reservationAffinity"]["values"][0], "mine");
         let disk = &body["disks"][0]["initializeParams"];
         assert_eq!(disk["diskType"], "zones/us-east1-b/diskTypes/hyperdisk-balanced");
         assert_eq!(body["networkInterfaces"][0]["network"], "global/networks/default");
+        let (image, disk_type) = ("mine".into(), "pd-ssd".into());
+        let of_pool = OrderTerms { image, disk_gb: Some(500), disk_type, ..terms.clone() };
+        let body = options.body(&of_pool, "z").unwrap();
+        let expected = json!({"sourceImage": "mine", "diskSizeGb": "500", "diskType": "zones/z/diskTypes/pd-ssd"});
+        assert_eq!(body["disks"][0]["initializeParams"], expected);
         let unknown = OrderTerms { market: "capacity-block".into(), ..terms };
         assert!(options.body(&unknown, "us-east1-b").is_err());
     }

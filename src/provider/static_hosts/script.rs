@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(fs::metadata(&environment).unwrap().permissions().mode() & 0o777, 0o600);
         run("stop");
         assert!(!environment.exists());
-        let report = "installed\ndisable --now navarch-agent\nclean --what=state navarch-agent\n";
+        let report = "installed\ndisable --now navarch-agent\ndisable --now navarch-repair.socket\nclean --what=state navarch-agent\n";
         assert_eq!(fs::read_to_string(log).unwrap(), report);
     }
 }

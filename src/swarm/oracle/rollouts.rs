@@ -58,7 +58,8 @@ fn availability(world: &World, fleet: &FleetState, pool: usize, size: usize) -> 
     let nodes = world.machines.iter().filter(|one| one.pool == pool).filter_map(|machine| {
         Some((machine.number, &**fleet.node(&machine.id).filter(|node| !node.is_gone())?))
     });
-    let nodes: Vec<(usize, &Node)> = nodes.collect();
+    // An orphan's node belongs to no pool.
+    let nodes: Vec<(usize, &Node)> = nodes.filter(|(_, node)| node.pool.is_some()).collect();
     let registered = nodes.iter().filter(|(_, node)| node.instance_id.is_some()).count();
     let size = size.max(registered).min(wanted(world, fleet, pool));
     let is_out = |node: &Node| node.status() != NodeStatus::Active && node.spare_since.is_none();

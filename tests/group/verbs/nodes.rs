@@ -30,9 +30,11 @@ pub(super) async fn run(cli: &Cli<'_>) {
     }
     let succeeded = json!({"state": "COMMAND_STATE_SUCCEEDED"});
     let sent = cli.shows("command send own run-diagnostic name=touch --wait", succeeded).await;
-    fs::remove_file(marker).expect("the agent ran the diagnostic");
+    fs::remove_file(&marker).expect("the agent ran the diagnostic");
     cli.shows("command list own", json!([{"command_id": text(&sent, "/command_id")}])).await;
     expiring_cordon(cli).await;
+    rollouts(cli).await;
+    fs::remove_file(marker).expect("the rollout ran the program");
     operations(cli).await;
     cli.stop(agent).await;
     cli.removes("node forget own", "list", json!([{"node_id": "own"}])).await;
@@ -43,6 +45,24 @@ async fn expiring_cordon(cli: &Cli<'_>) {
     cli.wait("events --subject node/own", json!([{"kind": "node-cordoned", "reason": "brief"}]))
         .await;
     cli.wait("get own", status("ACTIVE")).await;
+}
+
+async fn rollouts(cli: &Cli<'_>) {
+    let state = |state: &str| json!({"state": state});
+    // The agent's program for a GPU reset does not exist, so this rollout cannot end by itself.
+    let start = "rollout start own --action reset-gpu --yes";
+    cli.causes(start, "rollout list", json!([{"id": "ro-1", "in_progress": 1}])).await;
+    cli.causes("rollout pause ro-1", "rollout status", state("paused")).await;
+    cli.causes("rollout resume ro-1", "rollout status", state("running")).await;
+    cli.causes("rollout cancel ro-1", "rollout status", state("canceled")).await;
+    cli.wait("rollout list", json!([])).await;
+    cli.shows("rollout list --all", json!([{"id": "ro-1", "action": "reset-gpu"}])).await;
+    let start = "rollout start own --action run:touch";
+    cli.shows(&format!("{start} --dry-run"), json!({"nodes": [{"node_id": "own"}]})).await;
+    let unconfirmed = cli.try_output(start).await.unwrap_err();
+    assert!(unconfirmed.contains("confirm with --yes"), "{unconfirmed}");
+    cli.output(&format!("{start} --yes")).await;
+    cli.shows("rollout status ro-2 --watch", json!({"state": "succeeded", "succeeded": 1})).await;
 }
 
 /// The agent's program for a GPU reset does not exist, so that step cannot run.

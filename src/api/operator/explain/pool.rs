@@ -227,14 +227,20 @@ fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
     let drift = Drift::current(fleet, &spec.name)?;
     let drifted = drift.instances();
     let first = drifted.first()?;
+    let name = &spec.name;
+    let remedy = match fleet.rollouts().any(|one| one.is_open() && one.has_pool(name)) {
+        true => String::new(),
+        false => format!(
+            "; `navarch rollout start --pool {name} --drifted --action replace` replaces them"
+        ),
+    };
     let text = format!(
         "{} of the pool's instances differ from the current configuration, starting with {} \
-         ({}) in its {}; `navarch rollout start --pool {} --drifted --action replace` replaces them",
+         ({}) in its {}{remedy}",
         drifted.len(),
         first.id,
         first.launch_place(),
         drift.difference(first)?,
-        spec.name
     );
     Some(finding("drift", text))
 }
@@ -255,7 +261,7 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
         let next = if *until > now {
             format!("the next launch is {}", when(*until, now))
         } else {
-            "launching a single trial instance now".to_owned()
+            "the next launch there is a single trial instance".to_owned()
         };
         let text = format!(
             "{machines} never became ready ({place}); {next}. The most recent failure was \

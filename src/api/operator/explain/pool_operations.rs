@@ -57,7 +57,9 @@ fn rollouts(fleet: &FleetState, pool: &str, now: LogTime) -> Vec<Finding> {
         let ((done, all), RolloutInfo { id, action, state, message, .. }) = (progress(&info), info);
         finding(
             "rollout",
-            format!("{id} ({action}), {state}, {done} of {all} nodes done: {message}"),
+            format!(
+                "{id} ({action}), {state}, {done} of {all} nodes have had their turn: {message}"
+            ),
         )
     };
     current.chain(stopped).map(|one| line(navarch_rollout::info(fleet, one, now))).collect()

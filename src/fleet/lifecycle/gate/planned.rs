@@ -59,7 +59,14 @@ impl Request<'_> {
     pub(super) fn rollout_objection(&self) -> Option<String> {
         let Planned { rollout, load, ahead } = self.planned?;
         let (id, limit) = (rollout.id, rollout.spec.max_unavailable as usize);
-        let at_limit = || format!("max-unavailable is {limit}, with {}", load.describe());
+        let remedy = match load.in_progress == load.waiting && !load.others.is_empty() {
+            true => format!(
+                "; return nodes to service, or run `navarch rollout resume {id} --max-unavailable {}`",
+                load.total() - load.waiting + 1
+            ),
+            false => String::new(),
+        };
+        let at_limit = || format!("max-unavailable is {limit}, with {}{remedy}", load.describe());
         if rollout.state != RolloutState::Running {
             // A machine on which the program has run still gets its reboot.
             let reason = format!("rollout {id} is {}", rollout.state);

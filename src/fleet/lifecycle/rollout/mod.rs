@@ -94,6 +94,8 @@ pub struct Member {
     pub since: LogTime,
     /// The last instance that was launched to replace the node's machine.
     pub successor: Option<InstanceId>,
+    /// Whether the current turn began in the maintenance that an earlier failure has caused.
+    pub is_retry: bool,
 }
 
 /// One action on a fixed set of nodes.
@@ -147,7 +149,8 @@ impl Rollout {
     /// Adds a node that waits for its turn.
     pub fn add(&mut self, node: &crate::model::Node) {
         let (pool, state, since) = (node.pool.clone(), MemberState::Pending, self.created_at);
-        let member = Member { pool, state, message: Arc::default(), since, successor: None };
+        let message = Arc::default();
+        let member = Member { pool, state, message, since, successor: None, is_retry: false };
         self.put(node.id.clone(), member);
     }
 
@@ -168,7 +171,10 @@ impl Rollout {
         let Some(member) = self.members.get(id) else { return };
         let successor = member.successor.clone().filter(|_| state > MemberState::InProgress);
         let (pool, message) = (member.pool.clone(), stored(message, MAX_REASON_BYTES));
-        self.put(id.clone(), Member { pool, state, message, since: now, successor });
+        self.put(
+            id.clone(),
+            Member { pool, state, message, since: now, successor, is_retry: false },
+        );
     }
 
     /// Returns all nodes, sorted by id.

@@ -134,8 +134,12 @@ fn settle_from(state: &mut FleetState, context: &mut Context<'_>, before: &Node,
             note.reason = reason;
         }
     }
-    if before.operation().is_some() {
-        keep_machine(state, context, id, "the instance's node has recovered");
+    if let Some(operation) = before.operation() {
+        let reason = match operation.cause {
+            Cause::Planned => "the rollout no longer replaces the machine",
+            _ => "the instance's node has recovered",
+        };
+        keep_machine(state, context, id, reason);
     }
     let Some(node) = state.nodes.get(id).cloned() else { return };
     let is_taken = |one: &Operation| one.drain.is_some() || one.cause == Cause::Operator;

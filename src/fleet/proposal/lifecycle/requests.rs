@@ -61,7 +61,7 @@ fn begin(
         )));
     }
     if need.cause == Cause::Operator {
-        check_request(state, context, node, need.goal)?;
+        state.check_repair_request(node, need.goal, context.now).map_err(Refusal::precondition)?;
     } else if has_instance != (need.cause == Cause::ScaleDown)
         || !state.may_take_over(node, need.cause, context.now)
     {
@@ -70,36 +70,6 @@ fn begin(
     let id = operations::create(state, context, node, need);
     settle_from(state, context, node, Note::default());
     Ok(Accepted { operation_id: id.0, ..shared::accepted_node(state, node.id.as_str()) })
-}
-
-/// Checks that an operator's repair can run. A request that would only wait is refused, so that it
-/// does not start unexpectedly later.
-fn check_request(
-    state: &FleetState,
-    context: &Context<'_>,
-    node: &Node,
-    goal: Step,
-) -> Result<(), Refusal> {
-    let refuse = |why: &str| Err(Refusal::precondition(why));
-    match state.instance_of(node) {
-        Some(instance)
-            if let Err(denial) = state.gate(context.now).check_instance(instance, true) =>
-        {
-            refuse(&denial.reason)
-        }
-        None if goal >= Step::Restart => refuse("Navarch did not launch the node's machine"),
-        _ if node.is_interruption_near(&state.settings, context.now) => refuse(
-            "the node is being drained because the cloud provider is about to interrupt the machine",
-        ),
-        _ if goal != Step::Terminate
-            && node.operation().is_some_and(|one| state.is_irreversible(one)) =>
-        {
-            refuse(
-                "its provider is already restarting or repairing the machine; wait for that to end",
-            )
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Returns an operation and its node.

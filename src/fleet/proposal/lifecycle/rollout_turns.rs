@@ -79,8 +79,11 @@ fn check(
 
 fn begin(state: &mut FleetState, context: &mut Context<'_>, rollout: &Rollout, node: &Node) {
     let (id, now) = (node.id.as_str(), context.now);
-    let is_retry = rollout.member(id).is_some_and(|member| node.is_held_for(member));
-    rollouts::edit(state, rollout.id, |one| one.set(&node.id, MemberState::InProgress, "", now));
+    let Some(member) = rollout.member(id) else { return };
+    let (is_retry, message) = (node.is_held_for(member), Arc::default());
+    let member =
+        Member { state: MemberState::InProgress, message, since: now, is_retry, ..member.clone() };
+    rollouts::edit(state, rollout.id, |rollout| rollout.put(node.id.clone(), member));
     operations::create(state, context, node, FleetState::planned_need(rollout));
     if is_retry {
         // The node must take no work between the end of its maintenance and its drain.
@@ -105,7 +108,7 @@ fn skip(
     let node = state.node(id.as_str()).cloned();
     let is_undoable = |node: &Arc<Node>| node.operation().is_some_and(|one| !one.has_acted());
     match (member.map(|one| one.state), node.filter(is_undoable)) {
-        (Some(MemberState::Pending), _) => {
+        (Some(MemberState::Pending), _) if rollout.is_open() => {
             record(state, context, rollout.id, id, MemberState::Skipped, reason);
         }
         (Some(MemberState::InProgress), Some(node)) => {

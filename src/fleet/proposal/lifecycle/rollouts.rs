@@ -1,6 +1,6 @@
 //! Starts, pauses, resumes and ends rollouts.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_proto::fleet::{
     Accepted, ChangeRollout, RolloutSpec, StartRollout, change_rollout::Change,
@@ -165,10 +165,13 @@ fn resume(
         let nodes = failed().map(|(node, _)| node.as_str());
         state.check_unclaimed(nodes, Some(id)).map_err(Refusal::precondition)?;
     }
-    let awaits_successor = |node| rollout.goal() == Step::Terminate && state.has_left(node);
+    let own = state.finished_operations().filter(|one| one.rollout == Some(id));
+    let terminated: BTreeSet<_> =
+        own.filter(|one| one.has_done(Step::Terminate)).map(|one| &one.node_id).collect();
     let next = |node| match proposal.skip_failed {
         true => MemberState::Skipped,
-        false if awaits_successor(node) => MemberState::InProgress,
+        // The node waits for another replacement.
+        false if terminated.contains(node) => MemberState::InProgress,
         false => MemberState::Pending,
     };
     let changes: Vec<_> = failed().map(|(node, member)| (node, next(node), member)).collect();

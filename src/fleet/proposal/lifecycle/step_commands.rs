@@ -5,7 +5,7 @@ use navarch_proto::{api::NodeCommandType, fleet::QueueCommand};
 use crate::{
     event::Context,
     ids::CommandId,
-    lifecycle::{AWAIT_IDLE, Permit, Step},
+    lifecycle::{AWAIT_IDLE, Operation, Permit, Step},
     model::Node,
     outcome::Refusal,
     proposal::queue_command,
@@ -61,7 +61,11 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
     let rollout = node.operation().and_then(|operation| state.rollout_of(operation));
     let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
     let left_ms = deadline.map(|at| at.as_ms().saturating_sub(now.as_ms()));
-    let is_drained = state.has_workload_system(node);
+    // After a program, the agent may be unable to list the GPUs' processes.
+    let member = rollout.and_then(|rollout| rollout.member(node.id.as_str()));
+    let is_drained = state.has_workload_system(node)
+        || node.operation().is_some_and(Operation::explains_outage)
+        || member.is_some_and(|member| member.is_retry);
     // Without a workload system, only the agent knows whether the GPUs are still in use. Planned
     // work has waited for that in its own step, so its commands get no extra time.
     let (idle_ms, extra_ms) = match (rollout, step) {

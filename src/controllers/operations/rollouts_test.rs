@@ -1,0 +1,286 @@
+//! Tests of rollouts that keep their machines.
+
+use navarch_config::parse_window;
+use navarch_fleet::{AGENT_LABEL, LogTime, PROGRAMS_LABEL};
+use navarch_proto::{
+    api::{HealthStatus, NodeStatus, RolloutInfo, StartRolloutRequest},
+    fleet::{ChangeRollout, PausePool, PoolSpec, change_rollout::Change, proposal::Kind},
+};
+
+use super::fixture::{Fixture, HOUR, NODE, check, xid};
+
+pub(super) fn request(action: &str, max_unavailable: u32) -> StartRolloutRequest {
+    StartRolloutRequest {
+        pool: "a".to_owned(),
+        action: action.to_owned(),
+        then_reboot: action.starts_with("run:"),
+        max_unavailable: max_unavailable.to_string(),
+        ..StartRolloutRequest::default()
+    }
+}
+
+impl Fixture {
+    /// Creates a pool whose disruption budget does not limit a rollout.
+    pub(super) async fn for_rollouts(change: impl FnOnce(&mut PoolSpec)) -> Self {
+        Self::with(|pool| {
+            (pool.replace_at_once_percent, pool.replace_per_hour_percent) = (100, 100);
+            change(pool);
+        })
+        .await
+    }
+
+    fn upgrade_agent(&self, node: &str) {
+        let labels = [("pool", "a"), (AGENT_LABEL, "9"), (PROGRAMS_LABEL, "other,driver")];
+        self.register_with(&labels, node, "boot-1");
+    }
+
+    pub(super) async fn start(&mut self, request: StartRolloutRequest) -> Result<(), String> {
+        let now = LogTime::from_ms(self.world.now_ms());
+        let prepared = navarch_rollout::prepare(&self.world.fleet(), &request, now, &|_| None);
+        self.world.accept(Kind::StartRollout(prepared.map_err(|one| one.to_string())?.proposal));
+        self.run(1).await;
+        Ok(())
+    }
+
+    /// Returns the newest rollout.
+    pub(super) fn rollout(&self) -> RolloutInfo {
+        let (fleet, now) = (self.world.fleet(), LogTime::from_ms(self.world.now_ms()));
+        let rollout = fleet.rollouts().next_back().unwrap();
+        let nodes = navarch_rollout::nodes_info(&fleet, rollout, now);
+        RolloutInfo { nodes, ..navarch_rollout::info(&fleet, rollout, now) }
+    }
+
+    /// Returns the rollout's state and the first letter of each node's, with `k` for skipped.
+    pub(super) fn picture(&self) -> String {
+        let RolloutInfo { state, nodes, .. } = self.rollout();
+        let letters =
+            nodes.iter().map(|one| if one.state == "skipped" { "k" } else { &one.state[..1] });
+        format!("{state} {}", letters.collect::<String>())
+    }
+
+    pub(super) async fn change(&mut self, change: Change) {
+        let rollout_id = self.world.fleet().rollouts().next_back().unwrap().id.0;
+        let change = ChangeRollout { rollout_id, change: change.into(), ..Default::default() };
+        self.world.accept(Kind::ChangeRollout(change));
+        self.run(1).await;
+    }
+
+    async fn reboot(&mut self, node: &str) {
+        self.finish_drain(node).await;
+        self.answer(node, "reboot", "").await;
+        self.report(node, vec![]).await;
+    }
+
+    async fn reach_program(&mut self, node: &str) {
+        self.finish_drain(node).await;
+        self.answer(node, "await-idle", "").await;
+    }
+}
+
+async fn upgrading(max_unavailable: u32) -> Fixture {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    (1..=5).for_each(|number| fleet.upgrade_agent(&format!("m-i{number}")));
+    fleet.start(request("run:driver", max_unavailable)).await.unwrap();
+    fleet
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn canary_is_verified_before_the_other_nodes_start_within_the_limit() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet.start(request("reboot", 2)).await.unwrap();
+    assert_eq!((fleet.picture(), fleet.deadline(NODE)), ("running ipppp".to_owned(), None));
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reboot", "").await;
+    assert_eq!(fleet.picture(), "running ipppp", "no health report has arrived");
+    fleet.report(NODE, vec![]).await;
+    assert_eq!((&*fleet.picture(), fleet.status(NODE)), ("running siipp", NodeStatus::Active));
+    for node in ["m-i2", "m-i3", "m-i4", "m-i5"] {
+        fleet.reboot(node).await;
+    }
+    assert_eq!(fleet.picture(), "succeeded sssss");
+    assert!(fleet.world.fleet().nodes().all(|node| !node.wants_attention()));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn paused_rollout_ends_no_job_at_its_deadline() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet
+        .start(StartRolloutRequest { drain_deadline_ms: 60_000, ..request("reboot", 1) })
+        .await
+        .unwrap();
+    assert_eq!(fleet.deadline(NODE), Some(60));
+    fleet.change(Change::Pause).await;
+    assert_eq!(fleet.deadline(NODE), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn disruption_budget_limits_a_rollout_but_the_rollout_does_not_delay_a_repair() {
+    let mut fleet = Fixture::new().await;
+    fleet.start(request("reboot", 4)).await.unwrap();
+    fleet.reboot(NODE).await;
+    assert_eq!(fleet.picture(), "running sippp");
+    assert!(fleet.rollout().message.contains("disruption budget"));
+    fleet.event("m-i5", xid(48, "reset-gpu", "m-i5-gpu0")).await;
+    assert_eq!(fleet.progress("m-i5"), "fault drain running");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn fault_takes_over_a_draining_node_which_gets_another_turn_afterward() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet.start(request("reboot", 1)).await.unwrap();
+    fleet.event(NODE, xid(48, "reset-gpu", "m-i1-gpu0")).await;
+    assert_eq!(
+        (&*fleet.progress(NODE), &*fleet.picture()),
+        ("fault drain running", "running ppppp")
+    );
+    assert!(fleet.rollout().message.contains("1 out of service for other reasons (m-i1)"));
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reset-gpu", "").await;
+    fleet.report(NODE, vec![]).await;
+    assert_eq!(fleet.picture(), "running ipppp");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn fault_that_a_program_causes_starts_no_repair_and_does_not_delay_the_reboot() {
+    let mut fleet = upgrading(1).await;
+    fleet.reach_program(NODE).await;
+    for _ in 0..3 {
+        fleet.report(NODE, vec![check(HealthStatus::Unhealthy)]).await;
+    }
+    fleet.change(Change::Pause).await;
+    fleet.answer(NODE, "driver", "").await;
+    assert_eq!(fleet.command(NODE).unwrap().parameters["idle_seconds"], "0");
+    fleet.answer(NODE, "reboot", "").await;
+    fleet.report(NODE, vec![]).await;
+    assert_eq!((&*fleet.picture(), fleet.status(NODE)), ("paused spppp", NodeStatus::Active));
+    assert_eq!(fleet.alerts(), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn failed_canary_stays_in_maintenance_and_is_tried_again_first() {
+    let mut fleet = upgrading(1).await;
+    fleet.reach_program(NODE).await;
+    fleet.report(NODE, vec![check(HealthStatus::Unhealthy)]).await;
+    fleet.answer(NODE, "driver", "exit status: 1: no headers").await;
+    for _ in 0..3 {
+        fleet.report(NODE, vec![check(HealthStatus::Unhealthy)]).await;
+    }
+    fleet.run(HOUR).await;
+    assert_eq!(
+        (&*fleet.picture(), fleet.alerts()),
+        ("paused fpppp", vec!["rollout/ro-1".to_owned()])
+    );
+    assert!(fleet.rollout().message.ends_with("run failed: exit status: 1: no headers"));
+    assert!(fleet.command(NODE).is_none() && fleet.requested().is_empty());
+    assert_eq!(fleet.quarantined(), [""; 0]);
+    fleet.change(Change::Resume).await;
+    assert_eq!(
+        (&*fleet.picture(), &*fleet.progress(NODE)),
+        ("running ipppp", "planned drain running")
+    );
+    fleet.reach_program(NODE).await;
+    assert_eq!(fleet.command(NODE).unwrap().parameters["idle_seconds"], "0");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn second_failure_after_the_canary_pauses_the_rollout() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet.start(request("reboot", 3)).await.unwrap();
+    fleet.reboot(NODE).await;
+    for (node, expected) in [("m-i2", "running sfiip"), ("m-i3", "paused sffip")] {
+        fleet.finish_drain(node).await;
+        fleet.answer(node, "reboot", "7 of 8 GPUs respond").await;
+        assert_eq!(fleet.picture(), expected);
+    }
+    fleet.finish_drain("m-i4").await;
+    assert!(fleet.command("m-i4").is_none());
+    fleet.change(Change::Cancel).await;
+    assert_eq!(fleet.status("m-i4"), NodeStatus::Active);
+    assert_eq!(fleet.status("m-i3"), NodeStatus::Cordoned);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn nodes_in_maintenance_count_against_the_limit_and_are_skipped_last() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet.cordon(NODE, 0);
+    fleet.start(request("reboot", 2)).await.unwrap();
+    fleet.reboot("m-i2").await;
+    assert_eq!(fleet.picture(), "running psipp");
+    fleet.uncordon("m-i3");
+    fleet.run(1).await;
+    assert_eq!((&*fleet.picture(), fleet.status("m-i3")), ("running pskip", NodeStatus::Active));
+    fleet.reboot("m-i4").await;
+    fleet.reboot("m-i5").await;
+    assert_eq!(fleet.picture(), "succeeded kskss");
+    assert_eq!(fleet.rollout().nodes[0].message, "the node is in maintenance");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn steps_start_only_in_the_maintenance_window() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    let hour = (fleet.world.now_ms() / 1_000 / HOUR + 2) % 24;
+    let window = parse_window(&format!("{{start: {hour}, end: {}}}", hour + 1)).unwrap();
+    fleet.configure(|spec| spec.pools[0].maintenance_windows = vec![window]);
+    fleet.start(request("reboot", 1)).await.unwrap();
+    assert!(fleet.rollout().message.contains("the next maintenance window opens at"));
+    assert_eq!(fleet.picture(), "running ppppp");
+    fleet.run(2 * HOUR).await;
+    assert_eq!(fleet.picture(), "running ipppp");
+    fleet.run(HOUR).await;
+    fleet.finish_drain(NODE).await;
+    assert!(fleet.command(NODE).is_none() && fleet.info(NODE).message.contains("window opens"));
+    fleet.run(23 * HOUR).await;
+    assert!(fleet.command(NODE).is_some());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn impossible_rollout_is_refused_with_its_cause() {
+    let mut fleet = Fixture::for_rollouts(|pool| {
+        pool.max_nodes = 6;
+        pool.maintenance_windows = vec![parse_window("{start: 1, end: 2}").unwrap()];
+    })
+    .await;
+    fleet.upgrade_agent(NODE);
+    let with = |change: &dyn Fn(&mut StartRolloutRequest)| {
+        let mut request = request("replace", 1);
+        change(&mut request);
+        request
+    };
+    for (request, expected) in [
+        (with(&|one| one.pool.clear()), "no nodes are selected"),
+        (with(&|one| one.pool = "b".to_owned()), "there is no pool \"b\""),
+        (with(&|one| one.zone = "z9".to_owned()), "no running node matches"),
+        (with(&|one| one.drifted = true), "no running node matches"),
+        (with(&|one| one.node_ids = vec!["x".to_owned()]), "there is no node \"x\""),
+        (with(&|one| one.max_surge = "2".to_owned()), "raise max_nodes to 7, or use --max-surge 1"),
+        (with(&|one| one.windows = vec!["{start: 2, end: 3}".to_owned()]), "never opens"),
+        (with(&|one| one.then_reboot = true), "remove --then"),
+        (request("replace", 0), "lets no node drain"),
+        (request("upgrade", 1), "is not an action"),
+        (request("run:reboot", 1), "use --action reboot"),
+        (request("run:driver", 1), "on 4 of the 5 nodes selected, such as m-i2"),
+        (request("run:drive", 1), "--diagnostic drive=/PROGRAM"),
+    ] {
+        let error = fleet.start(request).await.unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    assert_eq!(fleet.world.events("rollout"), [""; 0]);
+    fleet.start(request("reboot", 1)).await.unwrap();
+    assert!(fleet.start(request("replace", 1)).await.unwrap_err().contains("rollout cancel ro-1"));
+    let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
+    fleet.world.accept(Kind::PausePool(pause));
+    assert!(fleet.start(request("replace", 1)).await.unwrap_err().contains("pool resume a"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn plan_puts_idle_nodes_first_and_prices_the_time_without_work() {
+    let fleet = Fixture::for_rollouts(|_| {}).await.world.fleet();
+    let is_busy = |node: &navarch_fleet::Node| Some(node.id.as_str() < "m-i4");
+    let prepared =
+        navarch_rollout::prepare(&fleet, &request("reboot", 2), fleet.log_time(), &is_busy);
+    let plan = prepared.unwrap().plan;
+    let order: Vec<_> = plan.nodes.iter().map(|node| &node.node_id[3..]).collect();
+    assert_eq!(order, ["4", "5", "1", "2", "3"]);
+    // The canary and two pairs take 10 minutes each, on five machines at $2 an hour.
+    assert_eq!((plan.expected_seconds, plan.expected_cents), (1_800, Some(167)));
+}
