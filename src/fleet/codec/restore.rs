@@ -2,7 +2,10 @@ use std::{io::Read, sync::Arc};
 
 use navarch_proto::{
     api::FleetEvent,
-    fleet::{Header, OperationRecord, Outcome, RequestRecord, RolloutRecord, snapshot_item::Item},
+    fleet::{
+        FleetSpec, Header, OperationRecord, Outcome, RequestRecord, RolloutRecord,
+        snapshot_item::Item,
+    },
 };
 use prost::Message as _;
 
@@ -66,12 +69,7 @@ impl FleetState {
             Item::Header(_) | Item::Trailer(_) => {
                 return Err(RecordError::Other("duplicate header or trailer".to_owned()));
             }
-            Item::Spec(spec) => {
-                if let Some(settings) = &spec.settings {
-                    self.settings = Arc::new(effective(settings));
-                }
-                self.spec = Some(Arc::new(spec));
-            }
+            Item::Spec(spec) => self.restore_spec(spec),
             Item::Node(record) => self.restore_node(&record)?,
             Item::LastSeen(record) => {
                 let (number, seen) = node::from_last_seen(record);
@@ -123,6 +121,13 @@ impl FleetState {
             Item::Event(event) => self.restore_event(event)?,
         }
         Ok(())
+    }
+
+    fn restore_spec(&mut self, spec: FleetSpec) {
+        if let Some(settings) = &spec.settings {
+            self.settings = Arc::new(effective(settings));
+        }
+        self.spec = Some(Arc::new(spec));
     }
 
     fn restore_operation(&mut self, record: &OperationRecord) -> Result<(), RecordError> {

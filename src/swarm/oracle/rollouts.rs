@@ -29,6 +29,12 @@ pub(super) fn is_in_turn(machine: &Machine, fleet: &FleetState) -> bool {
     })
 }
 
+/// Returns whether another operation has inherited the drain or the replacement of a rollout.
+pub(super) fn was_taken_over(machine: &Machine, fleet: &FleetState) -> bool {
+    let mut parts = fleet.rollouts().filter_map(|rollout| rollout.member(&machine.id));
+    parts.any(|part| part.message.contains(" took over: "))
+}
+
 impl Oracle {
     /// Checks the limit whenever a rollout has taken a node out of service. Whatever else has become
     /// unavailable since the last check may have come after that, and is not counted.

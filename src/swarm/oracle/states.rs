@@ -52,6 +52,7 @@ impl Oracle {
                 || self.surplus_at.get(&pool).is_some_and(|at| *at >= active_at)
                 || machine.disk_full_until > 0
                 || !machine.notices.is_empty()
+                || super::rollouts::was_taken_over(machine, fleet)
                 || is_parked(machine, world);
             !machine.faults.is_empty()
                 && !has_other_cause

@@ -58,8 +58,8 @@ impl FleetState {
                     .to_owned(),
             ),
             Step::Terminate => None,
-            Step::RepairHost | Step::Reboot if node.boot_id().is_empty() => {
-                Some("the agent reports no boot id, which shows that a reboot is over; upgrade the agent".to_owned())
+            Step::RepairHost if node.boot_id().is_empty() => {
+                Some("the agent reports no boot id, which shows that a repair is over; upgrade the agent".to_owned())
             }
             Step::RepairHost => None,
             Step::Run if !node.has_current_agent() => Some(
