@@ -158,8 +158,9 @@ impl RepairArguments {
         };
         let mut plan = request_plan(&request, invocation).await?;
         // Nodes that stay out of service would otherwise keep the repairs from ever starting.
-        let mended = out.iter().filter(|node| node.status() == api::NodeStatus::Unhealthy).count();
-        let staying = plan.unavailable.saturating_sub(mended.try_into().unwrap_or(u32::MAX));
+        let repaired =
+            out.iter().filter(|node| node.status() == api::NodeStatus::Unhealthy).count();
+        let staying = plan.unavailable.saturating_sub(repaired.try_into().unwrap_or(u32::MAX));
         if self.max_unavailable.is_none() && staying >= plan.max_unavailable {
             request.max_unavailable = (staying + 1).to_string();
             plan = request_plan(&request, invocation).await?;

@@ -40,6 +40,12 @@ struct RolloutLabels {
 
 fn register_rollouts(registry: &mut Registry, fleet: &FleetState) {
     let nodes = Family::<RolloutLabels, Gauge>::default();
+    // These zeros give a sum a value while there is no rollout, rather than no data.
+    for state in MemberState::ALL {
+        let labels =
+            RolloutLabels { rollout: String::new(), rollout_state: "", state: state.name() };
+        nodes.get_or_create(&labels).set(0);
+    }
     for rollout in fleet.rollouts().filter(|one| one.is_at_work()) {
         for state in MemberState::ALL {
             let (id, rollout_state) = (rollout.id.to_string(), rollout.state.name());

@@ -128,7 +128,7 @@ async fn terminated_machine_counts_until_a_new_one_is_verified() {
     assert_eq!(fleet.picture(), "paused fpppp", "a broken image must cost only one machine");
     // The failed machine still occupies its place.
     fleet.configure(|spec| spec.pools[0].max_nodes = 6);
-    fleet.configure(|spec| set_image(spec, "mended"));
+    fleet.configure(|spec| set_image(spec, "fixed"));
     fleet.change(Change::Resume).await;
     fleet.world.launched("n2", "a");
     fleet.register("m-n2", "boot-1");

@@ -14,8 +14,8 @@ use crate::{
     world::{FLAWED_UPGRADE, Hold, OrderedRollout, UPGRADE},
 };
 
-/// How long the operator takes to mend a machine on which a rollout has failed, in seconds.
-const MENDING: u32 = 20 * 60;
+/// How long the operator takes to repair a machine on which a rollout has failed, in seconds.
+const REPAIR_TIME: u32 = 20 * 60;
 
 impl Context<'_> {
     pub(super) fn rollout_command(&mut self, command: &Command, target: usize) {
@@ -92,7 +92,7 @@ impl Context<'_> {
         }
     }
 
-    /// Mends the machines on which a rollout has failed or stopped halfway, and later resumes a
+    /// Repairs the machines on which a rollout has failed or stopped halfway, and later resumes a
     /// rollout that has paused by itself.
     pub(super) fn attend_to_rollouts(&mut self) {
         let (fleet, now) = (self.plane.fleet(), self.world.now);
@@ -101,7 +101,7 @@ impl Context<'_> {
             let state = fleet.rollout(rollout.id).map(|one| one.state);
             if state == Some(RolloutState::Paused) && rollout.stopped_at.is_none() {
                 rollout.stopped_at = Some(now);
-                self.plans.push((after(now, MENDING) + 5 * MINUTE, Plan::ResumeRollout(pool)));
+                self.plans.push((after(now, REPAIR_TIME) + 5 * MINUTE, Plan::ResumeRollout(pool)));
             }
             let machines = self.world.live().filter(|one| one.pool == pool && one.hold.is_none());
             let held = machines.filter(|one| {
@@ -110,7 +110,7 @@ impl Context<'_> {
             });
             for number in held.map(|one| one.number).collect::<Vec<_>>() {
                 let hold = Hold { since: now, is_in_scheduler: false, drain_deadline: None };
-                self.hold(number, hold, MENDING, None);
+                self.hold(number, hold, REPAIR_TIME, None);
             }
         }
     }
