@@ -112,6 +112,11 @@ pub struct SchedulerNode {
     /// Whether the scheduler set `cordoned_by_others` by itself, because it found a problem. If
     /// false, an administrator or another controller did.
     pub is_cordoned_automatically: bool,
+    /// Whether the scheduler shows that Navarch never cordoned this node object. If Navarch did
+    /// cordon the machine, the machine has registered again, and no operator lifted the cordon.
+    pub was_never_cordoned: bool,
+    /// The reason why a scale-down must keep the machine even if it is idle, or `None`.
+    pub protection: Option<String>,
     /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,
 }

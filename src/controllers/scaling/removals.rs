@@ -1,11 +1,14 @@
 //! Creates and cancels the operations that remove a pool's surplus machines.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fleet::{Cause, FleetState, Instance, InstanceState, LogTime, Node, Operation};
 use navarch_proto::fleet::{CancelOperation, CreateOperation, TerminateInstance, proposal::Kind};
 
 use crate::scheduling::drain_reasons::{above_target, removal};
+
+/// The machines that a pool keeps although it is above its target: the reason, by instance ID.
+pub(super) type Kept<'a> = BTreeMap<&'a str, String>;
 
 pub(super) fn reason(fleet: &FleetState, instance: &Instance) -> String {
     let pool = instance.pool.as_str();
@@ -34,21 +37,25 @@ pub(super) fn begin(fleet: &FleetState, instance: &Instance, now: LogTime) -> Op
     }
 }
 
-/// Cancels the removal of machines that are needed again, because the target rose, another machine
-/// is gone, or a machine that is not in `passed_over` is removed instead.
-pub(super) fn cancel_needless(fleet: &FleetState, passed_over: &BTreeSet<&str>) -> Vec<Kind> {
+/// Returns why a machine no longer needs to be removed, or `None` if it still does.
+pub(super) fn why_needless(
+    fleet: &FleetState,
+    instance: &Instance,
+    kept: &Kept<'_>,
+) -> Option<String> {
+    let pool = fleet.pool(instance.pool.as_str())?;
+    match fleet.pool_counts(instance.pool.as_str()).size() > fleet.wanted_size(pool) {
+        false => Some("the pool is at its target again".to_owned()),
+        true => kept.get(instance.id.as_str()).cloned(),
+    }
+}
+
+/// Cancels the removal of machines that are needed again, because the target rose or another
+/// machine is gone, and of those in `kept`.
+pub(super) fn cancel_needless(fleet: &FleetState, kept: &Kept<'_>) -> Vec<Kind> {
     let cancel = |(node, operation): (&Arc<Node>, &Operation)| {
         let instance = fleet.instance_of(node).filter(|one| one.state == InstanceState::Running)?;
-        let pool = fleet.pool(instance.pool.as_str())?;
-        let reason =
-            match fleet.pool_counts(instance.pool.as_str()).size() > fleet.wanted_size(pool) {
-                false => "the pool is at its target again",
-                true if passed_over.contains(instance.id.as_str()) => {
-                    "another machine is removed instead"
-                }
-                true => return None,
-            };
-        let (operation_id, reason) = (operation.id.0, reason.to_owned());
+        let (operation_id, reason) = (operation.id.0, why_needless(fleet, instance, kept)?);
         Some(Kind::CancelOperation(CancelOperation { operation_id, reason, by_operator: false }))
     };
     fleet.operations().filter(|(_, one)| one.cause == Cause::ScaleDown).filter_map(cancel).collect()

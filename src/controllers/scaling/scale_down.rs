@@ -1,4 +1,4 @@
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
@@ -13,7 +13,7 @@ use navarch_store::{
     liveness::Liveness,
 };
 
-use super::removals;
+use super::removals::{self, Kept};
 use crate::{
     notify::drain_backoff::DrainBackoff,
     periods::DRAIN_DEADLINE_MS,
@@ -22,7 +22,7 @@ use crate::{
     scheduling::{
         drain_reasons::is_scale_down,
         occupation::Occupation,
-        schedulers::{SchedulerAnswer, Schedulers},
+        schedulers::{SchedulerAnswer, SchedulerView, Schedulers},
     },
 };
 
@@ -37,6 +37,15 @@ pub(crate) struct ScaleDown {
     drain_backoff: DrainBackoff,
 }
 
+/// The decision for the machines of one pool.
+#[derive(Default)]
+struct Choice<'a> {
+    removed: Vec<&'a Instance>,
+    kept: Kept<'a>,
+    /// Why the pool stays above its target, or empty if the scheduler does not prevent that.
+    blocked: String,
+}
+
 impl ScaleDown {
     pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
         Self { liveness, schedulers: Schedulers::default(), drain_backoff: DrainBackoff::default() }
@@ -48,35 +57,28 @@ impl ScaleDown {
     }
 
     fn plan(&self, fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
-        let (mut steps, mut passed_over) = (Vec::new(), BTreeSet::new());
+        let (mut steps, mut kept) = (Vec::new(), Kept::new());
         for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
             let Some(pool) = fleet.pool(&spec.name).filter(|pool| !pool.paused) else { continue };
             let answer = self.schedulers.of(fleet, &pool.name, now_ms);
-            steps.extend(note(pool, &answer));
-            let surplus = surplus(fleet, &spec.name, pool.target);
             let view = match &answer {
-                SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => continue,
-                _ if surplus == 0 || self.may_count_gone_machine(fleet, pool) => continue,
+                SchedulerAnswer::NotYet => continue,
+                SchedulerAnswer::Silent(why) => {
+                    steps.extend(note(pool, why.clone()));
+                    continue;
+                }
                 SchedulerAnswer::NoScheduler => None,
                 SchedulerAnswer::Fresh(view) => Some(&**view),
             };
-            let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
-            let mut candidates = removal_order(fleet, &spec.name, pool.target, last_seen);
-            candidates.retain(|one| is_candidate(fleet, one, now_ms));
-            let surplus = fleet.gate(LogTime::from_ms(now_ms)).removable(&spec.name, surplus);
-            let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
-            let occupation =
-                |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
-            // Idle machines are sorted first. If an idle machine's drain is being delayed after a
-            // refusal, the pool waits instead of draining a busy machine.
-            candidates.sort_by_cached_key(|one| (occupation(one), is_held(one)));
-            let others = candidates.split_off(surplus.min(candidates.len()));
-            for instance in candidates.into_iter().filter(|one| !is_held(one)) {
+            let choice = self.choose(fleet, pool, view, now_ms);
+            steps.extend(note(pool, choice.blocked));
+            for instance in choice.removed {
                 if fleet.has_operations() {
                     steps.extend(removals::begin(fleet, instance, LogTime::from_ms(now_ms)));
                     continue;
                 }
-                let is_busy = occupation(instance) == Occupation::Busy;
+                let is_busy =
+                    view.is_some_and(|view| view.occupation(fleet, instance) == Occupation::Busy);
                 let step = step(fleet, instance, deadline_ms(spec, now_ms));
                 // A busy machine is not terminated, because work may have started on it after its
                 // drain finished.
@@ -84,14 +86,56 @@ impl ScaleDown {
                 steps.extend(step.filter(|_| !cuts_off && !fleet.is_observed(instance)));
             }
             if view.is_some() || fleet.has_operations() {
-                passed_over.extend(others.into_iter().map(|one| one.id.as_str()));
+                kept.extend(choice.kept);
             }
         }
         steps.extend(match fleet.has_operations() {
-            true => removals::cancel_needless(fleet, &passed_over),
-            false => cancel_needless_drains(fleet, &passed_over, now_ms),
+            true => removals::cancel_needless(fleet, &kept),
+            false => cancel_needless_drains(fleet, &kept, now_ms),
         });
         steps
+    }
+
+    /// Chooses the machines that bring a pool down to its target.
+    fn choose<'a>(
+        &self,
+        fleet: &'a FleetState,
+        pool: &Pool,
+        view: Option<&SchedulerView>,
+        now_ms: u64,
+    ) -> Choice<'a> {
+        let name = pool.name.as_str();
+        let surplus = surplus(fleet, name, pool.target);
+        let mut choice = Choice::default();
+        if surplus == 0 || self.may_count_gone_machine(fleet, pool) {
+            return choice;
+        }
+        let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
+        let order = removal_order(fleet, name, pool.target, last_seen);
+        let mut candidates = Vec::new();
+        for one in order.into_iter().filter(|one| is_candidate(fleet, one, now_ms)) {
+            // An operator's removal of the pool overrides the scheduler's protection.
+            let protector = view.filter(|_| !fleet.is_retiring(name));
+            match protector.and_then(|view| view.scale_down_protection(fleet, one)) {
+                Some(why) => drop(choice.kept.insert(one.id.as_str(), why)),
+                None => candidates.push(&**one),
+            }
+        }
+        if candidates.len() < surplus {
+            choice.blocked = choice.kept.values().next().cloned().unwrap_or_default();
+        }
+        let surplus = fleet.gate(LogTime::from_ms(now_ms)).removable(name, surplus);
+        let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
+        let occupation =
+            |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
+        // Idle machines are sorted first. If an idle machine's drain is being delayed after a
+        // refusal, the pool waits instead of draining a busy machine.
+        candidates.sort_by_cached_key(|one| (occupation(one), is_held(one)));
+        for one in candidates.split_off(surplus.min(candidates.len())) {
+            choice.kept.insert(one.id.as_str(), "another machine is removed instead".to_owned());
+        }
+        candidates.retain(|one| !is_held(one));
+        Choice { removed: candidates, ..choice }
     }
 
     /// Returns whether the pool has a node from a restored snapshot that has neither sent a heartbeat
@@ -128,15 +172,9 @@ fn is_candidate(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
     })
 }
 
-/// Returns the proposal that sets or clears the pool's scale-down hold, which applies while its
-/// scheduler is unreachable.
-fn note(pool: &Pool, answer: &SchedulerAnswer) -> Option<Kind> {
-    let reason = match answer {
-        SchedulerAnswer::NotYet => return None,
-        SchedulerAnswer::NoScheduler | SchedulerAnswer::Fresh(_) => "",
-        SchedulerAnswer::Silent(why) => why,
-    };
-    let reason = truncate_reason(reason.to_owned());
+/// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.
+fn note(pool: &Pool, reason: String) -> Option<Kind> {
+    let reason = truncate_reason(reason);
     (*pool.scale_down_held != *reason).then(|| {
         let pool = pool.name.to_string();
         Kind::HoldScaleDown(HoldScaleDown { pool, reason })
@@ -178,20 +216,14 @@ fn step(fleet: &FleetState, instance: &Instance, deadline_ms: u64) -> Option<Kin
 /// Cancels scale-down drains of instances that are needed again, because the target rose, another
 /// instance is gone, or an idle instance is removed instead. Drains of instances that are due for
 /// replacement continue.
-fn cancel_needless_drains(
-    fleet: &FleetState,
-    passed_over: &BTreeSet<&str>,
-    now_ms: u64,
-) -> Vec<Kind> {
+fn cancel_needless_drains(fleet: &FleetState, kept: &Kept<'_>, now_ms: u64) -> Vec<Kind> {
     let spared = |node: &Arc<Node>| {
         let SchedulingState::Draining(drain) = node.administrative else { return None };
         let instance = fleet.instance_of(node)?;
-        let pool = fleet.pool(instance.pool.as_str())?;
         let stays =
             instance.state == InstanceState::Running && candidate(fleet, node, now_ms).is_none();
-        let surplus = fleet.pool_counts(instance.pool.as_str()).size() > fleet.wanted_size(pool);
-        let is_wanted = !surplus || passed_over.contains(instance.id.as_str());
-        if is_scale_down(node) && stays && is_wanted { spare(node, drain) } else { None }
+        let reason = removals::why_needless(fleet, instance, kept)?;
+        if is_scale_down(node) && stays { spare(node, drain, reason) } else { None }
     };
     fleet.inactive_nodes().filter_map(spared).collect()
 }
@@ -199,8 +231,7 @@ fn cancel_needless_drains(
 /// Returns the proposal that cancels a scale-down drain. An earlier cordon is restored, or the node
 /// stays drained if its drain has finished. An unhealthy verdict is kept, because only an operator
 /// may clear it.
-fn spare(node: &Node, drain: Drain) -> Option<Kind> {
-    let reason = "the pool is at its target again".to_owned();
+fn spare(node: &Node, drain: Drain, reason: String) -> Option<Kind> {
     let node_id = node.id.as_str().to_owned();
     let node_revision = node.revision.0;
     match drain {

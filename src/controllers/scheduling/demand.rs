@@ -42,10 +42,17 @@ pub(super) fn pool_work<'a>(fleet: &FleetState, spec: &'a PoolSpec) -> PoolWork<
     }
 }
 
-/// Counts a pool's busy nodes, and its idle nodes that are cordoned by an operator or broken with
-/// no repair planned.
-fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) {
-    let (mut busy, mut held) = (0_u32, 0_u32);
+/// The number of nodes that a pool must keep, by reason.
+struct Occupied {
+    busy: u32,
+    /// Idle nodes that are cordoned by an operator, or broken with no repair planned.
+    held: u32,
+    /// Other idle nodes that the scheduler protects from scale-down.
+    protected: u32,
+}
+
+fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> Occupied {
+    let (mut busy, mut held, mut protected) = (0, 0, 0);
     for node in fleet.nodes_in_pool(pool) {
         let Some(seen) = view.node(node.id.as_str()) else { continue };
         if node.spare_since.is_some() {
@@ -60,9 +67,11 @@ fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) 
             busy += 1;
         } else if seen.cordoned_by_others.is_some() || is_by_hand(fleet, node) || stays_broken {
             held += 1;
+        } else if seen.protection.is_some() && !node.wants_attention() {
+            protected += 1;
         }
     }
-    (busy, held)
+    Occupied { busy, held, protected }
 }
 
 /// Returns the pending work assigned to this pool. Each job is assigned to only one of the pools
@@ -77,7 +86,7 @@ fn waiting(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> navarch
     let pools: Vec<&PoolSpec> =
         fleet.spec().map_or(&[][..], |spec| &spec.pools).iter().filter(follows).collect();
     let works = pools.iter().map(|pool| {
-        let (busy, held) = occupied(fleet, &pool.name, view);
+        let Occupied { busy, held, .. } = occupied(fleet, &pool.name, view);
         let work = pool_work(fleet, pool);
         PoolWork { free_nodes: work.max_nodes.saturating_sub(busy + held), ..work }
     });
@@ -87,15 +96,19 @@ fn waiting(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> navarch
 }
 
 /// Returns how many machines a pool needs: its busy nodes, its idle nodes that cannot accept jobs,
-/// and the nodes that pending jobs request.
+/// and the nodes that pending jobs request. Protected idle nodes are kept, and count toward those
+/// requests.
 pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> Demand {
     let waiting = waiting(fleet, spec, view);
-    let (busy, held) = occupied(fleet, &spec.name, view);
+    let Occupied { busy, held, protected } = occupied(fleet, &spec.name, view);
     let nodes =
         |count: u32| if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
     let mut summary = format!("{}: {} busy", view.name, nodes(busy));
     if held > 0 {
         summary += &format!(", {held} unavailable");
+    }
+    if protected > 0 {
+        summary += &format!(", {protected} idle but protected from scale-down");
     }
     summary += &match waiting.jobs {
         0 => ", no jobs are waiting for machines".to_owned(),
@@ -110,7 +123,7 @@ pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerVie
     if waiting.jobs == 0 {
         summary.extend(unserved(fleet, view));
     }
-    let nodes = busy.saturating_add(held).saturating_add(waiting.nodes);
+    let nodes = busy.saturating_add(held).saturating_add(waiting.nodes.max(protected));
     Demand { nodes: Some(nodes), figures: summary }
 }
 

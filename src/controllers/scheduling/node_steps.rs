@@ -58,7 +58,8 @@ pub(super) fn plan(
         waits_for,
         is_automatic: fleet.level() >= 2 && seen.is_cordoned_automatically,
     };
-    let was_cordoned = node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
+    let was_cordoned = !seen.was_never_cordoned
+        && node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
     let has_old_reason =
         seen.cordoned_by_us.as_deref().is_some_and(|reason| reason != node.reason());
     let (call, step) = match (is_out, is_held) {

@@ -16,6 +16,8 @@ pub(crate) enum Occupation {
     Busy,
     /// An operator has cordoned the machine and may want to inspect it.
     CordonedByOthers,
+    /// The machine runs no work, but the scheduler protects it from scale-down.
+    Protected,
 }
 
 impl SchedulerView {
@@ -25,6 +27,7 @@ impl SchedulerView {
         let node = fleet.node_of_instance(instance.id.as_str());
         match node.and_then(|node| self.node(node.id.as_str())) {
             Some(seen) if !seen.work.is_empty() => Occupation::Busy,
+            Some(seen) if seen.protection.is_some() => Occupation::Protected,
             Some(seen) if seen.cordoned_by_others.is_some() => Occupation::CordonedByOthers,
             Some(_) if node.is_some_and(|node| is_by_hand(fleet, node)) => {
                 Occupation::CordonedByOthers
@@ -35,6 +38,17 @@ impl SchedulerView {
             }
             None => Occupation::Idle,
         }
+    }
+
+    /// Describes why a scale-down must keep an instance, or returns `None` if it need not.
+    pub(crate) fn scale_down_protection(
+        &self,
+        fleet: &FleetState,
+        instance: &Instance,
+    ) -> Option<String> {
+        let seen = self.node(fleet.node_of_instance(instance.id.as_str())?.id.as_str())?;
+        let why = seen.protection.as_ref()?;
+        Some(format!("{} node {} is protected, because {why}", self.name, seen.name))
     }
 
     /// Returns whether a node runs work, or could be an unidentified node that does.

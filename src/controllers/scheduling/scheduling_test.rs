@@ -184,6 +184,66 @@ async fn resuming_node_in_scheduler_uncordons_it_in_fleet() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn node_that_registers_again_is_cordoned_again() {
+    let mut world = world(1, 0);
+    world.cordon();
+    world.poll().await;
+    world.poll().await;
+    world.slurm.change("n1", |node| (node.cordoned_by_us, node.was_never_cordoned) = (None, true));
+    world.poll().await;
+    assert_eq!(world.state("m-i1"), "cordoned");
+    assert_eq!(world.slurm.take_calls(), ["hold n1: fan", "hold n1: fan"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_keeps_protected_nodes_and_reports_why() {
+    for level in [1, 2] {
+        let mut world = world(2, 0);
+        world.fleet.raise_level_to(level);
+        let protect = |world: &Fixture, name: &str, why: Option<&str>| {
+            world.slurm.change(name, |node| node.protection = why.map(str::to_owned));
+        };
+        let held = |world: &Fixture| world.fleet.fleet().pool("a").unwrap().scale_down_held.clone();
+        let is_leaving = |world: &Fixture| {
+            let fleet = world.fleet.fleet();
+            ["m-i1", "m-i2"].map(|id| {
+                world.state(id) != "active"
+                    || fleet.operations().any(|(node, _)| node.id.as_str() == id)
+            })
+        };
+        protect(&world, "n1", Some("it is reserved"));
+        world.slurm.run("n2", &["job 2"]);
+        world.scale(0);
+        world.poll().await;
+        world.scale_down();
+        assert_eq!(is_leaving(&world), [false, true], "level {level}");
+        assert_eq!(&*held(&world), "Slurm node n1 is protected, because it is reserved");
+        // Protection also cancels a removal that has begun.
+        protect(&world, "n2", Some("it is reserved"));
+        world.poll().await;
+        world.scale_down();
+        assert_eq!(is_leaving(&world), [false, false], "level {level}");
+        protect(&world, "n1", None);
+        world.scale(1);
+        world.poll().await;
+        world.scale_down();
+        assert_eq!((is_leaving(&world), &*held(&world)), ([true, false], ""), "level {level}");
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn protected_idle_node_counts_toward_the_nodes_for_queued_jobs() {
+    let mut world = world(1, 0);
+    world.slurm.change("n1", |node| node.protection = Some("it is reserved".to_owned()));
+    world.slurm.wait(3);
+    world.poll().await;
+    world.fleet.reconcile(&mut world.autoscaler);
+    let pool = world.fleet.fleet().pool("a").unwrap().clone();
+    assert_eq!(pool.target, 3);
+    assert!(pool.reason.contains("1 idle but protected from scale-down"), "{}", pool.reason);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn scale_down_prefers_idle_nodes_and_waits_for_scheduler_data() {
     let mut world = world(3, 0);
     world.slurm.run("n1", &["job 1"]);

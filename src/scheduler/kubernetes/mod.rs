@@ -10,16 +10,16 @@
 //!
 //! # Which Pods count as work
 //!
-//! A machine is kept for Pods whose progress would be lost, and for Pods that use GPUs. Other Pods,
-//! such as those of `CoreDNS`, are rescheduled elsewhere. If they counted as work, no pool would
-//! ever scale down.
+//! A machine is kept for Pods whose progress would be lost, and for Pods that use devices: an
+//! extended resource, such as a GPU, or a resource claim. Other Pods, such as those of `CoreDNS`,
+//! are rescheduled elsewhere. If they counted as work, no pool would ever scale down.
 //!
 //! | Pod | counts as work | evicted by [`Eviction::Graceful`] |
 //! |---|---|---|
-//! | owned by a `DaemonSet`, static, or terminated | no | no |
-//! | owned by a `ReplicaSet`, `StatefulSet` or `ReplicationController`, without GPUs | only while terminating on a cordoned node | yes |
+//! | owned by a `DaemonSet`, annotated `daemonset-pod`, static, or terminated | no | no |
+//! | owned by a `ReplicaSet`, `StatefulSet` or `ReplicationController`, or annotated `safe-to-evict: "true"`, without devices | only while terminating on a cordoned node | yes |
 //! | the same, but tolerates Navarch's taint and would return | no | no |
-//! | the same owners, with GPUs | yes | yes |
+//! | the same owners, with devices | yes | yes |
 //! | owned by a `Job` or another kind, or without an owner | yes | no, it may finish |
 //! | annotated `safe-to-evict: "false"` or `do-not-disrupt: "true"` | yes | no, it may finish |
 //!

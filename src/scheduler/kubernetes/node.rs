@@ -44,12 +44,30 @@ struct Metadata {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Annotations {
+    /// Set together with Navarch's taint. It remains if an operator removes the taint.
     #[serde(rename = "navarch.dev/reason")]
-    reason: String,
+    reason: Option<String>,
     /// The annotation in which operators record a cordon reason, because `kubectl cordon` takes
     /// none.
     #[serde(rename = "kubernetes.io/description")]
     description: String,
+    /// If `true`, the node must not be scaled down. Source: the cluster-autoscaler FAQ.
+    #[serde(rename = "cluster-autoscaler.kubernetes.io/scale-down-disabled")]
+    scale_down_disabled: String,
+    /// If `true`, the node must not be scaled down. Source: "Disruption", Karpenter documentation.
+    #[serde(rename = "karpenter.sh/do-not-disrupt")]
+    do_not_disrupt: String,
+}
+
+impl Annotations {
+    fn protection(&self) -> Option<String> {
+        let annotations = [
+            ("cluster-autoscaler.kubernetes.io/scale-down-disabled", &self.scale_down_disabled),
+            ("karpenter.sh/do-not-disrupt", &self.do_not_disrupt),
+        ];
+        let (name, _) = annotations.into_iter().find(|(_, value)| *value == "true")?;
+        Some(format!("it has the annotation {name}"))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -119,7 +137,9 @@ impl Node {
             is_responding: status.kubelet_responds(),
             // The kubelet registers the node, so it can be deleted with its machine.
             is_dynamic: true,
-            cordoned_by_us: has(TAINT).then_some(annotations.reason),
+            was_never_cordoned: !has(TAINT) && annotations.reason.is_none(),
+            protection: annotations.protection(),
+            cordoned_by_us: has(TAINT).then(|| annotations.reason.unwrap_or_default()),
             cordoned_by_others: others.or(manual),
             name,
             labels,
@@ -191,6 +211,20 @@ mod tests {
             assert_eq!(describe(node).is_responding, expected, "{ready}");
         }
         assert!(!describe(json!({ "metadata": { "name": "a" } })).is_responding);
+    }
+
+    #[test]
+    fn node_is_protected_only_if_a_known_annotation_is_true() {
+        for name in
+            ["cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt"]
+        {
+            let protection = |value: &str| {
+                let metadata = json!({ "name": "a", "annotations": { name: value } });
+                describe(json!({ "metadata": metadata })).protection
+            };
+            assert_eq!(protection("true"), Some(format!("it has the annotation {name}")));
+            assert_eq!(protection("false"), None);
+        }
     }
 
     #[test]

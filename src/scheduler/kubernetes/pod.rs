@@ -14,8 +14,6 @@ pub(super) const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=F
 /// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
 /// of Intel's GPU plugin.
 const GPUS: [&str; 4] = ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
-/// The vendor prefixes of GPU resources, including partial GPUs like `nvidia.com/mig-1g.10gb`.
-const VENDORS: [&str; 3] = ["nvidia.com/", "amd.com/", "gpu.intel.com/"];
 
 /// The owner kinds that recreate an evicted Pod on another node. A Job also does, but loses the
 /// Pod's progress.
@@ -56,7 +54,12 @@ struct Annotations {
     /// Annotations and Taints", Kubernetes documentation.
     #[serde(rename = "kubernetes.io/config.mirror")]
     mirror: Option<String>,
-    /// If `false`, the Pod must not be evicted. Source: the cluster-autoscaler FAQ.
+    /// If `true`, a controller other than a `DaemonSet` runs the Pod on every node. Source:
+    /// `utils/pod/pod.go` of cluster-autoscaler.
+    #[serde(rename = "cluster-autoscaler.kubernetes.io/daemonset-pod")]
+    daemon: String,
+    /// If `false`, the Pod must not be evicted. If `true`, it may be evicted whatever its owner is.
+    /// Source: the cluster-autoscaler FAQ.
     #[serde(rename = "cluster-autoscaler.kubernetes.io/safe-to-evict")]
     safe_to_evict: String,
     /// If `true`, the Pod must not be evicted. Source: "Disruption", Karpenter documentation.
@@ -159,7 +162,8 @@ pub(super) struct Condition {
 pub(super) enum Role {
     /// The Pod belongs to the node. The drain neither evicts it nor waits for it.
     NodeBound,
-    /// The Pod is evicted, and its owner recreates it on another node.
+    /// The Pod is evicted, because its owner recreates it on another node or it is marked as safe
+    /// to evict.
     Reschedulable,
     /// The Pod is not evicted, because its progress would be lost. The drain waits for it to
     /// finish.
@@ -180,16 +184,18 @@ impl Pod {
     pub(super) fn role(&self) -> Role {
         let annotations = &self.metadata.annotations;
         let owner = self.owner().map_or("", |owner| owner.kind.as_str());
-        if annotations.mirror.is_some() || owner == "DaemonSet" {
+        if annotations.mirror.is_some() || owner == "DaemonSet" || annotations.daemon == "true" {
             return Role::NodeBound;
         }
         let fixed = annotations.safe_to_evict == "false" || annotations.do_not_disrupt == "true";
-        if fixed || !RESCHEDULING_OWNERS.contains(&owner) {
+        let is_disposable = annotations.safe_to_evict == "true" && !self.has_devices();
+        if fixed || !(is_disposable || RESCHEDULING_OWNERS.contains(&owner)) {
             return Role::RunToCompletion;
         }
         // A Pod that tolerates the taint would return after each eviction. Karpenter also skips
         // such Pods.
-        let returns = self.spec.tolerations.iter().any(Toleration::covers_our_taint);
+        let returns =
+            !owner.is_empty() && self.spec.tolerations.iter().any(Toleration::covers_our_taint);
         if returns && !self.has_devices() { Role::NodeBound } else { Role::Reschedulable }
     }
 
@@ -208,7 +214,7 @@ impl Pod {
     }
 
     /// Returns the Pod as a workload that keeps its node busy, or `None` if the Pod does not keep
-    /// the node busy. A reschedulable Pod without GPUs counts only while it terminates on a
+    /// the node busy. A reschedulable Pod without devices counts only while it terminates on a
     /// cordoned node.
     pub(super) fn work(&self, node_is_held: bool, now_ms: u64) -> Option<Work> {
         let is_leaving =
@@ -225,11 +231,9 @@ impl Pod {
         is_work.then(|| Work { id: self.id(), ends_by_ms, ..Work::default() })
     }
 
-    /// Returns whether the Pod uses GPUs, partial GPUs, or devices from a resource claim.
+    /// Returns whether the Pod uses an extended resource or a resource claim.
     fn has_devices(&self) -> bool {
-        let is_device = |(name, amount): (&String, &String)| {
-            amount != "0" && VENDORS.iter().any(|vendor| name.starts_with(vendor))
-        };
+        let is_device = |(name, amount): (&String, &String)| amount != "0" && is_extended(name);
         let mut containers = self.spec.containers.iter().chain(&self.spec.init_containers);
         !self.spec.resource_claims.is_empty()
             || containers.any(|container| container.resources.limits.iter().any(is_device))
@@ -270,6 +274,12 @@ impl Toleration {
         };
         effect && key
     }
+}
+
+/// Returns whether a resource name has a domain other than `kubernetes.io`. Source: "Extended
+/// resources" in "Resource Management for Pods and Containers", Kubernetes documentation.
+fn is_extended(resource: &str) -> bool {
+    resource.split_once('/').is_some_and(|(domain, _)| !domain.ends_with("kubernetes.io"))
 }
 
 fn milliseconds(time: &str) -> Option<u64> {

@@ -60,6 +60,41 @@ fn only_gpu_pods_and_non_reschedulable_pods_make_a_node_busy() {
     }
 }
 
+#[test]
+fn any_extended_resource_makes_a_node_busy() {
+    for (resource, amount, is_work) in [
+        ("volcano.sh/vgpu-number", "2", true),
+        ("habana.ai/gaudi", "8", true),
+        ("aliyun.com/gpu-mem", "3", true),
+        ("habana.ai/gaudi", "0", false),
+        ("hugepages-2Mi", "1Gi", false),
+        ("kubernetes.io/batch-cpu", "500", false),
+    ] {
+        let spec = json!({ "containers": [{ "resources": { "limits": { resource: amount } } }] });
+        let pod = pod("ReplicaSet", json!({}), spec, json!({}));
+        assert_eq!(pod.work(false, NOW_MS).is_some(), is_work, "{resource}: {amount}");
+    }
+}
+
+#[test]
+fn annotations_release_daemon_pods_and_pods_without_devices() {
+    let daemon = json!({ "cluster-autoscaler.kubernetes.io/daemonset-pod": "true" });
+    let safe = json!({ "cluster-autoscaler.kubernetes.io/safe-to-evict": "true" });
+    let mut contradictory = safe.clone();
+    contradictory["karpenter.sh/do-not-disrupt"] = json!("true");
+    for (owner, annotations, gpus, role) in [
+        ("ExtendedDaemonSetReplicaSet", &daemon, 0, Role::NodeBound),
+        ("", &safe, 0, Role::Reschedulable),
+        ("Job", &safe, 0, Role::Reschedulable),
+        ("Job", &safe, 8, Role::RunToCompletion),
+        ("", &contradictory, 0, Role::RunToCompletion),
+    ] {
+        let spec = json!({ "containers": [container(gpus)] });
+        let pod = pod(owner, annotations.clone(), spec, json!({}));
+        assert_eq!(pod.role(), role, "{owner} {annotations} {gpus}");
+    }
+}
+
 /// The machine must not be terminated while an evicted Pod is still saving its state.
 #[test]
 fn terminating_non_gpu_pod_makes_a_node_busy_only_if_the_node_is_cordoned() {

@@ -189,6 +189,14 @@ impl Scheduler for Slurm {
         if self.api.change(Method::DELETE, node, None, &known).await? != Some(BUSY) {
             return Ok(());
         }
+        let why = match current.is_reserved() {
+            // Source: `_delete_node` in `node_mgr.c` of slurmctld.
+            true => {
+                "Slurm does not delete a node that is in a reservation; wait for the reservation \
+                 to end, or remove the node from it with `scontrol update reservation`"
+            }
+            false => "the node's jobs are still terminating; the node will be removed afterwards",
+        };
         // The machine is gone, so setting the node down terminates its jobs without waiting for
         // `SlurmdTimeout`.
         let reason = match current.is_held() {
@@ -196,8 +204,6 @@ impl Scheduler for Slurm {
             false => format!("{OWN_REASON}its machine is gone"),
         };
         self.change(node, "DOWN", &reason).await?;
-        Err(SchedulerError::Failed(
-            "the node's jobs are still terminating; the node will be removed afterwards".to_owned(),
-        ))
+        Err(SchedulerError::Failed(why.to_owned()))
     }
 }

@@ -106,6 +106,11 @@ impl Node {
         self.is(&["ALLOCATED", "MIXED", "COMPLETING"])
     }
 
+    /// Returns whether the node is in an active reservation. Source: "Node state codes" in sinfo(1).
+    pub(super) fn is_reserved(&self) -> bool {
+        self.is(&["RESERVED", "MAINTENANCE"])
+    }
+
     /// Returns whether the node registered itself (`slurmd -Z`) and can therefore be deleted.
     pub(super) fn is_dynamic(&self) -> bool {
         self.is(&["DYNAMIC_NORM"])
@@ -132,6 +137,9 @@ impl Node {
             cordoned_by_us,
             cordoned_by_others,
             is_cordoned_automatically: self.is_held_automatically(),
+            // Slurm's reason may be empty after a resume, so it cannot identify a new node.
+            was_never_cordoned: false,
+            protection: self.is_reserved().then(|| "it is in a Slurm reservation".to_owned()),
             labels: self
                 .features
                 .into_iter()

@@ -181,6 +181,8 @@ async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
         snapshot.waiting
     );
 
+    reservation_protects_the_node(&cluster, &slurm).await;
+
     cluster.machines.pop().unwrap().kill().unwrap();
     slurm.remove(NODE).await.unwrap();
     slurm.remove(NODE).await.unwrap();
@@ -222,6 +224,20 @@ async fn operator_drain_is_preserved(cluster: &Cluster, slurm: &Slurm) {
         reason.contains("released by navarch"),
         "the release must overwrite Navarch's old reason: {reason}"
     );
+}
+
+/// Checks that a node in a reservation is protected, and that its removal names the reservation.
+async fn reservation_protects_the_node(cluster: &Cluster, slurm: &Slurm) {
+    assert_eq!(node(&slurm.snapshot().await.unwrap()).protection, None);
+    cluster.run(&format!(
+        "scontrol create reservation ReservationName=demo StartTime=now Duration=60 Users=root \
+         Flags=ignore_jobs Nodes={NODE}"
+    ));
+    until(slurm, "reserved", |seen| node(seen).protection.is_some()).await;
+    let error = slurm.remove(NODE).await.unwrap_err().to_string();
+    assert!(error.contains("in a reservation"), "{error}");
+    cluster.run("scontrol delete ReservationName=demo");
+    until(slurm, "not reserved", |seen| node(seen).protection.is_none()).await;
 }
 
 /// Checks that a wrong key, a missing key and a stopped controller each yield an error instead of

@@ -32,6 +32,7 @@ async fn kubernetes_client_works_against_a_real_api_server_with_the_bundled_rbac
     let scheduler = cluster.scheduler(&cluster.token().await);
     pods_wait_for_machines(&cluster, &scheduler).await;
     cordons_keep_other_taints(&cluster, &scheduler).await;
+    new_node_object_differs_from_a_removed_taint(&cluster, &scheduler).await;
     evictions_respect_budgets(&cluster, &scheduler).await;
     eviction_waits_for_small_pods(&cluster, &scheduler).await;
     terminating_namespace_is_not_an_error(&cluster, &scheduler).await;
@@ -188,6 +189,24 @@ async fn cordons_keep_other_taints(cluster: &Cluster, scheduler: &Kubernetes) {
     // Cordoning a removed node succeeds and does nothing.
     scheduler.hold("held", "XID 79").await.unwrap();
     assert!(scheduler.snapshot().await.unwrap().nodes.is_empty());
+}
+
+async fn new_node_object_differs_from_a_removed_taint(cluster: &Cluster, scheduler: &Kubernetes) {
+    let path = "/api/v1/nodes/again";
+    let state = async || {
+        let snapshot = scheduler.snapshot().await.unwrap();
+        let seen = node(&snapshot, "again");
+        (seen.cordoned_by_us.is_some(), seen.was_never_cordoned)
+    };
+    add_node(cluster, "again").await;
+    scheduler.hold("again", "XID 79").await.unwrap();
+    assert_eq!(state().await, (true, false));
+    cluster.admin_request("PATCH", path, json!({ "spec": { "taints": null } })).await;
+    assert_eq!(state().await, (false, false));
+    scheduler.remove("again").await.unwrap();
+    add_node(cluster, "again").await;
+    assert_eq!(state().await, (false, true));
+    scheduler.remove("again").await.unwrap();
 }
 
 /// Checks that eviction respects disruption budgets and Jobs until the deadline, and then empties
