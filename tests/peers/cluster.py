@@ -90,11 +90,11 @@ class Cluster:
         network = {"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge]}
         (self.folder / "cni/pods.conflist").write_text(json.dumps(network))
 
-    def api_server(self) -> None:
+    def api_server(self, *flags: str) -> None:
         data, client, peer = self.folder / "etcd", f"http://127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
         addresses = ["--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer]
         self.programs.start("etcd", [str(ETCD), "--data-dir", str(data), *addresses, "--initial-advertise-peer-urls", peer,
-                                     "--initial-cluster", f"default={peer}"])
+                                     "--initial-cluster", f"default={peer}", "--unsafe-no-fsync"])
         run("openssl", "genrsa", "-out", str(self.folder / "sa.key"), "2048")
         tokens = self.folder / "tokens.csv"
         tokens.write_text(f'{ADMIN},admin,1,"system:masters"\n{PROVIDER},navarch,2\n')
@@ -103,7 +103,7 @@ class Cluster:
             "kube-apiserver", "--etcd-servers", client, "--secure-port", str(self.port), "--bind-address", "127.0.0.1",
             "--cert-dir", str(certificates), "--token-auth-file", str(tokens), "--authorization-mode", "RBAC",
             "--service-account-issuer", "https://kubernetes.default.svc", "--service-account-key-file", key,
-            "--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.214.0.0/24",
+            "--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.214.0.0/24", *flags,
         )
         # The API server generates a CA, and appends the CA certificate to its serving certificate file.
         wait_for("the API server", lambda: is_open(self.port) and self.send("GET", "/readyz", raw=True))

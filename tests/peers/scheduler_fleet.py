@@ -1,15 +1,19 @@
-"""Navarch's side of schedulers.py and rollouts.py: three replicas, the fake cloud, and an agent for each machine."""
+"""Navarch's side of the scheduler and rollout tests: three replicas, the fake cloud, and an agent for each machine."""
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import pathlib
 import re
 import subprocess
 import sys
+import tempfile
+import time
 import urllib.request
 import uuid
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -110,8 +114,10 @@ def print_logs(name: str, folder: pathlib.Path, group: Group | None) -> None:
 class Group:
     """Three replicas."""
 
-    def __init__(self, programs: Programs, cloud: str) -> None:
+    def __init__(self, programs: Programs, cloud: str, autoscale_interval: str | None = "1s") -> None:
+        """An `autoscale_interval` of None selects Navarch's default."""
         self.programs, self.cloud = programs, cloud
+        self.autoscaling = {"autoscale_interval": autoscale_interval} if autoscale_interval else {}
         self.addresses, self.peers = addresses(), addresses(18061)
         self.servers = ",".join(self.addresses.values())
         self.kills = 0
@@ -122,7 +128,7 @@ class Group:
         intervals = {"heartbeat_interval": "5s", "heartbeat_timeout": "90s", "health_check_interval": "5s"}
         file = self.programs.folder / f"{name}.yaml"
         file.write_text(yaml.safe_dump({
-            "server": {"address": self.addresses[replica], "autoscale_interval": "1s", **intervals},
+            "server": {"address": self.addresses[replica], **self.autoscaling, **intervals},
             "cluster": {
                 "replica": replica, "data_dir": replica, "peer_address": self.peers[replica],
                 "initial_replicas": [{"name": one, "address": address} for one, address in self.peers.items()],
@@ -138,7 +144,10 @@ class Group:
         return self.programs.start(f"{name}-{self.kills}", [PROGRAM, "server", "--config", self.file(name, name, {})])
 
     def apply(self, pool: dict[str, Any]) -> None:
-        self.run("apply", "-f", self.file("navarch", REPLICAS[0], {POOL: pool}))
+        self.apply_pools({POOL: pool})
+
+    def apply_pools(self, pools: dict[str, Any]) -> None:
+        self.run("apply", "-f", self.file("navarch", REPLICAS[0], pools))
 
     def command(self, *arguments: str) -> list[str]:
         return [PROGRAM, "--server", self.servers, "--timeout", "60s", *arguments]
@@ -182,6 +191,10 @@ class Group:
         lines = ("status", f"explain pool {POOL}", "list", "rollout status", "events --since 0")
         return "\n".join(self.call(*line.split()).stdout for line in lines)
 
+    def findings(self, topic: str, pool: str = POOL) -> list[str]:
+        """Returns what `navarch explain pool` reports under this topic."""
+        return [one["text"] for one in self.query("explain", "pool", pool)["findings"] if one["topic"] == topic]
+
     def ledger(self, effect: str) -> list[dict[str, Any]]:
         """Returns the fake cloud's ledger entries with this effect: `created` or `terminated`."""
         (file,) = self.programs.folder.glob("*.jsonl")
@@ -192,6 +205,49 @@ class Group:
     def rollout(self) -> dict[str, Any]:
         """Returns the newest rollout."""
         return self.query("rollout", "status")
+
+
+class Testbed:
+    """The processes of one test."""
+
+    def __init__(self, name: str, folder: pathlib.Path) -> None:
+        self.name, self.programs, self.begun = name, Programs(folder), time.monotonic()
+        self.schedulers: list[Scheduler] = []
+        self.group: Group | None = None
+
+    def start_scheduler(self, scheduler: Scheduler) -> dict[str, Any]:
+        """Starts a scheduler. Returns its documented pool, with short cooldowns."""
+        self.schedulers.append(scheduler)
+        pool = documented_pool(scheduler.page, scheduler.begin())
+        # The fake cloud runs no user data: `Machines` boots the machines.
+        (self.programs.folder / pool["user_data_file"]).write_text("#!/bin/sh\n")
+        return pool | {"scale_up_cooldown": "1s", "scale_down_cooldown": "1s"}
+
+    def start_group(self, autoscale_interval: str | None = "1s") -> Group:
+        self.group = Group(self.programs, self.programs.fake_cloud("http"), autoscale_interval)
+        return self.group
+
+    def log(self, text: str) -> None:
+        print(f"{self.name}: {time.monotonic() - self.begun:3.0f} s: {text}", flush=True)
+
+
+@contextlib.contextmanager
+def testbed(name: str) -> Iterator[Testbed]:
+    """Prints the logs if the test fails, and ends its processes."""
+    with tempfile.TemporaryDirectory(prefix="navarch-schedulers-") as folder:
+        bed = Testbed(name, pathlib.Path(folder))
+        try:
+            yield bed
+        except BaseException:
+            print_logs(name, bed.programs.folder, bed.group)
+            raise
+        finally:
+            # Use SIGKILL, because kube-apiserver shuts down slowly after etcd has exited, and `unshare` ignores SIGTERM.
+            for process in bed.programs.started:
+                process.kill()
+            bed.programs.end()
+            for scheduler in bed.schedulers:
+                scheduler.end()
 
 
 @dataclass(frozen=True)
@@ -208,24 +264,26 @@ class Run:
 
 
 class Machines:
-    """The machines of the fake cloud. Each runs an agent, and joins the scheduler if there is one."""
+    """One pool's machines in the fake cloud. Each runs an agent, and joins the scheduler if there is one."""
 
-    def __init__(self, group: Group, scheduler: Scheduler | None = None, metadata: str = "") -> None:
+    def __init__(self, group: Group, scheduler: Scheduler | None = None, metadata: str = "", pool: str = POOL) -> None:
         """With `metadata`, each agent polls for the notices of AWS at that URL, followed by its machine's ID."""
         self.group, self.scheduler, self.metadata, self.folder = group, scheduler, metadata, group.programs.folder
+        self.pool = pool
         self.agents: dict[str, subprocess.Popen[bytes]] = {}
         # Whether new machines join the scheduler cordoned.
         self.cordoned = False
         # Whether new machines boot.
         self.booting = True
-        (self.folder / "runs").mkdir()
+        (self.folder / "runs").mkdir(exist_ok=True)
         self.diagnostic = self.folder / "diagnostic"
         self.diagnostic.write_text(DIAGNOSTIC)
         self.diagnostic.chmod(0o755)
 
     def follow_cloud(self) -> None:
         with urllib.request.urlopen(f"{self.group.cloud}/v1/instances?page_size=100") as answer:
-            running = {one["id"] for one in json.load(answer)["instances"] if one["state"] == "running"}
+            instances = json.load(answer)["instances"]
+        running = {one["id"] for one in instances if one["state"] == "running" and one["labels"].get("navarch.pool") == self.pool}
         for machine in sorted(running - self.agents.keys()) if self.booting else ():
             self.boot(machine)
         for machine in self.agents.keys() - running:

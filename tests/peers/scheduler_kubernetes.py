@@ -1,14 +1,19 @@
-"""Kubernetes for schedulers.py. The test acts as the kubelets, against a real API server or the mock."""
+"""A real Kubernetes control plane, for which the test acts as the kubelets."""
 
 from __future__ import annotations
 
+import contextlib
+import http.client
+import json
 import pathlib
 import shutil
 import signal
-from typing import Any, Protocol
+import ssl
+from collections.abc import Iterable
+from typing import Any
 
 import yaml
-from programs import wait_for
+from programs import Programs, wait_for
 
 from cluster import ADMIN, ETCD, HOME, ROOT, Cluster
 
@@ -19,7 +24,7 @@ LABELS = {"pool": "training"}
 
 
 def missing() -> str:
-    programs = (HOME / "bin/kube-apiserver", HOME / "bin/kube-scheduler", ETCD, "openssl")
+    programs = (HOME / "bin/kube-apiserver", HOME / "bin/kube-scheduler", HOME / "bin/kube-controller-manager", ETCD, "openssl")
     absent = [str(one) for one in programs if shutil.which(one) is None]
     return f"missing {', '.join(absent)}; tests/peers/install.sh installs what it can" if absent else ""
 
@@ -29,26 +34,14 @@ def manifest() -> dict[str, Any]:
     return {one["kind"]: one for one in yaml.safe_load_all((ROOT / "deploy/kubernetes/scheduler.yaml").read_text())}
 
 
-class Api(Protocol):
-    """An API server with a scheduler."""
-
-    def serve(self) -> pathlib.Path:
-        """Starts the API server and the scheduler. Returns a kubeconfig with only the manifest's permissions."""
-
-    def send(self, method: str, path: str, body: Any = None) -> Any:
-        """Sends a request as an administrator."""
-
-    def freeze(self, frozen: bool) -> None:
-        """Stops or resumes responding to requests."""
-
-
-class RealApi(Cluster):
+class ControlPlane(Cluster):
     """kube-apiserver, etcd and kube-scheduler."""
 
-    def serve(self) -> pathlib.Path:
-        self.api_server()
-        admin = str(self.kubeconfig("admin", ADMIN))
-        self.start("kube-scheduler", "--kubeconfig", admin, "--secure-port=0", "--leader-elect=false")
+    def serve(self, *flags: str) -> pathlib.Path:
+        """Starts them, with these flags for the API server. Returns a kubeconfig with only the manifest's permissions."""
+        # The default address requires a default route, which a new network namespace does not have.
+        self.api_server("--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", *flags)
+        self.start_component("kube-scheduler")
         wait_for("the default namespace", lambda: self.send("GET", "/api/v1/namespaces/default"))
         # Pods need this account, which kube-controller-manager would create.
         self.send("POST", ACCOUNTS, {"metadata": {"name": "default"}})
@@ -56,6 +49,21 @@ class RealApi(Cluster):
             self.send("POST", ACCOUNTS if kind == "ServiceAccount" else f"{RBAC}/{kind.lower()}s", one)
         token = self.send("POST", f"{ACCOUNTS}/navarch-scheduler/token", {"spec": {}})
         return self.kubeconfig("navarch", token["status"]["token"])
+
+    def start_component(self, name: str, *flags: str) -> None:
+        client = ("--kubeconfig", str(self.kubeconfig(name, ADMIN)), "--kube-api-qps=500", "--kube-api-burst=500")
+        self.start(name, *client, "--secure-port=0", "--leader-elect=false", *flags)
+
+    def send_all(self, method: str, requests: Iterable[tuple[str, Any]]) -> None:
+        """Sends each body to its path, all on one connection. Every request has to succeed."""
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        context = ssl.create_default_context(cafile=str(self.ca_file))
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", self.port, context=context)) as connection:
+            for path, body in requests:
+                connection.request(method, path, json.dumps(body).encode(), {"authorization": f"Bearer {ADMIN}", "content-type": kind})
+                answer = connection.getresponse()
+                text = answer.read().decode()
+                assert answer.status < 300, f"{method} {path} {json.dumps(body)}: {text}"
 
     def freeze(self, frozen: bool) -> None:
         self.server.send_signal(signal.SIGSTOP if frozen else signal.SIGCONT)
@@ -66,6 +74,10 @@ def pod(name: str, owner: tuple[str, str], limits: dict[str, str], **spec: Any) 
     container = {"name": "main", "image": "never-pulled", "resources": {"limits": limits}}
     metadata = {"name": name, "namespace": "default", "ownerReferences": [reference]}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container], **spec}}
+
+
+def is_unschedulable(one: dict[str, Any]) -> bool:
+    return any(condition.get("reason") == "Unschedulable" for condition in one["status"].get("conditions", []))
 
 
 def drain_reason(node: dict[str, Any]) -> str:
@@ -81,11 +93,12 @@ class Kubernetes:
 
     page = "kubernetes.md"
 
-    def __init__(self, api: Api) -> None:
-        self.api = api
+    def __init__(self, programs: Programs, *flags: str) -> None:
+        """`flags` are passed to the API server."""
+        self.api, self.flags = ControlPlane(programs), flags
 
     def begin(self) -> dict[str, str]:
-        return {"/etc/navarch/kubeconfig": str(self.api.serve())}
+        return {"/etc/navarch/kubeconfig": str(self.api.serve(*self.flags))}
 
     def end(self) -> None:
         pass

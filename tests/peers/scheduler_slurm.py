@@ -1,4 +1,4 @@
-"""A real Slurm cluster for schedulers.py, run by slurm.sh. Each machine has a network namespace on a bridge."""
+"""A real Slurm cluster, run by slurm.sh. Each machine has a network namespace on a bridge."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 
 from programs import Programs
 from scheduler_fleet import block
@@ -35,10 +36,20 @@ def missing() -> str:
     return "" if allowed else "this machine allows no network namespace with a bridge and veth pairs"
 
 
+def isolate() -> None:
+    """Restarts this program under `ISOLATED`, unless it has done so already."""
+    if not os.environ.get("NAVARCH_TEST_ISOLATED"):
+        os.execvpe(ISOLATED[0], [*ISOLATED, sys.executable, *sys.argv], {**os.environ, "NAVARCH_TEST_ISOLATED": "1"})
+
+
 class Slurm:
     """A `Scheduler`. Node names differ from machine ids, so that Navarch has to match by `--instance-id`."""
 
     page = "slurm.md"
+    settings = SETTINGS
+    """Additional lines for slurm.conf."""
+    node_settings = ""
+    """Additions to the `--conf` of the nodes that join."""
 
     def __init__(self, programs: Programs) -> None:
         self.programs, self.folder = programs, programs.folder / "slurm"
@@ -51,7 +62,7 @@ class Slurm:
         # Without a fixed MAC address, the bridge's address would change when a machine joins or leaves.
         run("ip", "link", "add", BRIDGE, "address", "02:00:00:00:00:01", "up", "type", "bridge")
         run("ip", "address", "add", f"{NETWORK}.1/24", "dev", BRIDGE)
-        run(SCRIPT, "start", str(self.folder), f"{NETWORK}.1", env={**os.environ, "SLURM_SH_CONF": SETTINGS})
+        run(SCRIPT, "start", str(self.folder), f"{NETWORK}.1", env={**os.environ, "SLURM_SH_CONF": self.settings})
         untried = set(block(self.page, "ini").splitlines()) - set((self.folder / "slurm.conf").read_text().splitlines())
         assert not untried, f"docs/{self.page} has lines that slurm.sh does not use: {untried}"
         url = (self.folder / "url").read_text().strip()
@@ -73,7 +84,7 @@ class Slurm:
             run("ip", "-n", space, "link", "set", link, "up")
         command = [SCRIPT, "machine", str(self.folder), f"gpu-{machine}", machine, space]
         state = 'State=DRAIN Reason="navarch: joining"' if cordoned else ""
-        self.daemons[machine] = self.programs.start(f"slurmd-{machine}", command, SLURM_SH_NODE=state)
+        self.daemons[machine] = self.programs.start(f"slurmd-{machine}", command, SLURM_SH_NODE=f"{self.node_settings} {state}".strip())
 
     def power_off(self, machine: str) -> None:
         self.daemons[machine].kill()

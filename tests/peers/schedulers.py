@@ -1,4 +1,4 @@
-"""Tests that a pool scales with the job queue of a real Slurm, a mock Kubernetes and a real Kubernetes, concurrently.
+"""Tests that a pool scales with the job queue of a real Slurm and a real Kubernetes, concurrently.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/schedulers.py [--short] [SCHEDULER...]
 
@@ -8,55 +8,33 @@ The pool's configuration comes from docs/slurm.md or docs/kubernetes.md. The sce
 from __future__ import annotations
 
 import argparse
-import pathlib
 import subprocess
 import sys
-import tempfile
 
 import scheduler_kubernetes
 import scheduler_slurm
-from programs import Programs
-from scheduler_fleet import Group, Scheduler, documented_pool, print_logs
-from scheduler_kubernetes import Kubernetes, RealApi
-from scheduler_mock import MockApi
+from scheduler_fleet import Testbed, testbed
 from scheduler_story import Story
 
-MISSING = {"slurm": scheduler_slurm.missing, "kubernetes-mock": str, "kubernetes": scheduler_kubernetes.missing}
+MISSING = {"slurm": scheduler_slurm.missing, "kubernetes": scheduler_kubernetes.missing}
+SCHEDULERS = {"slurm": scheduler_slurm.Slurm, "kubernetes": scheduler_kubernetes.Kubernetes}
 
 
-def make(name: str, programs: Programs) -> Scheduler:
-    if name == "slurm":
-        return scheduler_slurm.Slurm(programs)
-    return Kubernetes(RealApi(programs) if name == "kubernetes" else MockApi(programs.folder))
-
-
-def play(name: str, short: bool, programs: Programs) -> None:
-    scheduler, group = make(name, programs), None
-    try:
-        pool = documented_pool(scheduler.page, scheduler.begin())
-        # The fake cloud runs no user data: `Machines` boots the machines.
-        (programs.folder / pool["user_data_file"]).write_text("#!/bin/sh\n")
-        jobs, size = (12, 5) if short else (40, pool["max_nodes"])
-        group = Group(programs, programs.fake_cloud("http"))
-        pool |= {"max_nodes": size, "scale_up_cooldown": "1s", "scale_down_cooldown": "1s"}
-        # The agents can reboot, but the story needs faulty machines replaced. The default budget allows one machine at a time.
-        replacing = {**pool, "health": {"repair": ["replace"], "replace_at_once_percent": 100}}
-        group.apply(replacing)
-        story = Story(name, group, scheduler, jobs, size)
-        story.play()
-        if not short:
-            group.apply(pool)
-            story.job_outlives_its_agent()
-            story.spare_is_activated(replacing)
-    except BaseException:
-        print_logs(name, programs.folder, group)
-        raise
-    finally:
-        # Use SIGKILL, because kube-apiserver shuts down slowly after etcd has exited, and `unshare` ignores SIGTERM.
-        for process in programs.started:
-            process.kill()
-        programs.end()
-        scheduler.end()
+def play(bed: Testbed, short: bool) -> None:
+    scheduler = SCHEDULERS[bed.name](bed.programs)
+    pool = bed.start_scheduler(scheduler)
+    jobs, size = (12, 5) if short else (40, pool["max_nodes"])
+    group = bed.start_group()
+    pool |= {"max_nodes": size}
+    # The agents can reboot, but the story needs faulty machines replaced. The default budget allows one machine at a time.
+    replacing = {**pool, "health": {"repair": ["replace"], "replace_at_once_percent": 100}}
+    group.apply(replacing)
+    story = Story(bed.name, group, scheduler, jobs, size)
+    story.play()
+    if not short:
+        group.apply(pool)
+        story.job_outlives_its_agent()
+        story.spare_is_activated(replacing)
 
 
 def run_concurrently(names: list[str], short: bool) -> None:
@@ -81,8 +59,8 @@ def main() -> None:
     if unknown := set(arguments.names) - MISSING.keys():
         parser.error(f"unknown scheduler {', '.join(unknown)}; choose from {', '.join(MISSING)}")
     if arguments.play:
-        with tempfile.TemporaryDirectory(prefix="navarch-schedulers-") as folder:
-            play(arguments.play, arguments.short, Programs(pathlib.Path(folder)))
+        with testbed(arguments.play) as bed:
+            play(bed, arguments.short)
     else:
         run_concurrently(arguments.names or list(MISSING), arguments.short)
 
