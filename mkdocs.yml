@@ -43,6 +43,7 @@ nav:
       - Agent: agent.md
       - Slurm: slurm.md
       - Kubernetes: kubernetes.md
+      - Scaling by demand: demand.md
       - Workload system: workload-system.md
       - Simulation: simulation.md
   - Integration:

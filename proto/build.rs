@@ -9,12 +9,13 @@ use std::{
 
 use prost::Message as _;
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "navarch/control_plane.proto",
     "navarch/operator.proto",
     "navarch/replica.proto",
     "navarch/rollout.proto",
     "navarch/fleet/v1/spec.proto",
+    "navarch/fleet/v1/demand.proto",
     "navarch/fleet/v1/lifecycle.proto",
     "navarch/fleet/v1/rollout.proto",
     "navarch/fleet/v1/proposal.proto",
@@ -62,6 +63,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".navarch.ApplyFleetResponse", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.OperationInfo", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.fleet.v1.NodeShape", "#[derive(Eq)]")
         .type_attribute(".navarch.fleet.v1.RolloutSpec", "#[derive(Eq)]")
         .type_attribute(".navarch.ScalePoolResponse", "#[derive(Eq, Hash)]")
         .compile_fds(descriptors)?;

@@ -43,7 +43,7 @@ pub(crate) enum PoolCommand {
         name: String,
     },
     /// Retry launches now for a pool that is backing off after rejected launches or instances that
-    /// never became ready
+    /// never became ready, and reconsider the waiting jobs that did not fit
     Retry {
         /// Pool name
         name: String,

@@ -7,7 +7,8 @@ use super::{
 
 pub(super) const SLURM_KEYS: [&str; 4] = ["url", "user", "jwt_key_file", "token_env"];
 pub(super) const KUBERNETES_KEYS: [&str; 2] = ["kubeconfig", "context"];
-pub(super) const WORKLOAD_KEYS: [&str; 3] = ["partition", "node_labels", "drain_deadline"];
+pub(super) const WORKLOAD_KEYS: [&str; 4] =
+    ["partition", "node_labels", "drain_deadline", "join_timeout"];
 
 /// Reads the Slurm or Kubernetes connection settings from a notifier block.
 pub(super) fn read(block: &Section<'_>, spec: &mut NotifierSpec) {
@@ -77,6 +78,7 @@ pub(super) fn read_workload(pool: &Section<'_>) -> Option<Workload> {
         partition: block.text("partition").unwrap_or_default(),
         node_labels: block.text_map("node_labels").into_iter().collect(),
         drain_deadline_ms: block.duration_ms("drain_deadline", Zero::Refused).unwrap_or(0),
+        join_timeout_ms: block.duration_ms("join_timeout", Zero::Refused).unwrap_or(0),
     })
 }
 
@@ -98,9 +100,7 @@ pub(super) fn add_workload_leaves(leaves: &mut Leaves, path: &str, workload: &Wo
     for (name, value) in &workload.node_labels {
         leaves.put(format!("{path}.node_labels.{name}"), format!("`{value}`"));
     }
-    let deadline = match workload.drain_deadline_ms {
-        0 => String::new(),
-        deadline_ms => format_millis(deadline_ms),
-    };
-    leaves.put(format!("{path}.drain_deadline"), deadline);
+    let duration = |ms: u64| if ms == 0 { String::new() } else { format_millis(ms) };
+    leaves.put(format!("{path}.drain_deadline"), duration(workload.drain_deadline_ms));
+    leaves.put(format!("{path}.join_timeout"), duration(workload.join_timeout_ms));
 }

@@ -123,13 +123,13 @@ impl FleetState {
         refused.max_by_key(|one| one.state_since)
     }
 
-    /// Returns whether the instance is running and its node is not lost and has no active unhealthy
-    /// verdict.
+    /// Returns whether the instance is running and its node is not lost, has no active unhealthy
+    /// verdict and is ready in its scheduler.
     pub(crate) fn is_healthy(&self, instance: &Instance) -> bool {
         instance.state == InstanceState::Running
-            && self
-                .node_of_instance(instance.id.as_str())
-                .is_some_and(|node| !node.health.latched && !node.is_lost())
+            && self.node_of_instance(instance.id.as_str()).is_some_and(|node| {
+                !node.health.latched && !node.is_lost() && self.not_ready(node).is_none()
+            })
     }
 }
 

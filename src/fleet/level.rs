@@ -36,7 +36,12 @@ pub fn required_level(kind: &Kind) -> u32 {
         {
             2
         }
-        Kind::RecordSchedulerNodes(seen) if seen.nodes.iter().any(|node| node.is_automatic) => 2,
+        Kind::RecordSchedulerNodes(seen)
+            if seen.nodes.iter().any(|node| node.is_automatic || node.not_ready.is_some()) =>
+        {
+            2
+        }
+        Kind::FailInstance(fail) if fail.kind() == FailureKind::NotJoined => 2,
         // The proposal that raises the feature level is applied while the group is still one level
         // lower. Replica support for the new level is checked separately.
         Kind::SetLevel(raise) => raise.level.saturating_sub(1),
@@ -103,6 +108,7 @@ pub fn required_level(kind: &Kind) -> u32 {
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_) => 1,
         Kind::RecordBoot(_)
+        | Kind::RecordPoolDemand(_)
         | Kind::CreateOperation(_)
         | Kind::AdvanceOperation(_)
         | Kind::RefreshNodes(_)
@@ -140,6 +146,7 @@ fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
             || pool.providers.iter().any(|entry| entry.boot_disk.is_some())
             || !pool.maintenance_windows.is_empty()
             || pool.drift.is_some()
+            || pool.workload.as_ref().is_some_and(|one| one.join_timeout_ms > 0)
     };
     apply.spec.iter().flat_map(|spec| &spec.pools).any(of_pool)
         || settings.is_some_and(|one| {

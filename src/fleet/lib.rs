@@ -51,6 +51,7 @@ mod machine_settings;
 mod model;
 mod outcome;
 mod proposal;
+mod readiness;
 mod repairs;
 mod restarts;
 mod scope;
@@ -94,6 +95,7 @@ pub use model::{
     role_word,
 };
 pub use outcome::{Applied, ApplyFault};
+pub use readiness::scales_by_demand;
 pub use repairs::{REPAIR_LABEL, Repair, RepairAction, RepairStep};
 pub use restarts::BY_PROVIDER;
 pub use scope::Scope;

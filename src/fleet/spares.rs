@@ -17,8 +17,9 @@ use crate::{
 impl Node {
     /// Returns whether the node is a spare that can be activated immediately.
     pub fn is_ready_spare(&self) -> bool {
-        let is_held =
-            self.scheduler.as_ref().is_some_and(|status| !status.cordoned_by_others.is_empty());
+        let is_held = self.scheduler.as_ref().is_some_and(|status| {
+            !status.cordoned_by_others.is_empty() || status.not_ready.is_some()
+        });
         self.spare_since.is_some()
             && self.status() == NodeStatus::Cordoned
             && !is_held

@@ -196,6 +196,7 @@ impl FleetState {
                 && node.status() != api::NodeStatus::Terminated
                 && !node.health.latched
                 && !node.is_lost()
+                && self.not_ready(node).is_none()
         };
         let healthy = self.nodes_in_pool(name).filter(is_healthy).count();
         api::PoolInfo {
@@ -220,6 +221,11 @@ impl FleetState {
             replacement_held: pool.replacement_held.to_string(),
             scale_down_held: pool.scale_down_held.to_string(),
             spares: self.spares_info(pool, self.log_time()),
+            demand: pool.demand.as_ref().map(|one| one.summary.clone()).unwrap_or_default(),
+            demand_since: pool
+                .demand
+                .as_ref()
+                .map(|one| LogTime::from_ms(one.since_ms).to_timestamp()),
             paused: pool.paused,
             paused_until: pool.paused_until.map(LogTime::to_timestamp),
             retiring: spec.retiring,

@@ -1,8 +1,9 @@
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use async_trait::async_trait;
+use navarch_proto::fleet::NodeShape;
 
-use super::SchedulerError;
+use super::{Resources, SchedulerError, WaitingWork};
 
 /// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason without this
 /// prefix.
@@ -13,6 +14,18 @@ pub const OWN_REASON: &str = "navarch: ";
 pub trait Scheduler: Send + Sync {
     /// Returns the scheduler's display name, such as `Slurm`.
     fn name(&self) -> &'static str;
+
+    /// Returns the interval between snapshots. A change on either side reaches the other within
+    /// two snapshots.
+    fn poll_interval(&self) -> Duration {
+        Duration::from_secs(4)
+    }
+
+    /// Returns how long the scheduler may take to start pending work on an idle node. Slurm's
+    /// default `sched_interval` is 60 seconds (slurm.conf(5)).
+    fn placement_time(&self) -> Duration {
+        Duration::from_secs(90)
+    }
 
     /// Returns the scheduler's nodes, running work and pending work. Nodes are read before work, so
     /// the result includes any work that started before a node was cordoned.
@@ -117,6 +130,18 @@ pub struct SchedulerNode {
     pub was_never_cordoned: bool,
     /// The reason why a scale-down must keep the machine even if it is idle, or `None`.
     pub protection: Option<String>,
+    /// The scheduler's reason for not using the node, or `None`. Cordons by operators and by Navarch
+    /// do not count.
+    pub not_ready: Option<String>,
+    /// The number of whole GPUs that the scheduler offers on the node, or `None` if the GPUs are
+    /// partitioned or their number is unknown.
+    pub gpus: Option<u32>,
+    /// When the node joined, in milliseconds since the Unix epoch, if known.
+    pub joined_ms: Option<u64>,
+    /// What the scheduler can place on the node beside its per-node daemons, if known.
+    pub shape: Option<NodeShape>,
+    /// The requests of Pods that neither belong to the node nor count as work.
+    pub used_by_services: Resources,
     /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,
 }
@@ -145,26 +170,4 @@ impl fmt::Display for Work {
             (user, name) => write!(formatter, " ({user}, {name})"),
         }
     }
-}
-
-/// Pending work that has not been assigned a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WaitingWork {
-    /// The kind and ID of the work, such as `job 17`.
-    pub id: String,
-    /// The partition in which the work will most likely run. It is empty if the scheduler has no
-    /// partitions.
-    pub partition: String,
-    /// The labels that the work requires on its node.
-    pub node_labels: BTreeMap<String, String>,
-    /// The number of identical pending jobs that could run concurrently, such as the tasks of a job
-    /// array.
-    pub count: u32,
-    /// The number of nodes that each job needs, at least 1.
-    pub nodes: u32,
-    /// The number of GPUs that each job needs per node. 0 means unspecified, and the job takes
-    /// whole nodes.
-    pub gpus: u32,
-    /// The reason why more machines would not start this work, or `None` if they would.
-    pub not_for_machines: Option<String>,
 }

@@ -2,8 +2,12 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `contract` | the [`Scheduler`] trait and its results: [`Snapshot`], [`SchedulerNode`], [`Work`], [`WaitingWork`] |
-//! | `demand` | [`demands`]: how many machines each pool needs for pending work |
+//! | `contract` | the [`Scheduler`] trait and its results: [`Snapshot`], [`SchedulerNode`], [`Work`] |
+//! | `waiting` | [`WaitingWork`]: what pending work requires |
+//! | `shape` | [`learn`]: what the scheduler can place on a pool's nodes |
+//! | `fit` | whether pending work fits a pool |
+//! | `demand`, `packing` | [`demands`]: how many machines each pool needs for pending work |
+//! | `idle_check` | [`IdleCheck`]: which work keeps waiting beside idle nodes |
 //! | `error` | [`SchedulerError`] |
 //! | [`slurm`] | Slurm, through its REST API |
 //! | [`kubernetes`] | Kubernetes |
@@ -14,12 +18,27 @@
 
 mod contract;
 mod demand;
+#[cfg(test)]
+mod demand_test;
 mod error;
+mod fit;
+#[cfg(test)]
+mod fit_test;
+mod idle_check;
+#[cfg(test)]
+mod idle_check_test;
 pub mod kubernetes;
+mod packing;
+mod shape;
 pub mod slurm;
+mod waiting;
 
 pub use self::{
-    contract::{Eviction, OWN_REASON, Scheduler, SchedulerNode, Snapshot, WaitingWork, Work},
-    demand::{Demand, PoolWork, demands},
+    contract::{Eviction, OWN_REASON, Scheduler, SchedulerNode, Snapshot, Work},
+    demand::{Demand, demands},
     error::SchedulerError,
+    fit::PoolWork,
+    idle_check::IdleCheck,
+    shape::learn,
+    waiting::{Gang, Operator, Requirement, Resources, Toleration, WaitingWork},
 };

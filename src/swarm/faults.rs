@@ -9,7 +9,7 @@ use crate::{
     scenario::Fault,
     setup::pool_name,
     time::{NEVER, after, end},
-    world::{GpuFault, MAINTENANCE_WINDOW, Machine, Notice, World},
+    world::{GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
 };
 
 impl World {
@@ -42,6 +42,14 @@ impl World {
             }
             Fault::SchedulerOutage { lasts } if self.has_scheduler() => {
                 self.scheduler_down_until = after(now, lasts);
+            }
+            Fault::Jobs { count } => {
+                let pool = target % self.pools.len();
+                self.pools[pool].queue += count.min(100);
+            }
+            Fault::UnplaceableJobs { count, lasts, is_evident } => {
+                let (pool, until) = (target % self.pools.len(), after(now, lasts));
+                self.pools[pool].unplaceable.push(UnplaceableJobs { count, until, is_evident });
             }
             Fault::SchedulerOutage { .. } | Fault::LeaderChange | Fault::WrongTermination => {}
             _ => {

@@ -17,6 +17,8 @@ const HOUR: u32 = 60 * MINUTE;
 const WARM_UP: u32 = 10 * MINUTE;
 /// One in this many seeds runs for days, with the default timeouts.
 const LONG_RUN_EVERY: u64 = 100;
+/// In one in this many seeds with a scheduler, the pools scale by its queue.
+const QUEUE_EVERY: u64 = 7;
 
 const FAULTS: &[fn(&Dice) -> Fault] = &[
     xid,
@@ -86,7 +88,7 @@ impl Scenario {
         let dice = Dice(SharedRng::seeded(seed));
         let is_long = seed % LONG_RUN_EVERY == LONG_RUN_EVERY - 1;
         let (duration, calm) = if is_long { (96 * HOUR, 80 * HOUR) } else { (4 * HOUR, 2 * HOUR) };
-        let setup = setup(&dice, is_long);
+        let mut setup = setup(&dice, is_long);
         let mut events = events(&dice, duration - calm);
         if level > 1 && dice.chance(40) {
             let commands = (0..dice.between(1, 4)).map(|_| operation_command(&dice, &events));
@@ -107,6 +109,16 @@ impl Scenario {
         }
         if level > 1 && dice.chance(40) {
             events.extend(rollout(&dice, &events));
+        }
+        if level > 1
+            && setup.workloads == Workloads::Scheduler
+            && seed % QUEUE_EVERY == QUEUE_EVERY - 2
+        {
+            for pool in &mut setup.pools {
+                (pool.autoscaling, pool.min_nodes) =
+                    (Some(Autoscaling::Demand), dice.between(0, 2).min(pool.nodes));
+            }
+            events.extend(queue_events(&dice, &setup, duration - calm));
         }
         events.sort_by_key(|event| event.at);
         Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
@@ -181,6 +193,31 @@ fn events(dice: &Dice, end: u32) -> Vec<Event> {
             let (at, target) = (at + offset * 4, target + offset as usize);
             events.push(Event { at, target, action: action.clone() });
         }
+    }
+    events
+}
+
+/// Draws jobs, jobs that cannot be placed, and machines that do not join.
+fn queue_events(dice: &Dice, setup: &Setup, end: u32) -> Vec<Event> {
+    let event = |at, target, fault| Event { at, target, action: Action::Fault(fault) };
+    let first = setup.pools.iter().enumerate();
+    let mut events: Vec<_> =
+        first.map(|(index, pool)| event(0, index, Fault::Jobs { count: 2 * pool.nodes })).collect();
+    for _ in 0..dice.between(2, 6) {
+        let (at, target, count) =
+            (dice.between(WARM_UP, end), dice.0.below(40), dice.between(1, 4));
+        let jobs = match dice.chance(50) {
+            true => Fault::Jobs { count },
+            false => Fault::UnplaceableJobs {
+                count,
+                lasts: dice.pick(&[HOUR, 3 * HOUR]),
+                is_evident: dice.chance(30),
+            },
+        };
+        let defect = dice.pick(&[Defect::NeverJoins, Defect::IsRejected]);
+        let bad = Fault::BadLaunches { defect, count: dice.between(1, 3) };
+        events.extend(dice.chance(50).then(|| event(at, target, bad)));
+        events.push(event(at, target, jobs));
     }
     events
 }

@@ -87,6 +87,17 @@ pub(crate) enum Fault {
     SchedulerOutage {
         lasts: u32,
     },
+    /// Users submit jobs for one machine each.
+    Jobs {
+        count: u32,
+    },
+    /// Users submit jobs that no machine can run, and cancel them after `lasts`.
+    UnplaceableJobs {
+        count: u32,
+        lasts: u32,
+        /// Whether the jobs' requests show that. Otherwise only the scheduler knows.
+        is_evident: bool,
+    },
     LeaderChange,
     /// A controller proposes to terminate a machine without a drain, as a bug in its planner would.
     WrongTermination,
@@ -211,6 +222,10 @@ pub(crate) enum Defect {
     FailsPreflight,
     /// The agent restarts during its first preflight check.
     InterruptsPreflight,
+    /// In a pool with a queue, the machine does not appear in the scheduler.
+    NeverJoins,
+    /// In a pool with a queue, the scheduler drains the node as it joins.
+    IsRejected,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

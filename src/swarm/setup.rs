@@ -66,6 +66,8 @@ pub(crate) enum Preflight {
 pub(crate) enum Autoscaling {
     Reactive,
     Scheduled,
+    /// The pool's jobs come from a queue that the scheduler reports.
+    Demand,
 }
 
 /// The preflight diagnostic that the agents define.
@@ -119,6 +121,10 @@ impl Setup {
 }
 
 impl PoolSetup {
+    pub(crate) fn has_queue(&self) -> bool {
+        self.autoscaling == Some(Autoscaling::Demand)
+    }
+
     fn lines(&self, provider: &str) -> Vec<String> {
         let Self { min_nodes, nodes, max_nodes, spares, auto_replace, .. } = self;
         let market = if self.reserved { ", market: reserved, reservation: r-1" } else { "" };
@@ -143,6 +149,7 @@ impl PoolSetup {
         }));
         lines.extend(self.autoscaling.map(|autoscaling| match autoscaling {
             Autoscaling::Reactive => "autoscaling: {type: reactive}".to_owned(),
+            Autoscaling::Demand => "autoscaling: {type: demand}".to_owned(),
             Autoscaling::Scheduled => format!(
                 "autoscaling: {{type: scheduled, schedule: [{{start: 9, end: 10, min_nodes: \
                  {max_nodes}, max_nodes: {max_nodes}}}, {{start: 10, end: 24, min_nodes: \

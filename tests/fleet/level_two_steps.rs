@@ -3,8 +3,9 @@
 use navarch_fleet::{RepairAction, Step};
 use navarch_proto::fleet::{
     AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
-    RetryOperation, RolloutSpec, StartRollout, advance_operation::Change, advance_rollout::Skip,
-    proposal::Kind,
+    LearnedShapes, NodeShape, NotReady, PoolDemand, RecordPoolDemand, RecordSchedulerNodes,
+    RetryOperation, RolloutSpec, SchedulerNodeRecord, StartRollout, advance_operation::Change,
+    advance_rollout::Skip, proposal::Kind,
 };
 
 use super::harness::Fleet;
@@ -13,6 +14,9 @@ use super::harness::Fleet;
 pub(super) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
     if (one ^ two ^ three) % 3 == 0 {
         return rollout_kind([one, two, three], fleet);
+    }
+    if (one ^ two ^ three) == 7 {
+        return scheduler_kind([one, two, three], node_id);
     }
     let operations: Vec<_> = fleet.state.operations().map(|(_, operation)| operation).collect();
     let chosen = operations.get(usize::from(one) % operations.len().max(1));
@@ -53,6 +57,29 @@ pub(super) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         witness: i32::from(two % 3),
         reason: String::new(),
     })
+}
+
+/// Builds a proposal that records what a scheduler reports.
+fn scheduler_kind([one, two, three]: [u8; 3], node_id: String) -> Kind {
+    if one % 2 == 0 {
+        let shape = NodeShape {
+            resources: [("cpu".to_owned(), two.into())].into(),
+            ..NodeShape::default()
+        };
+        return Kind::RecordPoolDemand(RecordPoolDemand {
+            pool: "a".to_owned(),
+            demand: Some(PoolDemand { nodes: Some(three.into()), ..PoolDemand::default() }),
+            shapes: Some(LearnedShapes { by_location: [("eu".to_owned(), shape)].into() }),
+            ..RecordPoolDemand::default()
+        });
+    }
+    let not_ready = Some(NotReady {
+        reason: "down".to_owned(),
+        verdict: (two % 3).into(),
+        ..NotReady::default()
+    });
+    let record = SchedulerNodeRecord { node_id, not_ready, ..SchedulerNodeRecord::default() };
+    Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record] })
 }
 
 /// Builds a proposal for the newest rollout, or one that starts a rollout of all nodes.

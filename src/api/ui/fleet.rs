@@ -233,6 +233,8 @@ pub(super) fn state_of(pool: &Pool, short: u32) -> Markup {
         @if pool.paused { b class="warn" { "Paused. " } }
         @if short > 0 && !pool.held_reason.is_empty() {
             b class="warn" { (short) " below target. " } (untrusted(&pool.held_reason))
+        } @else if let Some(demand) = &pool.demand {
+            (untrusted(&demand.summary))
         } @else { (untrusted(&pool.reason)) }
     }
 }

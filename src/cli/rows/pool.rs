@@ -1,4 +1,5 @@
 use navarch_proto::api::PoolInfo;
+use navarch_proto::timestamp::to_unix_ms;
 
 use crate::output::{Cell, CellStyle, Column, Record, age};
 
@@ -93,18 +94,22 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
         let text = format!("scale-down held: {}", pool.scale_down_held);
         return Cell::styled(text, CellStyle::Warning);
     }
+    // The reason dates from the last scaling decision, while the demand is current.
+    let is_manual = pool.hold_until.is_some_and(|until| to_unix_ms(&until) > now_ms);
+    let reason = match pool.demand.is_empty() || is_manual {
+        true => pool.reason.clone(),
+        false => format!("{} (for {})", pool.demand, age::age(pool.demand_since.as_ref(), now_ms)),
+    };
     if pool.drifted > 0 {
-        let text = format!(
-            "{}; {} machines differ from the pool's configuration",
-            pool.reason, pool.drifted
-        );
+        let text =
+            format!("{reason}; {} machines differ from the pool's configuration", pool.drifted);
         return Cell::styled(text, CellStyle::Warning);
     }
     match pool.spares.filter(|spares| spares.wanted > 0) {
         Some(spares) => {
-            format!("{}; {} of {} spares ready", pool.reason, spares.ready, spares.wanted).into()
+            format!("{reason}; {} of {} spares ready", spares.ready, spares.wanted).into()
         }
-        None => pool.reason.as_str().into(),
+        None => reason.into(),
     }
 }
 

@@ -118,7 +118,11 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             let wait = self.advance(node, operation).err();
             let is_remedy = !matches!(
                 operation.cause,
-                Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::Planned
+                Cause::ScaleDown
+                    | Cause::Orphan
+                    | Cause::Preflight
+                    | Cause::NotJoined
+                    | Cause::Planned
             );
             if let Some((pool, hold)) =
                 node.pool.as_ref().zip(wait.as_ref().and_then(Wait::pool_hold))
@@ -241,7 +245,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             }
             Cause::Planned => true,
             _ if fleet.instance_of(node).is_none() => return Ok(Witness::Unspecified),
-            Cause::ScaleDown => true,
+            Cause::ScaleDown | Cause::NotJoined => true,
             Cause::Preflight => step == Some(Step::Terminate),
             Cause::Interruption => false,
             Cause::Operator | Cause::Orphan | Cause::Fault => return Ok(Witness::Unspecified),

@@ -16,10 +16,7 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 use crate::{
     provisioning::provisioning_delay::provisioning_delay_ms,
     replacement::candidate::candidate,
-    scheduling::{
-        demand::demand_of,
-        schedulers::{SchedulerAnswer, Schedulers},
-    },
+    scheduling::schedulers::{SchedulerAnswer, Schedulers},
 };
 
 const NAME: &str = "autoscaler";
@@ -98,7 +95,11 @@ fn plan(
             SchedulerAnswer::NotYet => return None,
             SchedulerAnswer::NoScheduler => Some(Demand::default()),
             SchedulerAnswer::Silent(why) => Some(Demand { nodes: None, figures: why }),
-            SchedulerAnswer::Fresh(view) => Some(demand_of(fleet, spec, &view)),
+            SchedulerAnswer::Fresh(view) => {
+                // A pool that is newer than the poll waits for the next one.
+                let demand = view.demands.get(name)?;
+                Some(Demand { nodes: demand.nodes, figures: demand.summary.clone() })
+            }
         };
         let filled = demand.as_ref().map(|demand| filled(spec, demand));
         let spec = filled.as_ref().unwrap_or(spec);
@@ -240,7 +241,7 @@ impl Controller for Autoscaler {
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
-        &[EventKind::PoolCreated, EventKind::PoolChanged]
+        &[EventKind::PoolCreated, EventKind::PoolChanged, EventKind::PoolDemandChanged]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

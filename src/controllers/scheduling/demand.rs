@@ -1,152 +1,200 @@
-use std::{collections::BTreeMap, sync::Arc};
+//! Works out how many machines each pool's work needs.
 
-use navarch_fleet::{FleetState, Instance, needs_demand};
-use navarch_proto::fleet::{Demand, PoolSpec};
-use navarch_provider::catalogue::abstract_type;
-use navarch_scheduler::{PoolWork, demands};
+use std::{collections::BTreeMap, time::Duration};
 
-use super::{drain_reasons::is_by_hand, schedulers::SchedulerView};
+use navarch_fleet::{EventKind, FleetState, scales_by_demand};
+use navarch_proto::fleet::{
+    LearnedShapes, NotifierSpec, PoolDemand, PoolSpec, RecordPoolDemand, proposal::Kind,
+};
+use navarch_scheduler::{Demand, IdleCheck, PoolWork, demands};
+
+use super::{
+    capacity::{Usage, current_instances, gpus_per_node, partition},
+    schedulers::SchedulerView,
+};
 
 /// Maximum number of reasons for pending jobs, other than a lack of machines, that the demand
 /// summary lists.
 const NAMED: usize = 3;
 
-/// The node labels of a pool without a `workload` section.
-static NO_LABELS: BTreeMap<String, String> = BTreeMap::new();
-
-/// The GPU count assumed for an unknown instance type until its first machine reports one. Too low
-/// a value would launch unneeded machines.
-const USUAL_GPUS: u32 = 8;
-
-/// Returns the partition, labels and capacity that determine which work can run on a pool.
-pub(super) fn pool_work<'a>(fleet: &FleetState, spec: &'a PoolSpec) -> PoolWork<'a> {
-    let workload = spec.workload.as_ref();
-    let named = workload.map_or("", |workload| workload.partition.as_str());
-    let has_partitions = fleet
-        .pool(&spec.name)
-        .and_then(|pool| fleet.notifier_of(Some(&pool.name)))
-        .is_some_and(|notifier| notifier.slurm.is_some());
-    let partition = match named {
-        "" if has_partitions => spec.name.as_str(),
-        named => named,
-    };
-    let machines = fleet.instances_in_pool(&spec.name).map(|one: &Arc<Instance>| one.gpu_count);
-    let known = machines.max().filter(|gpus| *gpus > 0);
-    let of_type = || abstract_type(&spec.instance_type).map(|known| known.gpu_count);
-    PoolWork {
-        partition,
-        node_labels: workload.map_or(&NO_LABELS, |workload| &workload.node_labels),
-        gpus_per_node: known.or_else(of_type).unwrap_or(USUAL_GPUS),
-        max_nodes: spec.max_nodes,
-        free_nodes: spec.max_nodes,
-    }
+/// What the leader has learned about the pools of one scheduler, by pool name.
+#[derive(Default)]
+pub(super) struct PoolMemories {
+    /// From feature level 2 on, each poll starts from the shapes in the log.
+    shapes: BTreeMap<String, LearnedShapes>,
+    checks: BTreeMap<String, IdleCheck>,
 }
 
-/// The number of nodes that a pool must keep, by reason.
-struct Occupied {
-    busy: u32,
-    /// Idle nodes that are cordoned by an operator, or broken with no repair planned.
-    held: u32,
-    /// Other idle nodes that the scheduler protects from scale-down.
-    protected: u32,
-}
-
-fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> Occupied {
-    let (mut busy, mut held, mut protected) = (0, 0, 0);
-    for node in fleet.nodes_in_pool(pool) {
-        let Some(seen) = view.node(node.id.as_str()) else { continue };
-        if node.spare_since.is_some() {
-            continue;
-        }
-        // A broken node that will be neither repaired nor replaced counts as unavailable for jobs,
-        // so that pending jobs get another machine.
-        let stays_broken = node.health.latched
-            && fleet.pool_spec(pool).is_some_and(|spec| !spec.auto_replace)
-            && fleet.repair(node).is_none();
-        if !seen.work.is_empty() {
-            busy += 1;
-        } else if seen.cordoned_by_others.is_some() || is_by_hand(fleet, node) || stays_broken {
-            held += 1;
-        } else if seen.protection.is_some() && !node.wants_attention() {
-            protected += 1;
-        }
-    }
-    Occupied { busy, held, protected }
-}
-
-/// Returns the pending work assigned to this pool. Each job is assigned to only one of the pools
-/// that share a scheduler.
-fn waiting(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> navarch_scheduler::Demand {
-    let notifier =
-        |pool: &PoolSpec| fleet.notifier_of(fleet.pool(&pool.name).map(|pool| &pool.name));
+/// Returns the pools that follow the demand of the scheduler `spec`.
+fn pools<'a>(fleet: &'a FleetState, spec: &NotifierSpec) -> Vec<&'a PoolSpec> {
     let follows = |pool: &&PoolSpec| {
-        let by_demand = !pool.retiring && pool.autoscaling.as_ref().is_some_and(needs_demand);
-        pool.name == spec.name || by_demand && notifier(pool) == notifier(spec)
+        scales_by_demand(pool)
+            && fleet.notifier_of(fleet.pool(&pool.name).map(|pool| &pool.name)) == Some(spec)
     };
-    let pools: Vec<&PoolSpec> =
-        fleet.spec().map_or(&[][..], |spec| &spec.pools).iter().filter(follows).collect();
-    let works = pools.iter().map(|pool| {
-        let Occupied { busy, held, .. } = occupied(fleet, &pool.name, view);
-        let work = pool_work(fleet, pool);
-        PoolWork { free_nodes: work.max_nodes.saturating_sub(busy + held), ..work }
-    });
-    let mut found = demands(&view.snapshot, &works.collect::<Vec<_>>());
-    let index = pools.iter().position(|pool| pool.name == spec.name);
-    index.map(|index| found.swap_remove(index)).unwrap_or_default()
+    fleet.spec().map_or(&[][..], |spec| &spec.pools).iter().filter(follows).collect()
 }
 
-/// Returns how many machines a pool needs: its busy nodes, its idle nodes that cannot accept jobs,
-/// and the nodes that pending jobs request. Protected idle nodes are kept, and count toward those
-/// requests.
-pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> Demand {
-    let waiting = waiting(fleet, spec, view);
-    let Occupied { busy, held, protected } = occupied(fleet, &spec.name, view);
+impl PoolMemories {
+    /// Forgets the pools that were changed, retried or removed after the event `index`.
+    pub(super) fn forget_changed(&mut self, fleet: &FleetState, index: u64) {
+        let kinds = [EventKind::PoolChanged, EventKind::PoolRetried, EventKind::PoolRemoved];
+        for event in fleet.events_since(index, usize::MAX) {
+            let pool = event.subject.strip_prefix("pool/");
+            if let Some(pool) =
+                pool.filter(|_| kinds.iter().any(|kind| kind.as_str() == event.kind))
+            {
+                self.shapes.remove(pool);
+                self.checks.remove(pool);
+            }
+        }
+    }
+
+    /// Notes that a poll has failed.
+    pub(super) fn interrupt(&mut self) {
+        self.checks.values_mut().for_each(IdleCheck::interrupt);
+    }
+
+    /// Returns the demand of each pool of the scheduler `spec`.
+    pub(super) fn assess(
+        &mut self,
+        fleet: &FleetState,
+        spec: &NotifierSpec,
+        view: &SchedulerView,
+        placement_time: Duration,
+    ) -> BTreeMap<String, PoolDemand> {
+        let pools = pools(fleet, spec);
+        let current: Vec<_> =
+            pools.iter().map(|pool| current_instances(fleet, &pool.name)).collect();
+        for (pool, current) in pools.iter().zip(&current) {
+            let shapes = self.shapes.entry(pool.name.clone()).or_default();
+            if let Some(pool) = fleet.pool(&pool.name).filter(|_| fleet.has_operations()) {
+                *shapes = pool.shapes.as_deref().cloned().unwrap_or_default();
+            }
+            view.learn_shapes(fleet, current, shapes);
+        }
+        let (mut works, mut usages) = (Vec::new(), Vec::new());
+        for (pool, current) in pools.iter().zip(&current) {
+            let mut usage = view.usage(fleet, pool);
+            let mut work = PoolWork {
+                partition: partition(fleet, pool),
+                node_labels: pool.workload.iter().flat_map(|one| one.node_labels.clone()).collect(),
+                shapes: self.shapes[&pool.name].by_location.values().collect(),
+                gpus_per_node: gpus_per_node(fleet, pool, current),
+                max_nodes: pool.max_nodes,
+                present_nodes: usage.present,
+                is_stalled: is_stalled(fleet, pool),
+                ..PoolWork::default()
+            };
+            let check = self.checks.entry(pool.name.clone()).or_default();
+            let obstructed = check.observe(
+                &work,
+                &usage.idle,
+                &view.snapshot.waiting,
+                placement_time,
+                view.at_ms,
+            );
+            usage.unusable += obstructed;
+            work.present_nodes = usage.present.saturating_sub(obstructed);
+            work.free_nodes =
+                pool.max_nodes.saturating_sub(usage.busy + usage.held + usage.unusable);
+            work.unplaceable = check.unplaceable();
+            works.push(work);
+            usages.push(usage);
+        }
+        let found = demands(&view.snapshot, &works).into_iter().zip(usages).zip(current);
+        let found = found.map(|((waiting, usage), current)| {
+            let nodes = Some(nodes(&waiting, &usage, !current.is_empty()));
+            let summary = summary(view.name, &waiting, &usage);
+            PoolDemand { nodes, summary, not_counted: waiting.not_counted, since_ms: 0 }
+        });
+        pools.iter().map(|pool| pool.name.clone()).zip(found).collect()
+    }
+
+    /// Returns the proposals that record what has changed. `polled` is the view, or why there is none.
+    pub(super) fn records(
+        &self,
+        fleet: &FleetState,
+        spec: &NotifierSpec,
+        polled: Result<&SchedulerView, &str>,
+    ) -> Vec<Kind> {
+        let record = |spec: &PoolSpec| {
+            let pool = fleet.pool(&spec.name).filter(|_| fleet.has_operations())?;
+            let demand = match polled {
+                Ok(view) => view.demands.get(&spec.name)?.clone(),
+                Err(why) => PoolDemand { summary: why.to_owned(), ..PoolDemand::default() },
+            };
+            let known =
+                pool.demand.as_deref().map(|known| PoolDemand { since_ms: 0, ..known.clone() });
+            let demand = Some(demand).filter(|demand| known.as_ref() != Some(demand));
+            let shapes = self.shapes.get(&spec.name).filter(|shapes| {
+                polled.is_ok()
+                    && !shapes.by_location.is_empty()
+                    && pool.shapes.as_deref() != Some(shapes)
+            });
+            (demand.is_some() || shapes.is_some()).then(|| {
+                let (pool, pool_revision) = (spec.name.clone(), pool.revision.0);
+                Kind::RecordPoolDemand(RecordPoolDemand {
+                    pool,
+                    pool_revision,
+                    demand,
+                    shapes: shapes.cloned(),
+                })
+            })
+        };
+        pools(fleet, spec).into_iter().filter_map(record).collect()
+    }
+}
+
+/// Returns whether a pool cannot launch the machines that it needs.
+fn is_stalled(fleet: &FleetState, spec: &PoolSpec) -> bool {
+    fleet.pool(&spec.name).is_some_and(|pool| {
+        let is_short = fleet.pool_counts(&spec.name).size() < pool.target;
+        pool.paused || (is_short && !pool.held_reason.is_empty())
+    })
+}
+
+/// Returns how many machines a pool needs. `has_current` is whether it has a machine from which it
+/// will learn the shape of its nodes.
+fn nodes(waiting: &Demand, usage: &Usage<'_>, has_current: bool) -> u32 {
+    let trial = u32::from(waiting.unknown_fit > 0);
+    let for_jobs = waiting.nodes.max(if has_current { 0 } else { trial });
+    // An unusable machine is kept only to make room for one that works.
+    let unusable = if for_jobs > 0 { usage.unusable } else { 0 };
+    (usage.busy + usage.held + unusable).saturating_add(for_jobs.max(usage.protected)).max(trial)
+}
+
+fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
     let nodes =
         |count: u32| if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
-    let mut summary = format!("{}: {} busy", view.name, nodes(busy));
-    if held > 0 {
-        summary += &format!(", {held} unavailable");
+    let mut summary = format!("{scheduler}: {} busy", nodes(usage.busy));
+    for (count, state) in [
+        (usage.held + usage.unusable, "unavailable"),
+        (usage.joining, "not joined"),
+        (usage.protected, "idle but protected from scale-down"),
+    ] {
+        if count > 0 {
+            summary += &format!(", {count} {state}");
+        }
     }
-    if protected > 0 {
-        summary += &format!(", {protected} idle but protected from scale-down");
-    }
-    summary += &match waiting.jobs {
-        0 => ", no jobs are waiting for machines".to_owned(),
-        1 => format!(", 1 job is waiting for {}", nodes(waiting.nodes)),
-        jobs => format!(", {jobs} jobs are waiting for {}", nodes(waiting.nodes)),
+    summary += &match (waiting.jobs, waiting.unknown_fit) {
+        (0, 0) => ", no jobs are waiting for machines".to_owned(),
+        (0, _) => String::new(),
+        (1, _) => format!(", 1 job is waiting for {}", nodes(waiting.nodes)),
+        (jobs, _) => format!(", {jobs} jobs are waiting for {}", nodes(waiting.nodes)),
+    };
+    summary += &match waiting.unknown_fit {
+        0 => String::new(),
+        1 => ", 1 job may fit, which the first ready node will show".to_owned(),
+        jobs => format!(", {jobs} jobs may fit, which the first ready node will show"),
     };
     let others = waiting.others.iter().take(NAMED);
     let others: Vec<String> = others.map(|(why, count)| format!("{count} for {why}")).collect();
     if !others.is_empty() {
         summary += &format!(" (jobs waiting for other reasons: {})", others.join(", "));
     }
-    if waiting.jobs == 0 {
-        summary.extend(unserved(fleet, view));
+    // A wrong partition or label would otherwise look like an empty queue.
+    if let Some(unserved) = waiting.unserved.as_ref().filter(|_| waiting.jobs == 0) {
+        summary += &format!(" (for no pool: {unserved})");
     }
-    let nodes = busy.saturating_add(held).saturating_add(waiting.nodes.max(protected));
-    Demand { nodes: Some(nodes), figures: summary }
-}
-
-/// Describes a pending job that fits no pool. A wrong partition or label would otherwise look like
-/// an empty queue.
-fn unserved(fleet: &FleetState, view: &SchedulerView) -> Option<String> {
-    let mut waiting =
-        view.snapshot.waiting.iter().filter(|work| work.not_for_machines.is_none()).peekable();
-    waiting.peek()?;
-    let pools: Vec<_> = fleet.spec()?.pools.iter().map(|pool| pool_work(fleet, pool)).collect();
-    let work = waiting.find(|work| !pools.iter().any(|pool| pool.fits(work)))?;
-    let labels: Vec<_> =
-        work.node_labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    Some(match labels.is_empty() {
-        true => format!(
-            " ({} is waiting in partition {}, but no pool serves that partition: see \
-             workload.partition)",
-            work.id, work.partition
-        ),
-        false => format!(
-            " ({} requires the node labels {}, but no pool has them: see workload.node_labels)",
-            work.id,
-            labels.join(",")
-        ),
-    })
+    summary
 }

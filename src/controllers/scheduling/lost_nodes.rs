@@ -120,7 +120,7 @@ impl SchedulerView {
     fn protection(&self, fleet: &FleetState, node: &Node) -> Option<Protection> {
         let (scheduler, id) = (self.name, node.id.as_str());
         let Some(seen) = self.node(id) else {
-            let unmatched = self.unmatched_busy_node(fleet, node.pool.as_ref()?.as_str())?;
+            let unmatched = self.unmatched_busy_node(fleet, node)?;
             return Some(Protection::Unidentified { scheduler, name: unmatched.name.clone() });
         };
         let is_cordoned = seen.cordoned_by_us.is_some() || seen.cordoned_by_others.is_some();

@@ -7,24 +7,32 @@
 //! | `occupation` | whether a machine is idle, busy or cordoned by an operator |
 //! | `lost_nodes` | `Protection`: why a machine without an agent must not be disrupted |
 //! | `node_steps` | plans one node's cordon, uncordon, eviction or drain completion |
-//! | `scheduler_nodes` | the controller that syncs cordons and drains, and removes terminated nodes |
+//! | `scheduler_nodes` | the controller that polls each scheduler |
+//! | `pass` | one poll: syncs cordons and drains, and removes terminated nodes |
+//! | `readiness` | failed launches and faults of nodes that the scheduler cannot use |
+//! | `capacity` | what a pool's machines can run, and how they are used |
 //! | `health_conditions` | publishes node health to the scheduler |
 //! | `drain_reasons` | whether an operator or a scale-down drained a node |
 //! | `demand` | the number of machines that a pool's work needs |
 //!
 //! An unreachable scheduler is never treated as idle. Callers get the error and terminate nothing.
 
-pub(super) mod demand;
+mod capacity;
+mod demand;
 pub(super) mod drain_reasons;
 mod health_conditions;
 pub(super) mod lost_nodes;
 mod matching;
 mod node_steps;
 pub(super) mod occupation;
+mod pass;
+mod readiness;
 pub(super) mod scheduler_nodes;
 pub(super) mod schedulers;
 
 #[cfg(test)]
 mod lost_nodes_test;
+#[cfg(test)]
+mod readiness_test;
 #[cfg(test)]
 mod scheduling_test;

@@ -57,6 +57,7 @@ pub(super) fn plan(
         cordoned_by_others: others.unwrap_or_default().to_owned(),
         waits_for,
         is_automatic: fleet.level() >= 2 && seen.is_cordoned_automatically,
+        not_ready: None,
     };
     let was_cordoned = !seen.was_never_cordoned
         && node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);

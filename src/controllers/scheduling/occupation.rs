@@ -1,7 +1,7 @@
 use navarch_fleet::{FleetState, Instance, Node};
 use navarch_scheduler::{SchedulerNode, Work};
 
-use super::{demand::pool_work, drain_reasons::is_by_hand, schedulers::SchedulerView};
+use super::{capacity::partition, drain_reasons::is_by_hand, schedulers::SchedulerView};
 
 /// Maximum number of jobs listed by name for one node.
 const NAMED: usize = 3;
@@ -10,8 +10,13 @@ const NAMED: usize = 3;
 /// for removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Occupation {
+    /// The machine runs no work, and the scheduler cannot use it.
+    NotReady,
     /// The machine runs no work.
     Idle,
+    /// The machine runs no work, but has Pods that a drain must evict. A disruption budget may block
+    /// that.
+    Serving,
     /// The machine runs work.
     Busy,
     /// An operator has cordoned the machine and may want to inspect it.
@@ -25,17 +30,22 @@ impl SchedulerView {
     /// as idle, unless an unidentified busy node could be that machine.
     pub(crate) fn occupation(&self, fleet: &FleetState, instance: &Instance) -> Occupation {
         let node = fleet.node_of_instance(instance.id.as_str());
+        let is_not_ready = node.is_none_or(|node| {
+            self.not_ready.contains_key(node.id.as_str()) && node.maintenance_since().is_none()
+        });
+        let is_alias = |seen| is_of_pool(fleet, instance.pool.as_str(), seen);
         match node.and_then(|node| self.node(node.id.as_str())) {
             Some(seen) if !seen.work.is_empty() => Occupation::Busy,
             Some(seen) if seen.protection.is_some() => Occupation::Protected,
+            Some(_) if is_not_ready => Occupation::NotReady,
             Some(seen) if seen.cordoned_by_others.is_some() => Occupation::CordonedByOthers,
             Some(_) if node.is_some_and(|node| is_by_hand(fleet, node)) => {
                 Occupation::CordonedByOthers
             }
+            Some(seen) if !seen.used_by_services.is_empty() => Occupation::Serving,
             Some(_) => Occupation::Idle,
-            None if self.unmatched_busy_node(fleet, instance.pool.as_str()).is_some() => {
-                Occupation::Busy
-            }
+            None if self.busy_since(fleet, Some(instance)).any(is_alias) => Occupation::Busy,
+            None if is_not_ready => Occupation::NotReady,
             None => Occupation::Idle,
         }
     }
@@ -53,32 +63,60 @@ impl SchedulerView {
 
     /// Returns whether a node runs work, or could be an unidentified node that does.
     pub(crate) fn may_have_work(&self, fleet: &FleetState, node: &Node) -> bool {
-        let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
         match self.node(node.id.as_str()) {
             Some(seen) => !seen.work.is_empty(),
-            None => self.unmatched_busy_node(fleet, pool).is_some(),
+            None => self.unmatched_busy_node(fleet, node).is_some(),
         }
     }
 
-    /// Returns a busy scheduler node that belongs to the pool's partition or labels but matches no
-    /// fleet node.
+    /// Returns the busy scheduler nodes that match no fleet node, and could be this node's machine.
+    pub(super) fn possible_aliases(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+    ) -> impl Iterator<Item = &SchedulerNode> {
+        self.busy_since(fleet, fleet.instance_of(node).map(|one| &**one))
+    }
+
+    /// Returns one of the node's possible aliases that is in its pool's partition or has its labels.
     pub(super) fn unmatched_busy_node(
         &self,
         fleet: &FleetState,
-        pool: &str,
+        node: &Node,
     ) -> Option<&SchedulerNode> {
-        let spec = fleet.pool_spec(pool)?;
-        let work = pool_work(fleet, spec);
-        let unmatched_busy =
-            self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
-        unmatched_busy.into_iter().find(|seen| {
-            let has = |(name, value)| seen.labels.get(name) == Some(value);
-            // Without partitions, only labels associate a node with a pool.
-            match seen.partitions.is_empty() {
-                true => !work.node_labels.is_empty() && work.node_labels.iter().all(has),
-                false => seen.partitions.iter().any(|one| one == work.partition),
-            }
+        let pool = node.pool.as_ref()?.as_str();
+        self.possible_aliases(fleet, node).find(|seen| is_of_pool(fleet, pool, seen))
+    }
+
+    /// Returns the unmatched busy nodes, without those that joined before the instance's machine
+    /// existed. Adopted machines and static hosts are older than their instances.
+    fn busy_since(
+        &self,
+        fleet: &FleetState,
+        instance: Option<&Instance>,
+    ) -> impl Iterator<Item = &SchedulerNode> + use<'_> {
+        let is_new = |one: &&Instance| {
+            let mut providers = fleet.spec().into_iter().flat_map(|spec| &spec.providers);
+            !one.adopted
+                && providers.any(|spec| spec.name == one.provider.as_str() && spec.hosts.is_empty())
+        };
+        let created_ms = instance.filter(is_new).map_or(0, |one| one.created_at.as_ms());
+        let busy = self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
+        // Schedulers round the time down to a second.
+        busy.filter(move |seen| {
+            seen.joined_ms.is_none_or(|ms| ms.saturating_add(1_000) > created_ms)
         })
+    }
+}
+
+fn is_of_pool(fleet: &FleetState, pool: &str, seen: &SchedulerNode) -> bool {
+    let Some(spec) = fleet.pool_spec(pool) else { return false };
+    let labels = spec.workload.as_ref().map(|one| &one.node_labels).filter(|all| !all.is_empty());
+    let has = |(name, value)| seen.labels.get(name) == Some(value);
+    // Without partitions, only labels associate a node with a pool.
+    match seen.partitions.is_empty() {
+        true => labels.is_some_and(|labels| labels.iter().all(has)),
+        false => seen.partitions.iter().any(|one| one == partition(fleet, spec)),
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
 
 use navarch_fleet::{FleetState, Node, PoolName};
 use navarch_notify::is_scheduler;
-use navarch_proto::fleet::NotifierSpec;
+use navarch_proto::fleet::{NotReady, NotifierSpec, PoolDemand};
 use navarch_scheduler::{SchedulerNode, Snapshot};
 
 /// Age in milliseconds after which a scheduler poll result is stale. A result reaches this age only
@@ -18,6 +18,7 @@ const HOLDS_FOR_MS: u64 = 30_000;
 pub(crate) struct Schedulers(Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>);
 
 struct PollResult {
+    /// When the poll ended.
     at_ms: u64,
     what: Result<Arc<SchedulerView>, String>,
 }
@@ -52,6 +53,10 @@ pub(crate) struct SchedulerView {
     pub(super) gone: Vec<usize>,
     /// Snapshot indexes of busy nodes that match no fleet node.
     pub(super) unmatched_busy: Vec<usize>,
+    /// The nodes that the scheduler cannot use, by node ID.
+    pub(super) not_ready: BTreeMap<String, NotReady>,
+    /// The demand of each pool that scales by it.
+    pub(crate) demands: BTreeMap<String, PoolDemand>,
 }
 
 impl SchedulerView {

@@ -269,6 +269,18 @@ async fn scale_down_prefers_idle_nodes_and_waits_for_scheduler_data() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn scale_down_prefers_an_empty_node_to_one_with_services() {
+    for (serving, states) in [("n1", ["active", "draining"]), ("n2", ["draining", "active"])] {
+        let mut world = world(2, 0);
+        world.slurm.change(serving, |node| node.used_by_services = [("pods".to_owned(), 1)].into());
+        world.scale(1);
+        world.poll().await;
+        world.scale_down();
+        assert_eq!(["m-i1", "m-i2"].map(|id| world.state(id)), states);
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn scale_down_switches_from_busy_draining_node_to_idle_one() {
     let mut world = world(2, 0);
     world.slurm.run("n1", &["job 1"]);

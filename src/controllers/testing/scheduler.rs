@@ -58,9 +58,18 @@ impl ScriptedScheduler {
 
     /// Sets the queue to `count` pending jobs that each need one machine.
     pub(crate) fn wait(&self, count: u32) {
-        let partition = "a".to_owned();
-        let work = WaitingWork { partition, count, nodes: 1, ..WaitingWork::default() };
-        self.script().snapshot.waiting = vec![work];
+        let (id, partitions) = ("job 9".to_owned(), vec!["a".to_owned()]);
+        let (reason, is_exclusive) = ("Resources".to_owned(), true);
+        let work = WaitingWork {
+            id,
+            partitions,
+            count,
+            nodes: 1,
+            is_exclusive,
+            reason,
+            ..WaitingWork::default()
+        };
+        self.script().snapshot.waiting = Vec::from_iter((count > 0).then_some(work));
     }
 
     pub(crate) fn silence(&self, is_silent: bool) {

@@ -38,6 +38,8 @@ named_enum! {
         Notice = "notice",
         /// The GPUs that the node registered with.
         Inventory = "inventory",
+        /// The workload scheduler. The condition lasts while the scheduler cannot use the node.
+        Scheduler = "scheduler",
     }
 }
 
@@ -129,6 +131,8 @@ impl Condition {
     pub fn action(&self) -> Option<RepairAction> {
         match &self.event {
             _ if self.class != ConditionClass::Fault => None,
+            // Navarch never resumes a node that its scheduler took out of service.
+            _ if self.source == ConditionSource::Scheduler => Some(RepairAction::Replace),
             Some(event) => RepairAction::named(&event.action),
             None => Some(RepairAction::Reboot),
         }
@@ -136,6 +140,9 @@ impl Condition {
 
     /// Returns the least disruptive repair that is left to try.
     pub(crate) fn least_repair(&self) -> RepairAction {
+        if self.source == ConditionSource::Scheduler {
+            return RepairAction::Replace;
+        }
         // A host repair exchanges the hardware, so it can stand in for a replacement.
         let wanted = self.action().unwrap_or(RepairAction::Replace).min(RepairAction::RepairHost);
         self.tried.map_or(wanted, |tried| wanted.max(tried.next()))

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use navarch_proto::fleet::PoolSpec;
+use navarch_proto::fleet::{PoolSpec, not_ready::Verdict};
 
 use super::{
     Cause, Condition, ConditionSource, Operation, OperationId, OperationState, RolloutId, Step,
@@ -75,7 +75,13 @@ impl Need {
 impl FleetState {
     /// Returns the most urgent operation that the node's conditions call for.
     pub(crate) fn need(&self, node: &Node, now: LogTime) -> Option<Need> {
-        let mut causes = [Cause::Interruption, Cause::Unreachable, Cause::Fault, Cause::Preflight];
+        let mut causes = [
+            Cause::Interruption,
+            Cause::Unreachable,
+            Cause::NotJoined,
+            Cause::Fault,
+            Cause::Preflight,
+        ];
         causes.sort_by_key(|cause| self.rank(node, *cause, now));
         causes.into_iter().find_map(|cause| self.need_of(node, cause, now))
     }
@@ -94,6 +100,12 @@ impl FleetState {
             Cause::Interruption => self.interruption_need(node, now),
             Cause::Unreachable => self.unreachable_need(node, now),
             Cause::Fault => self.fault_need(node, now),
+            Cause::NotJoined => {
+                let not_ready =
+                    self.not_ready(node).filter(|_| self.managed_spec(node).is_some())?;
+                (not_ready.verdict() == Verdict::FailedLaunch)
+                    .then(|| Need::new(cause, Step::Terminate, not_ready.reason.clone()))
+            }
             Cause::Preflight => {
                 let name = &self.managed_spec(node).filter(|_| node.awaits_preflight)?.preflight;
                 let reason = crate::wording::wording!(self.level, awaiting_preflight(name));
@@ -151,6 +163,8 @@ impl FleetState {
             ConditionSource::Check => {
                 fault.count >= reports && (has_lasted || *fault.rule != *GPU_DRIVER_CHECK)
             }
+            // The leader reports it only after the join timeout.
+            ConditionSource::Scheduler => true,
             // These are reported once, so every later health report counts.
             ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => {
                 has_lasted || fault.tried.is_some() || node.health.unhealthy_reports >= reports
@@ -202,7 +216,9 @@ impl FleetState {
         }
         let Need { cause, goal, .. } = *need;
         let mut steps = match (goal, cause) {
-            (Step::Terminate, Cause::ScaleDown | Cause::Orphan) => vec![Step::Drain, goal],
+            (Step::Terminate, Cause::ScaleDown | Cause::Orphan | Cause::NotJoined) => {
+                vec![Step::Drain, goal]
+            }
             (Step::Terminate, _) => vec![Step::LaunchReplacement, Step::Drain, goal],
             (Step::Preflight, _) => vec![goal],
             _ => vec![Step::Drain, goal, Step::Verify],

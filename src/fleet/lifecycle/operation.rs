@@ -42,6 +42,8 @@ named_enum! {
         Orphan = "orphan",
         /// The node sends no heartbeats.
         Unreachable = "unreachable",
+        /// The machine is new, and its scheduler cannot use it.
+        NotJoined = "not-joined",
         /// The node has a fault.
         Fault = "fault",
         /// The machine is new and has not passed its preflight check.
@@ -242,9 +244,11 @@ impl Operation {
     pub fn holds_node(&self) -> bool {
         match self.cause {
             // These may wait for a long time or end by themselves, and the node may be healthy.
-            Cause::ScaleDown | Cause::Orphan | Cause::Unreachable | Cause::Planned => {
-                self.is_disrupting() || self.has_tried_repair()
-            }
+            Cause::ScaleDown
+            | Cause::Orphan
+            | Cause::Unreachable
+            | Cause::NotJoined
+            | Cause::Planned => self.is_disrupting() || self.has_tried_repair(),
             Cause::Interruption | Cause::Operator | Cause::Fault | Cause::Preflight => true,
         }
     }

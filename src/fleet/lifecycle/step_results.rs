@@ -64,12 +64,13 @@ impl FleetState {
         }
     }
 
-    /// Returns the ID of the node's replacement once it is running and has passed its preflight
-    /// check.
+    /// Returns the ID of the node's replacement once it is running, has passed its preflight check
+    /// and is ready in its scheduler.
     fn serving_replacement(&self, node: &Node) -> Option<&str> {
         let new = self.instance(self.instance_of(node)?.replaced_by.as_ref()?.as_str())?;
-        let is_checked =
-            self.node_of_instance(new.id.as_str()).is_none_or(|one| !one.awaits_preflight);
+        let is_checked = self
+            .node_of_instance(new.id.as_str())
+            .is_none_or(|one| !one.awaits_preflight && self.not_ready(one).is_none());
         (new.state == InstanceState::Running && is_checked).then_some(new.id.as_str())
     }
 

@@ -215,6 +215,7 @@ impl FleetState {
                 node.instance_id.is_some().then_some("the orphaned machine was adopted into a pool")
             }
             Cause::Interruption => Some("the cloud no longer announces the interruption"),
+            Cause::NotJoined => Some("the launch no longer counts as failed"),
             Cause::Preflight => Some("the node no longer awaits its preflight check"),
             Cause::Fault | Cause::Unreachable if !self.offers(node, operation.goal) => {
                 Some("the configuration or the agent no longer allows this repair")

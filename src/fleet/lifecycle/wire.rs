@@ -5,9 +5,12 @@ use navarch_proto::{
     fleet::Witness,
 };
 
+use navarch_proto::fleet::not_ready::Verdict;
+
 use super::{Cause, Condition, Gate, Operation, OperationState, Step};
 use crate::{
     model::{Liveness, Node, SchedulingState},
+    readiness::SCHEDULER_RULE,
     state::FleetState,
     time::LogTime,
 };
@@ -52,7 +55,19 @@ impl FleetState {
             ..NodeCondition::default()
         };
         let mut all: Vec<_> = node.conditions().iter().map(|one| one.to_info(now)).collect();
-        all.extend(scheduler_fault(node).map(|reason| other("fault", "scheduler", reason)));
+        match self.not_ready(node) {
+            Some(one) if one.verdict() == Verdict::Fault => {}
+            Some(one) => all.push(NodeCondition {
+                rule: SCHEDULER_RULE.to_owned(),
+                first_seen: Some(LogTime::from_ms(one.since_ms).to_timestamp()),
+                ..other(
+                    if scheduler_fault(node).is_some() { "fault" } else { "advisory" },
+                    "scheduler",
+                    &one.reason,
+                )
+            }),
+            None => all.extend(scheduler_fault(node).map(|why| other("fault", "scheduler", why))),
+        }
         if let Liveness::Lost(loss) = &node.liveness {
             let first_seen = Some(loss.at.to_timestamp());
             all.push(NodeCondition {

@@ -155,6 +155,7 @@ fn from_provisioning(step: InstanceStep) -> Result<InstanceState, InvalidStep> {
             | FailureKind::NodeLost
             | FailureKind::NodeUnhealthy
             | FailureKind::Preflight
+            | FailureKind::NotJoined
             | FailureKind::BadGpu => Err(InvalidStep::LaunchPending),
         },
         InstanceStep::Terminate => Err(InvalidStep::LaunchPendingKeepsSlot),
@@ -180,6 +181,7 @@ fn from_pending(step: InstanceStep) -> Result<InstanceState, InvalidStep> {
             FailureKind::NodeLost
             | FailureKind::NodeUnhealthy
             | FailureKind::Preflight
+            | FailureKind::NotJoined
             | FailureKind::BadGpu => Err(InvalidStep::Other("no node runs on it")),
         },
         InstanceStep::Terminate => Ok(InstanceState::Terminating),
@@ -198,6 +200,7 @@ fn from_running(step: InstanceStep) -> Result<InstanceState, InvalidStep> {
             | FailureKind::Preflight
             | FailureKind::BadGpu => Ok(InstanceState::Failed),
             FailureKind::Stale => Err(InvalidStep::Other("its node has registered")),
+            FailureKind::NotJoined => Err(InvalidStep::Other("its node must be drained first")),
             FailureKind::Unspecified
             | FailureKind::Capacity
             | FailureKind::Quota

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{LastDecision, SpareTotals};
+use navarch_proto::fleet::{LastDecision, LearnedShapes, PoolDemand, SpareTotals};
 
 use super::{Cooldown, Instance, InstanceState, LaunchFailures};
 use crate::{
@@ -26,6 +26,10 @@ pub struct Pool {
     pub replacement_held: Arc<str>,
     /// The reason that scale-down is on hold, or empty if it is not.
     pub scale_down_held: Arc<str>,
+    /// What the pool's scheduler needs. Not recorded below level 2.
+    pub demand: Option<Arc<PoolDemand>>,
+    /// What the scheduler can place on the pool's nodes. Not recorded below level 2.
+    pub shapes: Option<Arc<LearnedShapes>>,
     /// Whether an operator paused launches, terminations, replacements and scaling.
     pub paused: bool,
     /// The pause's expiry time, or `None` if an operator must resume the pool.

@@ -1,8 +1,11 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::SchedulerNodeRecord;
+use navarch_proto::fleet::{NotReady, SchedulerNodeRecord};
 
-use crate::{limits::MAX_REASON_BYTES, text::stored};
+use crate::{
+    limits::MAX_REASON_BYTES,
+    text::{cut, stored},
+};
 
 /// A node's status as its scheduler reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,6 +18,8 @@ pub struct SchedulerStatus {
     pub is_automatic: bool,
     /// The work that the node's drain is waiting for, or empty if none is known.
     pub waits_for: Arc<str>,
+    /// Why the scheduler cannot use the node. Read it through `FleetState::not_ready`.
+    pub not_ready: Option<NotReady>,
 }
 
 impl SchedulerStatus {
@@ -25,6 +30,10 @@ impl SchedulerStatus {
             cordoned_by_others: stored(&record.cordoned_by_others, MAX_REASON_BYTES),
             is_automatic: record.is_automatic,
             waits_for: stored(&record.waits_for, MAX_REASON_BYTES),
+            not_ready: record.not_ready.as_ref().map(|one| NotReady {
+                reason: cut(&one.reason, MAX_REASON_BYTES).to_owned(),
+                ..*one
+            }),
         }
         .non_default()
     }

@@ -94,6 +94,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordAlert(_)
         | Kind::RecordSchedulerNodes(_)
         | Kind::HoldScaleDown(_)
+        | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)
         // The gate decides about the steps of operations.
         | Kind::CreateOperation(_)

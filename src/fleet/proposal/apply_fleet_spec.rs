@@ -37,6 +37,9 @@ pub(super) fn apply(
     let mut pools = checked_pools(state, &spec, context)?;
     launch_failures::forget_changed(&mut pools, state.spec.as_deref(), &spec);
     let before = state.spec.clone();
+    if let Some(before) = &before {
+        super::record_pool_demand::forget_changed(&mut pools, before, &spec);
+    }
     if before.as_deref() != Some(&spec) {
         let before = before.unwrap_or_default();
         // The change summary is outdated if another configuration was applied after the comparison.
@@ -102,6 +105,8 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         held_reason: Arc::default(),
         replacement_held: Arc::default(),
         scale_down_held: Arc::default(),
+        demand: None,
+        shapes: None,
         spare_totals: None,
         paused: false,
         paused_until: None,

@@ -67,6 +67,7 @@ pub(super) fn apply(
         FailureKind::Unspecified
         | FailureKind::LaunchTimeout
         | FailureKind::Withdrawn
+        | FailureKind::NotJoined
         | FailureKind::BadGpu => {}
     }
     if instance.state == InstanceState::Provisioning {
@@ -218,5 +219,6 @@ fn word(kind: FailureKind) -> &'static str {
         FailureKind::Refused => "refused",
         FailureKind::Preflight => "preflight",
         FailureKind::Ended => "ended",
+        FailureKind::NotJoined => "not-joined",
     }
 }

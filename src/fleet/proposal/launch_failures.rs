@@ -136,7 +136,7 @@ pub(super) fn forget_changed(
     }
 }
 
-fn same_launch_settings(left: &PoolSpec, right: &PoolSpec) -> bool {
+pub(super) fn same_launch_settings(left: &PoolSpec, right: &PoolSpec) -> bool {
     fn ordered_with(spec: &PoolSpec) -> impl PartialEq + '_ {
         (
             (&spec.providers, &spec.instance_type, &spec.region, &spec.zones),

@@ -170,6 +170,7 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         // The preflight check and the reservation as a spare both cordon the node, on the
         // assumption that it runs no jobs yet. Adopted machines skip both.
         if !is_adopted {
+            super::record_scheduler_nodes::await_join(state, context, node_id.as_str());
             await_preflight(state, context, &node_id);
             spares::reserve_if_surplus(state, context, node_id.as_str());
         }

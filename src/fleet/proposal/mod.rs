@@ -63,6 +63,7 @@ mod record_breaker;
 mod record_digest;
 mod record_observed;
 mod record_orphan;
+mod record_pool_demand;
 mod record_pool_metrics;
 mod record_purchase;
 mod record_scheduler_nodes;
@@ -188,6 +189,7 @@ fn dispatch(
         Kind::RecordSchedulerNodes(seen) => record_scheduler_nodes::apply(&seen, state, context),
         Kind::ReserveSpare(proposal) => spares::reserve(&proposal, state, context),
         Kind::ActivateSpare(proposal) => spares::activate(&proposal, state, context),
+        Kind::RecordPoolDemand(proposal) => record_pool_demand::apply(proposal, state, context),
         Kind::HoldScaleDown(proposal) => hold_scale_down::apply(&proposal, state, context),
         Kind::RecordAlert(proposal) => record_alert::apply(&proposal, state, context),
         Kind::RecordAdministration(proposal) => {

@@ -1,10 +1,11 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{Accepted, RecordSchedulerNodes};
+use navarch_proto::fleet::{Accepted, NotReady, RecordSchedulerNodes};
 
+use super::lifecycle::{holds, reports};
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    model::SchedulerStatus,
+    model::{Node, SchedulerStatus},
     outcome::Refusal,
     state::FleetState,
 };
@@ -36,8 +37,42 @@ pub(super) fn apply(
             context.emit(Event::new(kind, Subject::Node(node.id.as_str())).reason(&after));
         }
         if state.has_operations() {
-            super::lifecycle::holds::follow_scheduler(state, context, node.id.as_str());
+            holds::follow_scheduler(state, context, node.id.as_str());
+            follow_readiness(state, context, &node);
         }
     }
     Ok(Accepted::default())
+}
+
+/// Records a change since `before` in whether the node's scheduler can use it.
+fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
+    let Some(node) = state.nodes.get(before.id.as_str()).cloned() else { return };
+    let not_ready = |node: &Node| node.scheduler.as_ref().and_then(|one| one.not_ready.clone());
+    let subject = Subject::Node(node.id.as_str());
+    match (not_ready(before), not_ready(&node)) {
+        (old, new) if old == new => return,
+        (Some(old), Some(new)) if old.reason == new.reason => {}
+        (_, Some(new)) => {
+            context.emit(Event::new(EventKind::NodeNotReady, subject).reason(&new.reason))
+        }
+        (_, None) => context.emit(Event::new(EventKind::NodeReady, subject)),
+    }
+    reports::follow_readiness(state, context, &node);
+}
+
+/// Marks the node of a new machine as not ready until its scheduler reports otherwise.
+pub(super) fn await_join(state: &mut FleetState, context: &Context<'_>, id: &str) {
+    if state.nodes.get(id).is_none_or(|node| state.join_timeout_ms(node).is_none()) {
+        return;
+    }
+    let not_ready = Some(NotReady {
+        reason: "the workload scheduler has not been polled since the node registered".to_owned(),
+        since_ms: context.now.as_ms(),
+        is_joining: true,
+        ..NotReady::default()
+    });
+    state.nodes.update(id, |node| {
+        let status = node.scheduler.as_deref().cloned().unwrap_or_default();
+        node.scheduler = Some(Arc::new(SchedulerStatus { not_ready, ..status }));
+    });
 }

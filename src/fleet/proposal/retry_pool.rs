@@ -11,7 +11,8 @@ use crate::{
 };
 
 /// Clears launch failures. With an instance id, only that instance's location is cleared. Without
-/// one (an operator's retry), all failures, provider backoffs and the relaunch count are cleared.
+/// one (an operator's retry), all failures, provider backoffs, the relaunch count and what was
+/// learned from the scheduler are cleared.
 pub(super) fn apply(
     proposal: &RetryPool,
     state: &mut FleetState,
@@ -28,6 +29,7 @@ pub(super) fn apply(
     let mut refusals = Vec::new();
     if served.is_none() {
         after.repurchased_at.clear();
+        (after.shapes, after.demand) = (None, None);
         refusals = backoffs_of(state, &proposal.pool);
     }
     if after != *pool || !refusals.is_empty() {

@@ -6,7 +6,7 @@ use super::{
     api::{Status, decode, refused},
     node::Node,
     pod::Pod,
-    waiting::MachineRequest,
+    waiting,
 };
 
 const WORDS: [&str; 12] = [
@@ -51,10 +51,14 @@ fn fuzz_kubernetes_responses_decode_or_yield_short_printable_errors() {
             let message = refused(&reply).to_string();
             assert!(message.len() < 2_000 && !message.chars().any(char::is_control), "{message:?}");
             let _ = Status::read(body).is_missing("nodes");
-            let _ = decode::<Node>(&reply).map(Node::describe);
+            let _ = decode::<Node>(&reply).map(|node| node.describe(None));
             if let Ok(pod) = decode::<Pod>(&reply) {
-                let _ =
-                    (pod.role(), pod.work(true, u64::MAX), pod.gpus(), MachineRequest::of(&pod));
+                let _ = (
+                    pod.role(),
+                    pod.work(true, u64::MAX),
+                    pod.requests(),
+                    waiting::work(&pod, None),
+                );
             }
         }
     });

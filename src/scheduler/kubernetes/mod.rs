@@ -5,7 +5,7 @@
 //! | `api` | requests, paginated lists and errors |
 //! | `node` | a node's machine IDs and cordon state |
 //! | `pod` | which Pods count as work, and which can be rescheduled |
-//! | `waiting` | the machines that pending Pods need |
+//! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
 //! | `hold`, `evict`, `health` | updates to nodes and Pods |
 //!
 //! # Which Pods count as work
@@ -30,11 +30,13 @@
 mod api;
 #[cfg(test)]
 mod api_test;
+mod devices;
 mod evict;
 #[cfg(test)]
 mod evict_test;
 #[cfg(test)]
 mod fuzz_test;
+mod gang;
 mod health;
 mod hold;
 #[cfg(test)]
@@ -43,13 +45,13 @@ mod node;
 mod pod;
 #[cfg(test)]
 mod pod_test;
+mod quantity;
+mod snapshot;
+#[cfg(test)]
+mod snapshot_test;
 mod waiting;
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_host::{Clock, Environment};
@@ -60,9 +62,8 @@ use self::{
     api::{Api, Status, refused},
     node::Node,
     pod::{NOT_TERMINATED, Pod},
-    waiting::MachineRequest,
 };
-use crate::{Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, Work};
+use crate::{Eviction, Scheduler, SchedulerError, Snapshot};
 
 /// Options for connecting to a Kubernetes cluster.
 pub struct KubernetesOptions {
@@ -83,13 +84,6 @@ pub struct Kubernetes {
     api: Api,
 }
 
-/// A Pod's contribution to a snapshot.
-enum PodEntry {
-    /// The Pod is work on the node with this index.
-    Runs(usize, Work),
-    Waits(MachineRequest),
-}
-
 impl Kubernetes {
     /// Creates a client without connecting.
     ///
@@ -101,46 +95,27 @@ impl Kubernetes {
     }
 }
 
-/// Classifies a Pod for the snapshot. `names` maps node names to indexes in `nodes`.
-fn entry(
-    pod: &Pod,
-    nodes: &[SchedulerNode],
-    names: &HashMap<&str, usize>,
-    now_ms: u64,
-) -> Option<PodEntry> {
-    if pod.spec.node_name.is_empty() {
-        return MachineRequest::of(pod).map(PodEntry::Waits);
-    }
-    // If the Pod's node joined after the nodes were listed, the Pod is skipped. The node and the
-    // Pod appear in the next snapshot.
-    let index = *names.get(pod.spec.node_name.as_str())?;
-    let node = &nodes[index];
-    let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
-    pod.work(is_held, now_ms).map(|work| PodEntry::Runs(index, work))
-}
-
 #[async_trait]
 impl Scheduler for Kubernetes {
     fn name(&self) -> &'static str {
         "Kubernetes"
     }
 
+    fn poll_interval(&self) -> Duration {
+        Duration::from_secs(2)
+    }
+
+    /// A new node makes kube-scheduler retry a Pod after a backoff of at most 10 seconds
+    /// (`podMaxBackoffSeconds` in "kube-scheduler Configuration (v1)").
+    fn placement_time(&self) -> Duration {
+        Duration::from_secs(30)
+    }
+
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
-        let mut nodes = self.api.list("nodes", "", |node: Node| Some(node.describe())).await?;
-        let now_ms = self.api.clock().wall_ms();
-        let names = nodes.iter().enumerate().map(|(index, node)| (node.name.as_str(), index));
-        let names: HashMap<_, _> = names.collect();
-        let keep = |pod: Pod| entry(&pod, &nodes, &names, now_ms);
-        let entries = self.api.list("pods", NOT_TERMINATED, keep).await?;
-        let mut requests: BTreeMap<MachineRequest, u32> = BTreeMap::new();
-        for entry in entries {
-            match entry {
-                PodEntry::Runs(index, work) => nodes[index].work.push(work),
-                PodEntry::Waits(request) => *requests.entry(request).or_default() += 1,
-            }
-        }
-        let waiting = requests.into_iter().map(|(request, count)| request.work(count)).collect();
-        Ok(Snapshot { nodes, waiting })
+        let nodes = self.api.list("nodes", "", |node: Node| Some(Arc::new(node))).await?;
+        let pods = self.api.list("pods", NOT_TERMINATED, |pod: Pod| Some(Arc::new(pod))).await?;
+        let devices = devices::Devices::new(&[], &[], &[]);
+        Ok(snapshot::build(&nodes, &pods, Some(&devices), self.api.clock().wall_ms()))
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {

@@ -1,8 +1,15 @@
 use std::collections::BTreeMap;
 
+use navarch_outbound::quote;
+use navarch_proto::fleet::{self, NodeShape};
 use serde::Deserialize;
 
-use crate::SchedulerNode;
+use super::{
+    devices::{DEVICES_OF, Devices},
+    pod::{is_extended, milliseconds},
+    quantity,
+};
+use crate::{Resources, SchedulerNode, shape::label_values, waiting::raise};
 
 /// Navarch's taint, which prevents new Pods from being scheduled. `spec.unschedulable` is left to
 /// operators.
@@ -22,6 +29,29 @@ const OTHERS: [(&str, &str); 3] = [
     ("karpenter.sh/disruption", "Karpenter is removing the node"),
 ];
 
+/// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
+/// of Intel's GPU plugin.
+const GPUS: [&str; 4] = ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
+/// Parts of the names of extended resources that are no accelerators.
+const NETWORK_DEVICES: [&str; 4] = ["rdma", "/efa", "sriov", "/pod-eni"];
+
+/// Parts of the keys of taints that mark a node as starting or unfit. Sources: "Well-Known Labels,
+/// Annotations and Taints", Kubernetes documentation; the cluster-autoscaler FAQ.
+const NOT_READY_TAINTS: [&str; 7] = [
+    "not-ready",
+    "node.kubernetes.io/unreachable",
+    "node.kubernetes.io/network-unavailable",
+    "-pressure",
+    "node.cloudprovider.kubernetes.io/",
+    "-taint.cluster-autoscaler.kubernetes.io/",
+    "readiness.k8s.io/",
+];
+const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
+
+pub(super) fn our_taint() -> fleet::Taint {
+    fleet::Taint { key: TAINT.to_owned(), value: String::new(), effect: "NoSchedule".to_owned() }
+}
+
 /// The fields of a Kubernetes Node that Navarch reads.
 #[derive(Deserialize)]
 pub(super) struct Node {
@@ -35,6 +65,8 @@ pub(super) struct Node {
 #[derive(Deserialize)]
 struct Metadata {
     name: String,
+    #[serde(default, rename = "creationTimestamp")]
+    created: Option<String>,
     #[serde(default)]
     labels: BTreeMap<String, String>,
     #[serde(default)]
@@ -83,6 +115,15 @@ struct Spec {
 #[serde(default)]
 struct Taint {
     key: String,
+    value: String,
+    effect: String,
+}
+
+impl Taint {
+    fn marks_not_ready(&self) -> bool {
+        self.effect != "PreferNoSchedule"
+            && NOT_READY_TAINTS.iter().any(|part| self.key.contains(part))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -90,6 +131,8 @@ struct Taint {
 struct Status {
     addresses: Vec<Address>,
     conditions: Vec<Condition>,
+    #[serde(deserialize_with = "quantity::resources")]
+    allocatable: Resources,
 }
 
 #[derive(Default, Deserialize)]
@@ -97,6 +140,7 @@ struct Status {
 struct Condition {
     r#type: String,
     status: String,
+    message: String,
 }
 
 impl Status {
@@ -106,6 +150,18 @@ impl Status {
     fn kubelet_responds(&self) -> bool {
         let mut ready = self.conditions.iter().filter(|condition| condition.r#type == "Ready");
         ready.any(|condition| matches!(condition.status.as_str(), "True" | "False"))
+    }
+
+    /// Returns why the node is not ready, if it is not.
+    fn not_ready(&self) -> Option<String> {
+        match self.conditions.iter().find(|condition| condition.r#type == "Ready") {
+            Some(ready) if ready.status == "True" => None,
+            Some(Condition { status, message, .. }) => {
+                let colon = if message.is_empty() { "" } else { ": " };
+                Some(quote(format!("its Ready condition is {status}{colon}{message}").as_bytes()))
+            }
+            None => Some("it has no Ready condition".to_owned()),
+        }
     }
 }
 
@@ -117,8 +173,10 @@ struct Address {
 
 impl Node {
     /// Converts the Node to a scheduler node. Its work is added later from the Pod list.
-    pub(super) fn describe(self) -> SchedulerNode {
-        let Self { metadata: Metadata { name, labels, annotations }, spec, status } = self;
+    /// `devices` is `None` if Navarch cannot read the cluster's resource slices.
+    pub(super) fn describe(&self, devices: Option<&Devices<'_>>) -> SchedulerNode {
+        let Self { metadata: Metadata { name, created, labels, annotations }, spec, status } = self;
+        let shape = self.shape(devices);
         let has = |key: &str| spec.taints.iter().any(|taint| taint.key == key);
         let others = OTHERS.iter().find(|(key, _)| has(key)).map(|(_, why)| (*why).to_owned());
         let manual = spec.unschedulable.then(|| match annotations.description.as_str() {
@@ -139,13 +197,53 @@ impl Node {
             is_dynamic: true,
             was_never_cordoned: !has(TAINT) && annotations.reason.is_none(),
             protection: annotations.protection(),
-            cordoned_by_us: has(TAINT).then(|| annotations.reason.unwrap_or_default()),
+            cordoned_by_us: has(TAINT).then(|| annotations.reason.clone().unwrap_or_default()),
             cordoned_by_others: others.or(manual),
-            name,
-            labels,
+            not_ready: status.not_ready().or_else(|| {
+                let taint = spec.taints.iter().find(|taint| taint.marks_not_ready())?;
+                Some(format!("it has the taint {}", taint.key))
+            }),
+            gpus: whole_gpus(&shape.resources).filter(|gpus| *gpus > 0 || devices.is_some()),
+            joined_ms: created.as_deref().and_then(milliseconds),
+            shape: Some(shape),
+            name: name.clone(),
+            labels: labels.clone(),
             ..SchedulerNode::default()
         }
     }
+
+    /// Returns the node's shape. The requests of its daemons are subtracted later.
+    fn shape(&self, devices: Option<&Devices<'_>>) -> NodeShape {
+        let mut resources = self.status.allocatable.clone();
+        if let Some(claimable) = devices.and_then(|devices| devices.of_node(&self.metadata.name)) {
+            raise(&mut resources, claimable);
+        }
+        let lasts = |taint: &&Taint| {
+            let is_cordon = [TAINT, UNSCHEDULABLE].contains(&taint.key.as_str())
+                || OTHERS.iter().any(|(key, _)| taint.key == *key);
+            taint.effect != "PreferNoSchedule" && !is_cordon && !taint.marks_not_ready()
+        };
+        let taints = self.spec.taints.iter().filter(lasts).map(|Taint { key, value, effect }| {
+            fleet::Taint { key: key.clone(), value: value.clone(), effect: effect.clone() }
+        });
+        let labels = label_values(&self.metadata.labels);
+        NodeShape { resources, labels, taints: taints.collect(), is_complete: false }
+    }
+}
+
+/// Returns the number of whole GPUs, or `None` if the node has another resource that may stand for
+/// GPUs, such as MIG instances.
+fn whole_gpus(resources: &Resources) -> Option<u32> {
+    let is_other = |name: &String| {
+        let is_device =
+            is_extended(name) && !NETWORK_DEVICES.iter().any(|part| name.contains(part));
+        name.starts_with(DEVICES_OF) || (is_device && !GPUS.contains(&name.as_str()))
+    };
+    let whole = GPUS
+        .iter()
+        .filter_map(|name| resources.get(*name))
+        .fold(0, |sum, count| count.saturating_add(sum));
+    u32::try_from(whole).ok().filter(|_| !resources.keys().any(is_other))
 }
 
 /// Extracts the instance ID from a provider ID like `aws:///eu-1a/i-0abc`. Returns an empty string
@@ -176,7 +274,7 @@ mod tests {
     use super::*;
 
     fn describe(node: Value) -> SchedulerNode {
-        serde_json::from_value::<Node>(node).unwrap().describe()
+        serde_json::from_value::<Node>(node).unwrap().describe(None)
     }
 
     #[test]

@@ -3,17 +3,16 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::node::TAINT;
-use crate::Work;
+use super::{gang::GangKeys, node::our_taint, quantity};
+use crate::{
+    Requirement, Resources, Toleration, Work,
+    waiting::{add, raise},
+};
 
 /// The field selector for Pods that have not terminated. The kubelet sets one of these phases once
 /// all containers have stopped, even for a deleted Pod. Sources: "Field Selectors" and "Pod
 /// Lifecycle", Kubernetes documentation.
 pub(super) const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
-
-/// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
-/// of Intel's GPU plugin.
-const GPUS: [&str; 4] = ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
 
 /// The owner kinds that recreate an evicted Pod on another node. A Job also does, but loses the
 /// Pod's progress.
@@ -35,7 +34,8 @@ pub(super) struct Metadata {
     pub name: String,
     pub uid: String,
     owner_references: Vec<Owner>,
-    annotations: Annotations,
+    pub annotations: Annotations,
+    pub labels: GangKeys,
     deletion_timestamp: Option<String>,
 }
 
@@ -49,7 +49,9 @@ pub(super) struct Owner {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Annotations {
+pub(super) struct Annotations {
+    #[serde(flatten)]
+    pub gang: GangKeys,
     /// Set for a static Pod, which the kubelet runs from a file. Source: "Well-Known Labels,
     /// Annotations and Taints", Kubernetes documentation.
     #[serde(rename = "kubernetes.io/config.mirror")]
@@ -75,8 +77,12 @@ pub(super) struct Spec {
     pub affinity: Affinity,
     containers: Vec<Container>,
     init_containers: Vec<Container>,
-    resource_claims: Vec<serde::de::IgnoredAny>,
-    tolerations: Vec<Toleration>,
+    resources: Requirements,
+    #[serde(deserialize_with = "quantity::resources")]
+    overhead: Resources,
+    resource_claims: Vec<PodClaim>,
+    pub tolerations: Vec<Toleration>,
+    pub scheduler_name: String,
     active_deadline_seconds: Option<u64>,
 }
 
@@ -103,40 +109,31 @@ pub(super) struct NodeSelector {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Term {
-    pub match_expressions: Vec<Expression>,
-    pub match_fields: Vec<Expression>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Expression {
-    pub key: String,
-    pub operator: String,
-    pub values: Vec<String>,
+    pub match_expressions: Vec<Requirement>,
+    pub match_fields: Vec<Requirement>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Container {
-    resources: Resources,
+    resources: Requirements,
     restart_policy: String,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Resources {
-    /// The container's limits. A device request always equals its limit. Source: "Schedule GPUs",
-    /// Kubernetes documentation.
-    limits: BTreeMap<String, String>,
+struct Requirements {
+    #[serde(deserialize_with = "quantity::resources")]
+    requests: Resources,
+    #[serde(deserialize_with = "quantity::resources")]
+    limits: Resources,
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
-struct Toleration {
-    key: String,
-    operator: String,
-    value: String,
-    effect: String,
+#[serde(default, rename_all = "camelCase")]
+struct PodClaim {
+    name: String,
+    resource_claim_name: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -145,6 +142,7 @@ pub(super) struct Status {
     pub conditions: Vec<Condition>,
     pub nominated_node_name: String,
     start_time: Option<String>,
+    resource_claim_statuses: Vec<PodClaim>,
 }
 
 #[derive(Default, Deserialize)]
@@ -181,10 +179,18 @@ impl Pod {
         self.metadata.owner_references.iter().find(|owner| owner.controller)
     }
 
+    /// Returns whether every new node gets such a Pod.
+    pub(super) fn is_daemon(&self) -> bool {
+        let annotations = &self.metadata.annotations;
+        annotations.mirror.is_some()
+            || annotations.daemon == "true"
+            || self.owner().is_some_and(|owner| owner.kind == "DaemonSet")
+    }
+
     pub(super) fn role(&self) -> Role {
         let annotations = &self.metadata.annotations;
         let owner = self.owner().map_or("", |owner| owner.kind.as_str());
-        if annotations.mirror.is_some() || owner == "DaemonSet" || annotations.daemon == "true" {
+        if self.is_daemon() {
             return Role::NodeBound;
         }
         let fixed = annotations.safe_to_evict == "false" || annotations.do_not_disrupt == "true";
@@ -195,13 +201,19 @@ impl Pod {
         // A Pod that tolerates the taint would return after each eviction. Karpenter also skips
         // such Pods.
         let returns =
-            !owner.is_empty() && self.spec.tolerations.iter().any(Toleration::covers_our_taint);
+            !owner.is_empty() && self.spec.tolerations.iter().any(|one| one.covers(&our_taint()));
         if returns && !self.has_devices() { Role::NodeBound } else { Role::Reschedulable }
     }
 
     /// Returns whether the Pod was deleted or evicted. Its containers may still be running.
     pub(super) fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
+    }
+
+    /// Returns whether the Pod was deleted and its grace period has passed.
+    pub(super) fn is_overdue(&self, now_ms: u64) -> bool {
+        let deleted_by_ms = self.metadata.deletion_timestamp.as_deref().and_then(milliseconds);
+        deleted_by_ms.is_some_and(|at| at <= now_ms)
     }
 
     /// Returns whether a drain or scale-down must wait for the Pod for as long as the Pod runs.
@@ -232,56 +244,61 @@ impl Pod {
     }
 
     /// Returns whether the Pod uses an extended resource or a resource claim.
-    fn has_devices(&self) -> bool {
-        let is_device = |(name, amount): (&String, &String)| amount != "0" && is_extended(name);
-        let mut containers = self.spec.containers.iter().chain(&self.spec.init_containers);
+    pub(super) fn has_devices(&self) -> bool {
+        let containers = self.spec.containers.iter().chain(&self.spec.init_containers);
         !self.spec.resource_claims.is_empty()
-            || containers.any(|container| container.resources.limits.iter().any(is_device))
+            || containers.flat_map(|one| one.resources.limits.keys()).any(|name| is_extended(name))
     }
 
-    /// Returns the Pod's peak number of whole GPUs. Init containers run one at a time before the
-    /// main containers, and sidecars keep running. Sources: "Init Containers" and "Sidecar
-    /// Containers", Kubernetes documentation.
-    pub(super) fn gpus(&self) -> u32 {
-        let (mut sidecars, mut most) = (0_u32, 0);
+    /// Returns the name of each `ResourceClaim` of the Pod, or `None` for one that has not been
+    /// created from its template yet.
+    pub(super) fn claim_names(&self) -> impl Iterator<Item = Option<&str>> {
+        self.spec.resource_claims.iter().map(|claim| {
+            let mut created = self.status.resource_claim_statuses.iter();
+            let created =
+                || created.find(|one| one.name == claim.name)?.resource_claim_name.as_deref();
+            claim.resource_claim_name.as_deref().or_else(created)
+        })
+    }
+
+    /// Returns what the scheduler reserves for the Pod. Init containers run one at a time before the
+    /// main containers, and sidecars keep running. Sources: "Init Containers", "Sidecar Containers",
+    /// "Pod Overhead" and "Assign Pod-level CPU and memory resources", Kubernetes documentation.
+    pub(super) fn requests(&self) -> Resources {
+        let (mut running, mut peak) = (Resources::new(), Resources::new());
         for container in &self.spec.init_containers {
-            let gpus = container.gpus();
-            most = most.max(sidecars.saturating_add(gpus));
+            let mut together = container.resources.requested();
+            add(&mut together, &running);
+            raise(&mut peak, &together);
             if container.restart_policy == "Always" {
-                sidecars = sidecars.saturating_add(gpus);
+                running = together;
             }
         }
-        let containers = self.spec.containers.iter().map(Container::gpus);
-        most.max(containers.fold(sidecars, u32::saturating_add))
+        for container in &self.spec.containers {
+            add(&mut running, &container.resources.requested());
+        }
+        raise(&mut peak, &running);
+        peak.extend(self.spec.resources.requests.clone());
+        add(&mut peak, &self.spec.overhead);
+        peak.insert("pods".to_owned(), 1);
+        peak
     }
 }
 
-impl Container {
-    fn gpus(&self) -> u32 {
-        let amount = |name: &&str| self.resources.limits.get(*name)?.parse::<u32>().ok();
-        GPUS.iter().filter_map(amount).fold(0, u32::saturating_add)
-    }
-}
-
-impl Toleration {
-    /// Returns whether this toleration matches Navarch's taint. Source: "Taints and Tolerations",
-    /// Kubernetes documentation.
-    fn covers_our_taint(&self) -> bool {
-        let effect = self.effect.is_empty() || self.effect == "NoSchedule";
-        let key = match self.operator.as_str() {
-            "Exists" => self.key.is_empty() || self.key == TAINT,
-            _ => self.key == TAINT && self.value.is_empty(),
-        };
-        effect && key
+impl Requirements {
+    /// Returns the requests. The request for an extended resource always equals its limit.
+    fn requested(&self) -> Resources {
+        let limits = self.limits.iter().filter(|(name, _)| is_extended(name));
+        limits.chain(&self.requests).map(|(name, amount)| (name.clone(), *amount)).collect()
     }
 }
 
 /// Returns whether a resource name has a domain other than `kubernetes.io`. Source: "Extended
 /// resources" in "Resource Management for Pods and Containers", Kubernetes documentation.
-fn is_extended(resource: &str) -> bool {
+pub(super) fn is_extended(resource: &str) -> bool {
     resource.split_once('/').is_some_and(|(domain, _)| !domain.ends_with("kubernetes.io"))
 }
 
-fn milliseconds(time: &str) -> Option<u64> {
+pub(super) fn milliseconds(time: &str) -> Option<u64> {
     u64::try_from(time.parse::<Timestamp>().ok()?.as_millisecond()).ok()
 }

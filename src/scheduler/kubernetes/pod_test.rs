@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{pod::*, waiting::MachineRequest};
+use super::pod::*;
 
 /// The current time in these tests: 2026-11-27T10:00:00Z.
 const NOW_MS: u64 = 1_795_773_600_000;
@@ -133,74 +133,14 @@ fn pod_gpu_request_is_peak_of_init_and_main_containers() {
         (json!([]), json!([{}]), 0),
     ] {
         let spec = json!({ "initContainers": init, "containers": main });
-        assert_eq!(pod("Job", json!({}), spec, json!({})).gpus(), gpus, "{init} {main}");
+        assert_eq!(
+            pod("Job", json!({}), spec, json!({}))
+                .requests()
+                .get("nvidia.com/gpu")
+                .copied()
+                .unwrap_or(0),
+            gpus,
+            "{init} {main}"
+        );
     }
-}
-
-fn waits(reason: &str, message: &str) -> Value {
-    json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "reason": reason, "message": message }] })
-}
-
-#[test]
-fn only_gpu_pods_unschedulable_for_lack_of_nodes_count_as_autoscaling_demand() {
-    let full = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu.";
-    let volume = "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.";
-    let need = |spec: Value, status: Value| {
-        let need = MachineRequest::of(&pod("Job", json!({}), spec, status));
-        need.map(|need| need.work(2))
-    };
-    let spec = || json!({ "containers": [container(8)] });
-    let found = need(spec(), waits("Unschedulable", full)).unwrap();
-    assert_eq!(
-        (found.id.as_str(), found.count, found.nodes, found.gpus),
-        ("Job web/owner", 2, 1, 8)
-    );
-    assert_eq!(found.not_for_machines, None);
-    assert!(need(spec(), waits("Unschedulable", volume)).unwrap().not_for_machines.is_some());
-    let mut preempts = waits("Unschedulable", full);
-    preempts["nominatedNodeName"] = json!("a");
-    assert!(need(spec(), preempts).unwrap().not_for_machines.is_some());
-    assert_eq!(need(spec(), waits("SchedulingGated", "")), None);
-    assert_eq!(need(spec(), json!({})), None);
-    assert_eq!(need(json!({ "containers": [{}] }), waits("Unschedulable", full)), None);
-}
-
-/// Each new node gets another DaemonSet Pod, so counting them would grow the pool without bound.
-#[test]
-fn daemon_set_pods_and_pods_pinned_to_a_node_do_not_count_as_autoscaling_demand() {
-    let full = || waits("Unschedulable", "Insufficient nvidia.com/gpu.");
-    let spec = json!({ "containers": [container(1)] });
-    assert_eq!(MachineRequest::of(&pod("DaemonSet", json!({}), spec.clone(), full())), None);
-    let mut pinned = spec;
-    let name = json!({ "key": "metadata.name", "operator": "In", "values": ["a"] });
-    pinned["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
-        json!({ "nodeSelectorTerms": [{ "matchFields": [name] }] });
-    let request = MachineRequest::of(&pod("Job", json!({}), pinned, full())).unwrap();
-    // No pool has this label, so the Pod creates no demand.
-    assert_eq!(request.work(1).node_labels["metadata.name"], "a");
-}
-
-#[test]
-fn required_labels_come_from_node_selector_and_single_value_affinity() {
-    let expression = |key: &str, operator: &str, values: &[&str]| json!({ "key": key, "operator": operator, "values": values });
-    let labels = |terms: Value| {
-        let spec = json!({
-            "containers": [container(1)],
-            "nodeSelector": { "pool": "a", "kubernetes.io/os": "linux" },
-            "affinity": { "nodeAffinity": {
-                "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": terms },
-            } },
-        });
-        let need =
-            MachineRequest::of(&pod("Job", json!({}), spec, waits("Unschedulable", ""))).unwrap();
-        need.work(1).node_labels.into_iter().collect::<Vec<_>>()
-    };
-    let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    let one = json!({ "matchExpressions": [
-        expression("gpu", "In", &["h100"]),
-        expression("zone", "In", &["a", "b"]),
-        expression("spot", "NotIn", &["true"]),
-    ] });
-    assert_eq!(labels(json!([one])), [pair("gpu", "h100"), pair("pool", "a")]);
-    assert_eq!(labels(json!([one, one])), [pair("pool", "a")]);
 }

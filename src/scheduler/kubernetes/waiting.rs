@@ -1,90 +1,92 @@
-use std::collections::BTreeMap;
+use navarch_outbound::quote;
 
-use super::pod::{Pod, Role, Term};
-use crate::WaitingWork;
+use super::{
+    devices::{Claimed, Devices},
+    gang,
+    pod::{Pod, Role},
+};
+use crate::{Operator, Requirement, WaitingWork, waiting::add};
 
-/// Node selector labels that are ignored because every Navarch machine runs Linux, so that pools
-/// need not list them.
-const LINUX: [(&str, &str); 2] =
-    [("kubernetes.io/os", "linux"), ("beta.kubernetes.io/os", "linux")];
-
-/// The machine that a pending Pod needs. Pods with the same owner and equal requests are counted
-/// together.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct MachineRequest {
-    id: String,
-    gpus: u32,
-    node_labels: BTreeMap<String, String>,
-    not_for_machines: Option<&'static str>,
+/// Returns what a Pod needs, or `None` unless it uses devices and the scheduler cannot place it.
+/// `devices` is `None` if Navarch cannot read the cluster's resource claims.
+pub(super) fn work(pod: &Pod, devices: Option<&Devices<'_>>) -> Option<WaitingWork> {
+    // A DaemonSet creates a Pod for each node, so new machines would only add more pending Pods.
+    if pod.is_terminating() || !pod.has_devices() || pod.role() == Role::NodeBound {
+        return None;
+    }
+    let mut conditions = pod.status.conditions.iter();
+    let pending = conditions.find(|one| one.kind == "PodScheduled" && one.status == "False")?;
+    let (claimed, missing) = match claimed(pod, devices) {
+        Ok(claimed) => (claimed, None),
+        Err(why) => (Claimed::default(), Some(why)),
+    };
+    let other_cause = match pending.reason.as_str() {
+        "SchedulingGated" => Some("the removal of its scheduling gates"),
+        "Unschedulable" if pod.status.nominated_node_name.is_empty() => volume(&pending.message),
+        "Unschedulable" => Some("preemption of lower-priority Pods"),
+        _ => return None,
+    };
+    let (namespace, gang) = (&pod.metadata.namespace, gang::of(pod, &pending.message));
+    let id = match (gang::name(pod).filter(|_| gang.is_some()), pod.owner()) {
+        (Some(group), _) => format!("Pod group {namespace}/{}", quote(group.as_bytes())),
+        (None, Some(owner)) => format!("{} {namespace}/{}", owner.kind, owner.name),
+        (None, None) => pod.id(),
+    };
+    let reason = pending.message.split(" preemption: ").next().unwrap_or_default();
+    let mut per_node = pod.requests();
+    add(&mut per_node, &claimed.resources);
+    Some(WaitingWork {
+        id,
+        count: 1,
+        nodes: 1,
+        per_node,
+        is_exclusive: claimed.is_exclusive,
+        gang,
+        node_selector: node_selector(pod),
+        tolerations: pod.spec.tolerations.clone(),
+        reason: if reason.is_empty() { String::new() } else { quote(reason.as_bytes()) },
+        not_for_machines: other_cause.map(str::to_owned).or(missing),
+        ..WaitingWork::default()
+    })
 }
 
-impl MachineRequest {
-    /// Returns the Pod's request, or `None` if it is not an unschedulable GPU Pod.
-    pub(super) fn of(pod: &Pod) -> Option<Self> {
-        let gpus = pod.gpus();
-        if !pod.spec.node_name.is_empty() || pod.is_terminating() || gpus == 0 {
-            return None;
-        }
-        // A DaemonSet creates a Pod for each node, so new machines would only add more pending
-        // Pods.
-        if pod.role() == Role::NodeBound {
-            return None;
-        }
-        // This excludes Pods with the reason `SchedulingGated`, which wait for a queue or a quota.
-        let unschedulable = pod.status.conditions.iter().find(|condition| {
-            condition.kind == "PodScheduled"
-                && condition.status == "False"
-                && condition.reason == "Unschedulable"
-        })?;
-        let id = match pod.owner() {
-            Some(owner) => format!("{} {}/{}", owner.kind, pod.metadata.namespace, owner.name),
-            None => pod.id(),
-        };
-        let not_for_machines = match pod.status.nominated_node_name.is_empty() {
-            true => other_cause(&unschedulable.message),
-            false => Some("preemption of lower-priority Pods"),
-        };
-        Some(Self { id, gpus, node_labels: node_labels(pod), not_for_machines })
-    }
-
-    pub(super) fn work(self, count: u32) -> WaitingWork {
-        WaitingWork {
-            id: self.id,
-            node_labels: self.node_labels,
-            count,
-            nodes: 1,
-            gpus: self.gpus,
-            not_for_machines: self.not_for_machines.map(str::to_owned),
-            ..WaitingWork::default()
-        }
+fn claimed(pod: &Pod, devices: Option<&Devices<'_>>) -> Result<Claimed, String> {
+    match devices {
+        Some(devices) => devices.claimed_by(pod),
+        None if pod.claim_names().next().is_none() => Ok(Claimed::default()),
+        None => Err(
+            "a resource claim that Navarch cannot read (apply deploy/kubernetes/scheduler.yaml)"
+                .to_owned(),
+        ),
     }
 }
 
-/// Returns why a Pod is pending if more machines would not help. Source: the messages of
-/// kube-scheduler's `VolumeBinding` plugin.
-fn other_cause(message: &str) -> Option<&'static str> {
+/// Recognizes a Pod that waits for a volume. Source: the messages of kube-scheduler's
+/// `VolumeBinding` plugin.
+fn volume(message: &str) -> Option<&'static str> {
     let message = message.to_ascii_lowercase();
     let volume = message.contains("persistentvolumeclaim")
         && (message.contains("unbound immediate") || message.contains("not found"));
     volume.then_some("a volume that does not exist")
 }
 
-/// Returns the labels that the Pod requires on a node. Multi-value expressions and alternative
-/// terms are ignored.
-fn node_labels(pod: &Pod) -> BTreeMap<String, String> {
-    let mut labels = pod.spec.node_selector.clone();
-    if let [Term { match_expressions, match_fields }] =
-        &pod.spec.affinity.node_affinity.required.node_selector_terms[..]
-    {
-        // The only selectable field is `metadata.name`. No pool has such a label, so a pinned Pod
-        // creates no demand.
-        let expressions = match_expressions.iter().chain(match_fields);
-        for expression in expressions.filter(|one| one.operator == "In") {
-            if let [value] = &expression.values[..] {
-                labels.insert(expression.key.clone(), value.clone());
-            }
-        }
+/// Combines the Pod's node selector with each term of its required node affinity.
+fn node_selector(pod: &Pod) -> Vec<Vec<Requirement>> {
+    let one_of =
+        |key: &str, values| Requirement { key: key.to_owned(), operator: Operator::In, values };
+    let labels = pod.spec.node_selector.iter().map(|(key, value)| one_of(key, vec![value.clone()]));
+    let labels: Vec<Requirement> = labels.collect();
+    let terms = &pod.spec.affinity.node_affinity.required.node_selector_terms;
+    if terms.is_empty() {
+        return vec![labels];
     }
-    labels.retain(|name, value| !LINUX.contains(&(name.as_str(), value.as_str())));
-    labels
+    let combined = terms.iter().map(|term| {
+        let mut all = [&term.match_expressions[..], &term.match_fields].concat();
+        // An empty term matches no node.
+        if all.is_empty() {
+            all.push(one_of("metadata.name", Vec::new()));
+        }
+        [labels.clone(), all].concat()
+    });
+    combined.collect()
 }

@@ -40,7 +40,8 @@ pub(super) struct Api {
 
 #[derive(Deserialize)]
 struct Listing<T> {
-    #[serde(alias = "nodes", alias = "jobs")]
+    #[serde(alias = "nodes", alias = "jobs", alias = "partitions")]
+    #[serde(alias = "licenses", alias = "reservations")]
     items: Option<Vec<T>>,
     #[serde(default)]
     errors: Vec<Problem>,
@@ -82,7 +83,7 @@ impl Api {
         Ok(Self { client, server: url, options, version: AtomicU32::new(0) })
     }
 
-    /// Lists all objects of `kind`, which is `nodes` or `jobs`.
+    /// Lists all objects of `kind`, such as `nodes` or `jobs`.
     pub(super) async fn list<T>(&self, kind: &str) -> Result<Vec<T>, SchedulerError>
     where
         T: DeserializeOwned + Send + 'static,

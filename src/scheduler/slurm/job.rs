@@ -1,9 +1,16 @@
 use std::collections::HashMap;
 
 use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{Value, json};
 
-use super::host_list::count_tasks;
-use crate::{WaitingWork, Work};
+use super::{
+    host_list::count_tasks,
+    resources::{GPU, constraint, generic},
+};
+use crate::{
+    Resources, WaitingWork, Work,
+    waiting::{CPU, MEMORY, raise},
+};
 
 /// The states of jobs that have left their nodes. Any additional state, such as `COMPLETING`, means
 /// that the job still occupies them. Source: "Job State Codes", Slurm documentation.
@@ -69,9 +76,38 @@ pub(super) struct Job {
     node_count: Number,
     #[serde(default)]
     required_nodes: String,
-    /// The job's node sharing mode. `none` means that it needs exclusive nodes.
+    /// Up to API v0.0.44, `none` means that the job needs exclusive nodes.
     #[serde(default)]
-    shared: Vec<String>,
+    shared: Value,
+    /// From v0.0.45 on, `NODE` means that. Source: `job_exclusive_display_string` in Slurm 26.05.
+    #[serde(default)]
+    exclusive: Value,
+    #[serde(default)]
+    max_nodes: Number,
+    #[serde(default)]
+    cpus: Number,
+    #[serde(default)]
+    minimum_cpus_per_node: Number,
+    #[serde(default)]
+    memory_per_node: Number,
+    #[serde(default)]
+    memory_per_cpu: Number,
+    #[serde(default)]
+    cpus_per_tres: String,
+    #[serde(default)]
+    memory_per_tres: String,
+    #[serde(default)]
+    features: String,
+    #[serde(default)]
+    pub(super) licenses: String,
+    #[serde(default)]
+    pub(super) resv_name: String,
+    #[serde(default)]
+    het_job_id: Number,
+    #[serde(default)]
+    time_minimum: Number,
+    #[serde(default)]
+    tasks_per_node: Number,
     #[serde(default)]
     tasks: Number,
     #[serde(default)]
@@ -93,7 +129,7 @@ pub(super) struct Job {
 /// An optional number, which Slurm encodes either plainly or with `set` and `infinite` flags.
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(from = "Written")]
-struct Number(Option<u64>);
+pub(super) struct Number(pub(super) Option<u64>);
 
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -173,15 +209,21 @@ impl Job {
             0 => (count_tasks(&self.array_task_string), Some("JobArrayTaskLimit".to_owned())),
             count => (count, self.other_reason(waited)),
         };
-        // For a job with several partitions, Slurm uses the first with capacity, so the demand goes
-        // to the first.
-        let partition = self.partition.split(',').next().unwrap_or_default();
+        let (per_node, total) = self.resources();
         WaitingWork {
             id: self.name(),
-            partition: partition.to_owned(),
             count: count.max(1),
+            partitions: self.partition.split(',').map(str::to_owned).collect(),
             nodes: self.node_count.count().max(1),
-            gpus: self.gpus_per_node(),
+            max_nodes: Some(self.max_nodes.count()).filter(|nodes| *nodes > 0),
+            per_node,
+            total,
+            is_exclusive: self.shared == json!(["none"]) || self.exclusive == "NODE",
+            node_selector: constraint(&self.features),
+            is_validated: true,
+            // A part of a heterogeneous job also waits for the other parts.
+            is_delayed: self.state_reason == "BeginTime" || self.het_job_id.count() > 0,
+            reason: self.state_reason.clone(),
             not_for_machines,
             ..WaitingWork::default()
         }
@@ -226,124 +268,39 @@ impl Job {
         }
     }
 
-    /// Returns the job's GPUs per node, or 0 if it needs whole nodes. A job without GPUs counts as
-    /// one GPU, because it can share a node.
-    fn gpus_per_node(&self) -> u32 {
-        if self.shared.iter().any(|with| with == "none") {
-            return 0;
-        }
-        let nodes = self.node_count.count().max(1);
-        let of_job = gpus(&self.tres_per_job);
-        let of_tasks = gpus(&self.tres_per_task).saturating_mul(self.tasks.count().max(1));
-        let of_sockets =
-            gpus(&self.tres_per_socket).saturating_mul(self.sockets_per_node.count().max(1));
-        let of_node = gpus(&self.tres_per_node).max(of_sockets);
-        of_node.max(of_job.div_ceil(nodes)).max(of_tasks.div_ceil(nodes)).max(1)
-    }
-}
-
-/// Returns the number of GPUs in a TRES request such as `gres/gpu:h100:8` or
-/// `gres/gpu=1,license/x=2`.
-fn gpus(resources: &str) -> u32 {
-    let of_one = |resource: &str| {
-        let resource = resource.trim().strip_prefix("gres/").unwrap_or(resource);
-        let mut parts = resource.split([':', '=']);
-        if parts.next() != Some("gpu") {
-            return 0;
-        }
-        // A request without a count means one GPU.
-        parts.next_back().map_or(1, |count| count.parse().unwrap_or(1))
-    };
-    resources.split(',').map(of_one).fold(0, u32::saturating_add)
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    fn job(fields: Value) -> Job {
-        let mut job = json!({
-            "job_id": 17, "job_state": ["PENDING"], "state_reason": "Resources", "partition": "train",
-            "node_count": { "set": true, "infinite": false, "number": 1 },
-        });
-        let Value::Object(fields) = fields else { panic!("the job fields must be a JSON object") };
-        job.as_object_mut().unwrap().extend(fields);
-        serde_json::from_value(job).unwrap()
+    /// Returns the least time limit with which the job may start, in minutes.
+    pub(super) fn least_minutes(&self) -> Option<u64> {
+        self.time_minimum.0.filter(|minutes| *minutes > 0).or(self.time_limit.0)
     }
 
-    fn waits(fields: Value) -> WaitingWork {
-        job(fields).waits(&HashMap::new(), false)
-    }
-
-    #[test]
-    fn job_occupies_its_nodes_until_all_its_states_are_final() {
-        let is_there = |states: Value| {
-            let job = job(json!({ "job_state": states, "nodes": "n1" }));
-            matches!(job.placement(), Placement::On("n1"))
+    /// Returns what the job needs on each node, and in all. Slurm gives memory in MiB.
+    fn resources(&self) -> (Resources, Resources) {
+        let times = |resources: Resources, factor: Number| -> Resources {
+            let factor = factor.0.unwrap_or(1).max(1);
+            resources.into_iter().map(|(name, one)| (name, one.saturating_mul(factor))).collect()
         };
-        assert!(is_there(json!(["RUNNING"])) && is_there(json!(["SUSPENDED"])));
-        assert!(is_there(json!(["COMPLETED", "COMPLETING"])) && is_there(json!(["NEW_STATE"])));
-        assert!(!is_there(json!(["COMPLETED"])) && !is_there(json!(["NODE_FAIL"])));
-    }
-
-    #[test]
-    fn only_slurm_jobs_pending_for_lack_of_nodes_count_as_autoscaling_demand() {
-        let why = |fields: Value| waits(fields).not_for_machines;
-        for reason in ["Resources", "Priority", "ReqNodeNotAvail", "PartitionConfig"] {
-            assert_eq!(why(json!({ "state_reason": reason })), None, "{reason}");
-        }
-        for reason in ["Dependency", "JobHeldUser", "AssocGrpGRES", "BeginTime", "Licenses"] {
-            assert_eq!(why(json!({ "state_reason": reason })).as_deref(), Some(reason));
-        }
-        assert_eq!(why(json!({ "state_reason": "BeginTime", "restart_cnt": 1 })), None, "requeued");
-        assert_eq!(why(json!({ "required_nodes": "n7" })).as_deref(), Some("nodes n7"));
-        let new = job(json!({ "state_reason": "None" }));
-        assert!(new.waits(&HashMap::new(), false).not_for_machines.is_some());
-        assert!(
-            new.waits(&HashMap::new(), true).not_for_machines.is_none(),
-            "a job that was already waiting for machines must still count"
-        );
-    }
-
-    #[test]
-    fn job_array_demand_is_capped_by_its_task_limit() {
-        let array = |limit: u64| json!({ "array_job_id": 17, "array_task_string": "3-20%4", "array_max_tasks": limit });
-        assert_eq!(waits(array(0)).count, 18);
-        assert_eq!(waits(array(4)).count, 4);
-        let running = |count| job(array(4)).waits(&HashMap::from([(17, count)]), false);
-        assert_eq!((running(3).count, running(3).not_for_machines), (1, None));
-        assert_eq!(running(4).not_for_machines.as_deref(), Some("JobArrayTaskLimit"));
-    }
-
-    #[test]
-    fn gpus_per_node_are_derived_from_the_jobs_tres_request() {
-        let nodes = |count: u64| json!({ "set": true, "infinite": false, "number": count });
-        for (fields, gpus) in [
-            (json!({ "tres_per_job": "gres/gpu:8" }), 8),
-            (json!({ "tres_per_job": "gres/gpu:24", "node_count": nodes(3) }), 8),
-            (json!({ "tres_per_node": "gres/gpu:h100:4" }), 4),
-            (json!({ "tres_per_task": "gres/gpu=1", "tasks": 16, "node_count": nodes(2) }), 8),
-            (json!({ "tres_per_node": "gres/shard:2,gres/gpu" }), 1),
-            (json!({ "tres_per_job": "license/x=9" }), 1),
-            (json!({ "tres_per_job": "gres/gpu:2", "shared": ["none"] }), 0),
+        let mut per_node = generic(&self.tres_per_node);
+        raise(&mut per_node, &times(generic(&self.tres_per_socket), self.sockets_per_node));
+        raise(&mut per_node, &times(generic(&self.tres_per_task), self.tasks_per_node));
+        let mut total = generic(&self.tres_per_job);
+        raise(&mut total, &times(generic(&self.tres_per_task), self.tasks));
+        let per_gpu = |text: &str| generic(text).get(GPU).copied().unwrap_or(0);
+        let (cpus_per_gpu, memory_per_gpu) =
+            (per_gpu(&self.cpus_per_tres), per_gpu(&self.memory_per_tres));
+        let number = |number: Number| number.0.unwrap_or(0);
+        for (resources, cpus, memory) in [
+            (&mut per_node, number(self.minimum_cpus_per_node), number(self.memory_per_node)),
+            (&mut total, number(self.cpus), 0),
         ] {
-            assert_eq!(waits(fields.clone()).gpus, gpus, "{fields}");
+            let gpus = resources.get(GPU).copied().unwrap_or(0);
+            let cpus = cpus.max(gpus.saturating_mul(cpus_per_gpu));
+            let memory = memory
+                .max(gpus.saturating_mul(memory_per_gpu))
+                .max(cpus.saturating_mul(number(self.memory_per_cpu)));
+            resources.insert(CPU.to_owned(), cpus.saturating_mul(1_000));
+            resources.insert(MEMORY.to_owned(), memory.saturating_mul(1 << 20));
+            resources.retain(|_, amount| *amount > 0);
         }
-    }
-
-    #[test]
-    fn slurm_job_is_identified_by_its_squeue_id_and_has_no_end_time_without_a_time_limit() {
-        let number = |number: u64| json!({ "set": true, "infinite": false, "number": number });
-        let unlimited = json!({ "set": false, "infinite": true, "number": 0 });
-        let task = job(json!({
-            "array_job_id": number(5), "array_task_id": number(3), "user_name": "ann", "name": "train.sh",
-            "time_limit": unlimited, "end_time": number(1_829_684_224),
-        }));
-        assert_eq!(task.work().to_string(), "job 5_3 (ann, train.sh)");
-        assert_eq!(task.work().ends_by_ms, None);
-        let limited = job(json!({ "time_limit": number(5), "end_time": number(300) }));
-        assert_eq!(limited.work().ends_by_ms, Some(300_000));
+        (per_node, total)
     }
 }

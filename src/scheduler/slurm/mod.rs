@@ -6,6 +6,8 @@
 //! | `credential` | authentication to slurmrestd |
 //! | `host_list` | expansion of host lists like `gpu[01-16]` |
 //! | `job` | running and pending jobs |
+//! | `limits` | partition limits, reservations and licenses |
+//! | `resources` | the notations for generic resources, features and licenses |
 //! | `node` | a node's machine IDs and drain state |
 //!
 //! Navarch cordons a node by draining it with a reason that starts with [`OWN_REASON`]. Slurm keeps
@@ -18,7 +20,11 @@ mod credential;
 mod fuzz_test;
 mod host_list;
 mod job;
+#[cfg(test)]
+mod job_test;
+mod limits;
 mod node;
+mod resources;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -35,7 +41,9 @@ pub use self::credential::SlurmCredential;
 use self::{
     api::{Api, BUSY, NO_SUCH_NODE, NOT_DRAINED},
     job::{Job, Placement},
+    limits::Limits,
     node::{Node, RELEASED},
+    resources::GPU,
 };
 use crate::{Eviction, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
 
@@ -84,8 +92,30 @@ impl Slurm {
         self.api.change(Method::POST, node, Some(&body), &done).await.map(drop)
     }
 
+    /// Reads the limits that the pending jobs are subject to. A failure only makes the demand less
+    /// exact, which the check after a launch corrects.
+    async fn limits(&self, jobs: &[Job]) -> Limits {
+        let pending = || jobs.iter().filter(|job| matches!(job.placement(), Placement::Waits));
+        let mut limits = Limits::default();
+        if pending().next().is_some() {
+            limits.partitions = self.api.list("partitions").await.unwrap_or_default();
+        }
+        if pending().any(|job| !job.licenses.is_empty()) {
+            limits.licenses = self.api.list("licenses").await.unwrap_or_default();
+        }
+        if pending().any(|job| !job.resv_name.is_empty()) {
+            limits.reservations = self.api.list("reservations").await.unwrap_or_default();
+        }
+        limits
+    }
+
     /// Adds each job to its nodes or to the pending work, and records which jobs wait for machines.
-    fn add_jobs(&self, jobs: Vec<Job>, snapshot: &mut Snapshot) -> Result<(), SchedulerError> {
+    fn add_jobs(
+        &self,
+        jobs: Vec<Job>,
+        mut limits: Limits,
+        snapshot: &mut Snapshot,
+    ) -> Result<(), SchedulerError> {
         let names = snapshot.nodes.iter().enumerate();
         let names: HashMap<_, _> = names.map(|(at, node)| (node.name.clone(), at)).collect();
         let running = job::running_tasks(&jobs);
@@ -108,11 +138,13 @@ impl Slurm {
                     }
                 }
                 Placement::Waits => {
-                    let work = job.waits(&running, waited.contains(&job.job_id));
+                    let mut work = job.waits(&running, waited.contains(&job.job_id));
+                    let unlicensed = limits.apply(job, &mut work);
                     if work.not_for_machines.is_none() {
                         waiting.insert(job.job_id);
                     }
                     snapshot.waiting.push(work);
+                    snapshot.waiting.extend(unlicensed);
                 }
             }
         }
@@ -133,8 +165,16 @@ impl Scheduler for Slurm {
         let busy: Vec<bool> = nodes.iter().map(Node::is_busy).collect();
         let nodes = nodes.into_iter().map(Node::describe).collect();
         let mut snapshot = Snapshot { nodes, waiting: Vec::new() };
-        self.add_jobs(jobs, &mut snapshot)?;
+        let limits = self.limits(&jobs).await;
+        self.add_jobs(jobs, limits, &mut snapshot)?;
+        // A cluster may allocate whole nodes without knowing their GPUs.
+        let counts_gpus = snapshot.nodes.iter().any(|node| node.gpus.is_some())
+            || snapshot
+                .waiting
+                .iter()
+                .any(|work| work.per_node.contains_key(GPU) || work.total.contains_key(GPU));
         for (node, is_busy) in snapshot.nodes.iter_mut().zip(busy) {
+            node.gpus = node.gpus.or(counts_gpus.then_some(0));
             if is_busy && node.work.is_empty() {
                 // The node is busy but no job is listed for it. Either the job finished between the
                 // node and job requests, or Slurm's `PrivateData` setting hides other users' jobs.

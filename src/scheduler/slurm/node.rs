@@ -1,8 +1,17 @@
 use std::collections::BTreeMap;
 
+use navarch_proto::fleet::NodeShape;
 use serde::Deserialize;
 
-use crate::{OWN_REASON, SchedulerNode};
+use super::{
+    job::Number,
+    resources::{GPU, generic},
+};
+use crate::{
+    OWN_REASON, SchedulerNode,
+    shape::label_values,
+    waiting::{CPU, MEMORY},
+};
 
 /// The reason that Navarch sets when it resumes a node. Slurm would otherwise keep Navarch's old
 /// reason, and the node would appear cordoned by Navarch if it later went down.
@@ -70,6 +79,18 @@ pub(super) struct Node {
     partitions: Vec<String>,
     #[serde(default)]
     features: Vec<String>,
+    #[serde(default)]
+    gres: String,
+    #[serde(default)]
+    cpus: Number,
+    #[serde(default)]
+    effective_cpus: Number,
+    #[serde(default)]
+    real_memory: Number,
+    #[serde(default)]
+    specialized_memory: Number,
+    #[serde(default)]
+    slurmd_start_time: Number,
 }
 
 impl Node {
@@ -116,6 +137,28 @@ impl Node {
         self.is(&["DYNAMIC_NORM"])
     }
 
+    /// Returns why Slurm itself does not use the node, if it does not.
+    fn not_ready(&self) -> Option<String> {
+        let flags = self.state.join("+");
+        match self.reason.as_str() {
+            reason if self.is_held_automatically() && !["", RELEASED].contains(&reason) => {
+                Some(format!("{reason} ({flags})"))
+            }
+            _ => {
+                self.is(&["NOT_RESPONDING", "INVALID_REG"]).then(|| format!("its state is {flags}"))
+            }
+        }
+    }
+
+    fn shape(&self, labels: &BTreeMap<String, String>) -> Option<NodeShape> {
+        let cpus = self.effective_cpus.0.or(self.cpus.0)?;
+        let memory = self.real_memory.0?.saturating_sub(self.specialized_memory.0.unwrap_or(0));
+        let mut resources = generic(&self.gres);
+        resources.insert(CPU.to_owned(), cpus.saturating_mul(1_000));
+        resources.insert(MEMORY.to_owned(), memory.saturating_mul(1 << 20));
+        Some(NodeShape { resources, labels: label_values(labels), ..NodeShape::default() })
+    }
+
     /// Converts the node to a scheduler node. Its work is added later from the job list.
     pub(super) fn describe(self) -> SchedulerNode {
         let is_there = !self.is(&["FUTURE", "POWERED_DOWN", "POWERING_UP", "UNKNOWN"]);
@@ -128,7 +171,16 @@ impl Node {
             }
             None => cordoned_by_others = Some(self.reason.clone()),
         }
+        let labels = self.features.iter().map(|name| (name.clone(), String::new())).collect();
         SchedulerNode {
+            not_ready: self.not_ready(),
+            gpus: generic(&self.gres).get(GPU).and_then(|gpus| u32::try_from(*gpus).ok()),
+            joined_ms: self
+                .slurmd_start_time
+                .0
+                .filter(|at| *at > 0)
+                .map(|at| at.saturating_mul(1_000)),
+            shape: self.shape(&labels),
             is_there,
             // Slurm sets the `NOT_RESPONDING` flag before `SlurmdTimeout` sets the node DOWN.
             // Source: "Node state codes" in sinfo(1).
@@ -140,11 +192,7 @@ impl Node {
             // Slurm's reason may be empty after a resume, so it cannot identify a new node.
             was_never_cordoned: false,
             protection: self.is_reserved().then(|| "it is in a Slurm reservation".to_owned()),
-            labels: self
-                .features
-                .into_iter()
-                .map(|name| (name, String::new()))
-                .collect::<BTreeMap<_, _>>(),
+            labels,
             machine_ids: Vec::from_iter(Some(self.instance_id).filter(|id| !id.is_empty())),
             hosts: [self.hostname, self.address]
                 .into_iter()
@@ -152,7 +200,7 @@ impl Node {
                 .collect(),
             partitions: self.partitions,
             name: self.name,
-            work: Vec::new(),
+            ..SchedulerNode::default()
         }
     }
 }

@@ -11,7 +11,7 @@ use std::{
 
 use navarch_host::Clock;
 use navarch_scheduler::{
-    Eviction, Scheduler as _, SchedulerError, SchedulerNode, Snapshot,
+    Eviction, Scheduler as _, SchedulerError, SchedulerNode, Snapshot, WaitingWork,
     slurm::{Slurm, SlurmCredential, SlurmOptions},
 };
 use tempfile::TempDir;
@@ -144,13 +144,16 @@ async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     cluster.submit("--gpus=8 --hold");
     let waits = |snapshot: &Snapshot| {
         let for_machines = snapshot.waiting.iter().filter(|work| work.not_for_machines.is_none());
-        for_machines.map(|work| (work.count, work.nodes, work.gpus)).collect::<Vec<_>>()
+        let gpus = |work: &WaitingWork| {
+            *work.total.get("gres/gpu").or(work.per_node.get("gres/gpu")).unwrap()
+        };
+        for_machines.map(|work| (work.count, work.nodes, gpus(work))).collect::<Vec<_>>()
     };
     let expected = [(1, 1, 8), (2, 1, 4)];
     let snapshot = until(&slurm, "waits", |seen| waits(seen) == expected).await;
     let held = snapshot.waiting.iter().find(|work| work.not_for_machines.is_some()).unwrap();
     assert_eq!(
-        (held.not_for_machines.as_deref(), &*held.partition),
+        (held.not_for_machines.as_deref(), &*held.partitions[0]),
         (Some("JobHeldUser"), "train")
     );
 

@@ -263,6 +263,9 @@ impl Case<'_> {
                 ((!self.is_surplus || self.is_needed_soon) && !was_faulty)
                     .then_some("although its pool needed it")
             }
+            (Act::Terminate, FailureKind::NotJoined) => (self.world.join_defect(machine).is_none()
+                && !was_silent)
+                .then_some("as not joined, although its scheduler could use it"),
             (Act::Terminate, FailureKind::Stale) => machine
                 .first_registered_at
                 .is_some_and(|at| at + REACTION <= self.now && !was_silent)

@@ -25,11 +25,13 @@ impl Oracle {
                 findings.extend(is_drained_early(machine, world, fleet));
                 findings.extend(lacks_backoff(machine, world));
                 lasting.extend(is_unused(machine, world, fleet));
+                lasting.extend(is_kept_idle(machine, world, fleet));
             }
             for pool in (0..world.pools.len()).filter(|pool| !is_stopped(world, fleet, *pool)) {
                 findings.extend(self.exceeds_budget(world, fleet, pool));
                 lasting.extend(has_surplus(world, fleet, pool));
                 lasting.extend(is_short(world, fleet, pool));
+                lasting.extend(ignores_queue(world, fleet, pool));
                 lasting.extend(super::rollouts::is_stalled(world, fleet, pool));
             }
         }
@@ -168,6 +170,34 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
         && fleet.node(&machine.id).is_none_or(|node| node.spare_since.is_none());
     let message = || format!("{} has been healthy, idle and out of service", machine.id);
     is_unused.then(|| (Invariant::MachinesAreUsed, message()))
+}
+
+/// Returns whether the pool's target follows its queue.
+fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
+    let is_manual = world.now < world.pools[pool].scaled_at + HOUR;
+    world.setup.pools[pool].has_queue() && !is_manual && !is_stopped(world, fleet, pool)
+}
+
+/// Finds a machine that a pool above its minimum keeps although no job can use it.
+fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    let is_kept = follows_queue(world, fleet, machine.pool)
+        && !machine.is_orphan
+        && machine.job_until.is_none()
+        && world.accepts_work(machine, fleet)
+        && target(fleet, machine.pool) > world.setup.pools[machine.pool].min_nodes as usize;
+    let message = || format!("{} has been idle in a pool that scales by demand", machine.id);
+    is_kept.then(|| (Invariant::MachinesAreUsed, message()))
+}
+
+/// Finds a pool that asks for no further machine while jobs that could run are waiting.
+fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    let busy = world.members(pool).filter(|machine| machine.job_until.is_some()).count();
+    let is_ignored = follows_queue(world, fleet, pool)
+        && world.pools[pool].queue > 0
+        && target(fleet, pool) <= busy
+        && target(fleet, pool) < world.setup.pools[pool].max_nodes as usize;
+    let message = || format!("{} has not grown for its waiting jobs", pool_name(pool));
+    is_ignored.then(|| (Invariant::PoolsRecover, message()))
 }
 
 /// Returns whether the operator or a breaker has stopped Navarch from changing the pool.

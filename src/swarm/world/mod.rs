@@ -52,7 +52,7 @@ pub(crate) struct World {
     pub(crate) disruptions: Vec<Disruption>,
 }
 
-/// What the operator has set for a pool.
+/// What the operator and the users have set for a pool.
 #[derive(Clone, Default)]
 pub(crate) struct PoolControls {
     pub(crate) paused_since: Option<u64>,
@@ -60,6 +60,16 @@ pub(crate) struct PoolControls {
     pub(crate) breaker_open: (u64, u64),
     pub(crate) scaled_at: u64,
     pub(crate) rollout: Option<OrderedRollout>,
+    /// The number of waiting jobs that can run, if the pool has a queue.
+    pub(crate) queue: u32,
+    pub(crate) unplaceable: Vec<UnplaceableJobs>,
+}
+
+#[derive(Clone)]
+pub(crate) struct UnplaceableJobs {
+    pub(crate) count: u32,
+    pub(crate) until: u64,
+    pub(crate) is_evident: bool,
 }
 
 /// A rollout as the operator knows it.
@@ -172,7 +182,13 @@ impl World {
             machine.job_until = None;
             machine.next_job_at = now + draw % self.setup.job_gap.max(1) * SECOND;
         }
-        if accepts_work && machine.job_until.is_none() && machine.next_job_at <= now {
+        let queue = &mut self.pools[machine.pool].queue;
+        let has_job = match self.setup.pools[machine.pool].has_queue() {
+            true => *queue > 0,
+            false => machine.next_job_at <= now,
+        };
+        if accepts_work && machine.job_until.is_none() && has_job {
+            *queue = queue.saturating_sub(1);
             let minutes = if draw.is_multiple_of(4) { 70 + draw / 4 % 80 } else { 2 + draw % 20 };
             machine.job_until = Some(now + minutes * MINUTE);
             machine.job_since = now;
@@ -192,7 +208,10 @@ impl World {
                 machine.cordon.is_none() && !machine.hold.is_some_and(|hold| hold.is_in_scheduler)
             }
         };
-        is_open && has_joined && machine.is_reachable(self.now)
+        is_open
+            && has_joined
+            && self.join_defect(machine).is_none()
+            && machine.is_reachable(self.now)
     }
 
     /// Returns the next time at which a machine changes by itself in a way that Navarch can notice.

@@ -3,14 +3,44 @@
 
 use async_trait::async_trait;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
-use navarch_scheduler::{Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, Work};
+use navarch_scheduler::{
+    Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
+};
 
 use super::{Act, Machine, SharedWorld, World};
-use crate::setup::{Workloads, pool_name};
+use crate::{
+    scenario::Defect,
+    setup::{Workloads, pool_name},
+    time::MINUTE,
+};
 
 impl World {
     pub(crate) fn has_scheduler(&self) -> bool {
         self.setup.workloads == Workloads::Scheduler
+    }
+
+    /// Returns the defect that keeps the scheduler from using the machine, if it has one.
+    pub(crate) fn join_defect(&self, machine: &Machine) -> Option<Defect> {
+        let defect = machine.defect.filter(|_| self.setup.pools[machine.pool].has_queue());
+        defect.filter(|defect| matches!(defect, Defect::NeverJoins | Defect::IsRejected))
+    }
+
+    fn waiting_work(&self, pool: usize) -> impl Iterator<Item = WaitingWork> {
+        let jobs = move |id: String, count: u32, gpus: u64| WaitingWork {
+            id,
+            count,
+            partitions: vec![pool_name(pool)],
+            nodes: 1,
+            per_node: [("gres/gpu".to_owned(), gpus)].into(),
+            is_exclusive: true,
+            ..WaitingWork::default()
+        };
+        let waiting = self.pools[pool].unplaceable.iter().enumerate();
+        let waiting = waiting.filter(|(_, one)| one.until > self.now).map(move |(index, one)| {
+            jobs(format!("job {pool}-{index}"), one.count, if one.is_evident { 64 } else { 1 })
+        });
+        let all = waiting.chain([jobs(format!("job {pool}"), self.pools[pool].queue, 1)]);
+        all.filter(move |work| work.count > 0 && self.setup.pools[pool].has_queue())
     }
 
     fn set_cordon(&mut self, id: &str, reason: Option<&str>) {
@@ -21,7 +51,13 @@ impl World {
     fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
         let job = |_| Work { id: format!("job {}", machine.jobs), ..Work::default() };
         let is_held = machine.hold.is_some_and(|hold| hold.is_in_scheduler);
+        let is_rejected = self.join_defect(machine) == Some(Defect::IsRejected);
+        let rejection = is_rejected.then(|| "Low RealMemory".to_owned());
+        let is_starting = machine.first_registered_at.is_none_or(|at| self.now < at + MINUTE);
+        let is_down = is_starting || !machine.is_reachable(self.now);
         SchedulerNode {
+            not_ready: rejection.clone().or_else(|| is_down.then(|| "Not responding".to_owned())),
+            is_cordoned_automatically: is_rejected && !is_held,
             name: machine.id.clone(),
             machine_ids: vec![machine.id.clone()],
             partitions: vec![pool_name(machine.pool)],
@@ -29,7 +65,7 @@ impl World {
             is_responding: machine.is_reachable(self.now),
             is_dynamic: true,
             cordoned_by_us: machine.cordon.clone(),
-            cordoned_by_others: is_held.then(|| "maintenance".to_owned()),
+            cordoned_by_others: is_held.then(|| "maintenance".to_owned()).or(rejection),
             work: machine.job_until.map(job).into_iter().collect(),
             ..SchedulerNode::default()
         }
@@ -54,10 +90,13 @@ impl Scheduler for SharedWorld {
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         self.call_scheduler(|world| {
-            let has_joined = |one: &&Machine| one.reachable_at > 0;
+            let has_joined = |one: &&Machine| {
+                one.reachable_at > 0 && world.join_defect(one) != Some(Defect::NeverJoins)
+            };
             let listed = world.machines.iter().filter(|one| !one.is_removed_from_scheduler);
             let nodes = listed.filter(has_joined).map(|one| world.scheduler_node(one)).collect();
-            Snapshot { nodes, waiting: Vec::new() }
+            let waiting = (0..world.pools.len()).flat_map(|pool| world.waiting_work(pool));
+            Snapshot { nodes, waiting: waiting.collect() }
         })
     }
 

@@ -1,7 +1,10 @@
 //! Describes a node's conditions and holds, from feature level 2 on.
 
 use navarch_fleet::{Condition, ConditionClass, ConditionSource, FleetState, LogTime, Node};
-use navarch_proto::api::{Finding, NodeHold};
+use navarch_proto::{
+    api::{Finding, NodeHold},
+    fleet::not_ready::Verdict,
+};
 
 use super::{finding, relative_to};
 use crate::durations::relative;
@@ -17,6 +20,7 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
             relative_to(info.first_seen.as_ref(), now).unwrap_or_default(),
             info.message
         ),
+        None if !info.rule.is_empty() => not_ready(fleet, node, now).unwrap_or_default(),
         None => format!(
             "fault from the scheduler: {}; it starts no repair, and clears when the scheduler no \
              longer reports it",
@@ -27,6 +31,24 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     let holds = fleet.holds_info(node, now);
     findings.extend(holds.iter().map(|one| finding("hold", hold(fleet, node, one, now))));
     findings
+}
+
+/// Describes a node that its scheduler cannot use, and that has no fault for it.
+pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+    let (not_ready, timeout_ms) = fleet.not_ready(node).zip(fleet.join_timeout_ms(node))?;
+    let since = LogTime::from_ms(not_ready.since_ms);
+    let due = since.plus_ms(timeout_ms);
+    let outlook = match not_ready.verdict() {
+        Verdict::FailedLaunch => "the launch has failed".to_owned(),
+        Verdict::Fault => "the node has a fault".to_owned(),
+        Verdict::Unspecified if now < due => {
+            format!("`workload.join_timeout` ends {}", relative(due, now))
+        }
+        Verdict::Unspecified => {
+            "the machine is kept, because it may be in use or about to recover".to_owned()
+        }
+    };
+    Some(format!("not ready, first seen {}: {}; {outlook}", relative(since, now), not_ready.reason))
 }
 
 fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> String {
@@ -77,7 +99,7 @@ fn confirmation(fleet: &FleetState, node: &Node, fault: &Condition, now: LogTime
             "not confirmed yet, because a GPU driver gets 10 minutes to start".to_owned()
         }
         ConditionSource::Check => format!("not confirmed yet: {} of {needed} reports", fault.count),
-        ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => format!(
+        _ => format!(
             "not confirmed yet: {} of {needed} reports, or 10 minutes",
             node.health.unhealthy_reports
         ),
@@ -90,6 +112,7 @@ fn clears(node: &Node, one: &Condition) -> String {
         (ConditionSource::Inventory, _) => {
             "when the node registers without this problem".to_owned()
         }
+        (ConditionSource::Scheduler, _) => "when the scheduler can use the node".to_owned(),
         (ConditionSource::Notice, _) => "when the notice is withdrawn or expires".to_owned(),
         (ConditionSource::Event, ConditionClass::Advisory) => {
             "with a health report that no longer has this event".to_owned()

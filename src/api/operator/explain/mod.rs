@@ -7,6 +7,7 @@ mod node;
 mod operation;
 mod pool;
 mod pool_operations;
+mod pool_workload;
 mod repair;
 
 use navarch_fleet::{BreakerKey, FleetState, LogTime, Scope};

@@ -1,17 +1,14 @@
 use navarch_fleet::{BreakerKey, Cooldown, FleetState, LaunchFailures, LogTime, Pool, PoolCounts};
 use navarch_proto::{
     api::{ExplainResponse, Finding},
-    fleet::{DecisionInputs, LastDecision, PoolSpec},
+    fleet::{DecisionInputs, FailureKind, LastDecision, PoolSpec},
 };
 use navarch_provider::drift::Drift;
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use tonic::Status;
 
-use super::{breakers, finding, pool_operations, when};
+use super::{breakers, finding, pool_operations, pool_workload, when};
 use crate::operator::get_pool::pool_info;
-
-/// The maximum number of draining nodes that are listed.
-const MAX_DRAINS: usize = 10;
 
 /// Explains a pool's size and target.
 pub(super) fn explain(
@@ -26,6 +23,7 @@ pub(super) fn explain(
     };
     let counts = fleet.pool_counts(name);
     let mut findings = vec![finding("target", target(pool, now))];
+    findings.extend(pool_workload::demand(pool, now));
     findings.extend(autoscaler(pool, autoscalers));
     findings.extend(gates(spec, pool, now));
     findings.extend(size(fleet, spec, pool, counts));
@@ -45,7 +43,7 @@ pub(super) fn explain(
     findings.extend(launches(fleet, pool, now));
     findings.extend(backoffs(fleet, spec, now));
     findings.extend(breakers(fleet, breakers_of(fleet, name), now));
-    findings.extend(drains(fleet, spec));
+    findings.extend(pool_workload::nodes(fleet, spec, now));
     findings.extend(pool_operations::findings(fleet, pool, now));
     if !pool.scale_down_held.is_empty() {
         findings.push(finding("scale-down", &*pool.scale_down_held));
@@ -96,7 +94,7 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     } else if held.is_some() {
         format!("set manually; {}", pool.reason)
     } else {
-        pool.reason.to_string()
+        pool.demand.as_ref().map_or(&*pool.reason, |demand| &demand.summary).to_owned()
     };
     let target = match target - pool.target {
         0 => target.to_string(),
@@ -263,6 +261,12 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
         } else {
             "the next launch there is a single trial instance".to_owned()
         };
+        let hint = match fleet.instance(last.as_str()).map(|one| one.failure) {
+            Some(FailureKind::NotJoined) => {
+                "check how the image and the user data join the machine to the scheduler"
+            }
+            _ => hint,
+        };
         let text = format!(
             "{machines} never became ready ({place}); {next}. The most recent failure was \
              {last}: {reason}; {hint}. To retry immediately, run `navarch pool retry {}`",
@@ -271,15 +275,6 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
         finding("purchases", text)
     };
     pool.launch_failures.iter().map(to_finding).collect()
-}
-
-/// Reports draining nodes that still have work.
-fn drains(fleet: &FleetState, spec: &PoolSpec) -> Vec<Finding> {
-    let waiting = fleet.nodes_in_pool(&spec.name).filter_map(|node| {
-        let word = node.scheduler.as_ref().filter(|word| !word.waits_for.is_empty())?;
-        Some(finding("drain", format!("{} waits for {}", node.id, word.waits_for)))
-    });
-    waiting.take(MAX_DRAINS).collect()
 }
 
 /// Reports the pool's locations that are in backoff after a provider refused a launch.

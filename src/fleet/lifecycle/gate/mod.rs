@@ -193,7 +193,10 @@ impl Gate<'_> {
         }
         let operation = node.operation().filter(|one| !fleet.has_begun(node, one));
         if let Some((operation, usage)) = operation.zip(self.usage_of(node))
-            && !matches!(operation.cause, Cause::ScaleDown | Cause::Orphan | Cause::Preflight)
+            && !matches!(
+                operation.cause,
+                Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::NotJoined
+            )
         {
             usage.charge(operation.cause);
         }

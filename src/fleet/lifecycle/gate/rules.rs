@@ -204,7 +204,7 @@ impl Request<'_> {
                 "the scheduler has not confirmed that the node has no work",
             ),
             // These have no deadline that would justify ending work that started late.
-            Cause::ScaleDown | Cause::Preflight => objection(
+            Cause::ScaleDown | Cause::Preflight | Cause::NotJoined => objection(
                 self.witness == Witness::Busy && self.step.ends_work(),
                 "the scheduler reports work on the node",
             ),

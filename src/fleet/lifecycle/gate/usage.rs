@@ -96,7 +96,9 @@ fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogT
         Cause::Fault => node.faults().next().is_some() || operation.has_done(Step::Drain),
         Cause::Unreachable | Cause::Operator => true,
         Cause::Interruption => operation.step() == Some(Step::LaunchReplacement),
-        Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::Planned => false,
+        Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::NotJoined | Cause::Planned => {
+            false
+        }
     };
     let is_stalled = operation.state == OperationState::Blocked
         || (operation.cause != Cause::Operator && fleet.is_protected(node, now));

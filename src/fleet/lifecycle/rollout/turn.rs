@@ -143,6 +143,7 @@ impl FleetState {
             FailureKind::Invalid => return failed("the provider rejected the launch request"),
             FailureKind::Stale => return failed("it did not become ready in time"),
             FailureKind::Preflight => return failed("it did not pass its preflight check"),
+            FailureKind::NotJoined => return failed(&instance.status_message),
             FailureKind::NodeLost => return failed("its node sent no heartbeats"),
             FailureKind::NodeUnhealthy => return failed("its node was unhealthy"),
             _ => {}
@@ -155,7 +156,8 @@ impl FleetState {
         let has_report = node.health.verdict != HealthStatus::Unknown
             || self.settings.enabled_health_checks.is_empty();
         let is_in_doubt = node.conditions().iter().any(|one| one.may_be_fault());
-        (has_report && !is_in_doubt && !node.awaits_preflight && !node.is_lost())
+        let is_ready = !node.awaits_preflight && self.not_ready(node).is_none();
+        (has_report && !is_in_doubt && is_ready && !node.is_lost())
             .then(|| Ok(format!("replaced by instance {}", instance.id)))
     }
 

@@ -43,7 +43,9 @@ pub(super) fn create(
     let drain = earlier.and_then(|earlier| earlier.drain).and_then(|drain| match need.cause {
         Cause::Preflight | Cause::Planned => None,
         Cause::Interruption if !node.is_interruption_near(&state.settings, now) => None,
-        Cause::ScaleDown | Cause::Orphan => Some(DrainRequest { deadline: None }),
+        Cause::ScaleDown | Cause::Orphan | Cause::NotJoined => {
+            Some(DrainRequest { deadline: None })
+        }
         // The date of a notice or a rollout is no deadline for another cause.
         _ if had_own_date => Some(DrainRequest { deadline: None }),
         _ => Some(drain),

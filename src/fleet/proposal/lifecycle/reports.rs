@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus},
-    fleet::{Observation, RecordVerdict},
+    fleet::{Observation, RecordVerdict, not_ready::Verdict},
 };
 
 use super::{Note, edit, settle_from};
@@ -14,6 +14,7 @@ use crate::{
     limits::{MAX_CONDITIONS, MAX_REASON_BYTES},
     model::{Health, HealthFinding, Node, kept_event, verdict_word},
     proposal::{gpu_records, launch_failures, shared},
+    readiness::SCHEDULER_RULE,
     state::FleetState,
     text::stored,
     time::LogTime,
@@ -105,6 +106,31 @@ pub(in crate::proposal) fn record_at_registration(
     conclude(state, context, node);
 }
 
+/// Draws the consequences of a change in whether the node's scheduler can use it.
+pub(in crate::proposal) fn follow_readiness(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+) {
+    let (id, now) = (node.id.as_str(), context.now);
+    let fault = state.not_ready(node).filter(|one| one.verdict() == Verdict::Fault).map(|one| {
+        let finding = finding(SCHEDULER_RULE, &one.reason, None, now);
+        Condition::new(ConditionSource::Scheduler, ConditionClass::Fault, finding)
+    });
+    edit(state, id, |lifecycle| match fault {
+        Some(fault) => merge(lifecycle, fault),
+        None => lifecycle.conditions.retain(|one| one.source != ConditionSource::Scheduler),
+    });
+    match state.nodes.get(id).filter(|one| one.lifecycle != node.lifecycle).cloned() {
+        Some(edited) => {
+            let health = state.health_of(&edited, now);
+            state.nodes.update(id, |record| record.health = health);
+            conclude(state, context, node);
+        }
+        None => settle_from(state, context, node, Note::default()),
+    }
+}
+
 /// Emits the change of a node's health since `before`, records its new faults and settles it.
 fn conclude(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     let Some(node) = state.nodes.get(before.id.as_str()).cloned() else { return };
@@ -124,13 +150,10 @@ fn conclude(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     if let Some(fault) =
         fault.filter(|fault| !fault.in_maintenance && before.faults().next().is_none())
     {
-        gpu_records::record_verdict_incident(
-            state,
-            context,
-            &node,
-            fault.event.as_deref(),
-            &fault.message,
-        );
+        if fault.source != ConditionSource::Scheduler {
+            let event = fault.event.as_deref();
+            gpu_records::record_verdict_incident(state, context, &node, event, &fault.message);
+        }
         launch_failures::record_node(state, context, &node, &fault.message);
     }
     let reason = format!("no longer reported: {}", old.description());

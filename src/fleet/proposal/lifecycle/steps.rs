@@ -9,7 +9,9 @@ use super::{Note, edit_operation, operations::event, results, settle_from, step_
 use crate::{
     event::{Context, EventKind},
     gpu_driver::GPU_DRIVER_CHECK,
-    lifecycle::{Cause, Condition, DrainRequest, Operation, Permit, Step, StepResult},
+    lifecycle::{
+        Cause, Condition, ConditionSource, DrainRequest, Operation, Permit, Step, StepResult,
+    },
     model::{Instance, InstanceState, Node},
     outcome::Refusal,
     proposal::{
@@ -144,6 +146,7 @@ fn terminate(
     };
     let failure = match operation.cause {
         Cause::Preflight => Some(FailureKind::Preflight),
+        Cause::NotJoined => Some(FailureKind::NotJoined),
         Cause::Unreachable => Some(FailureKind::NodeLost),
         Cause::Fault | Cause::Operator if is_faulty => Some(FailureKind::NodeUnhealthy),
         _ => None,
@@ -155,7 +158,9 @@ fn terminate(
         None => terminate_instance::terminate(state, context, instance, &reason, permit),
     }
     match operation.cause {
-        Cause::Preflight => launch_failures::record_failure(state, context, instance, &reason),
+        Cause::Preflight | Cause::NotJoined => {
+            launch_failures::record_failure(state, context, instance, &reason)
+        }
         Cause::Fault | Cause::Unreachable => {
             fail_instance::count_replacement(state, context, instance)
         }
@@ -183,11 +188,14 @@ fn broken_gpus(
     node: &Node,
     failed_preflight: bool,
 ) -> Vec<String> {
-    // Neither a missing driver nor the work of a person shows that the hardware is broken.
+    // No missing driver, scheduler state or work of a person shows that the hardware is broken.
     let is_driver = |fault: &Condition| *fault.rule == *GPU_DRIVER_CHECK;
     let is_hardware = |fault: &&Condition| {
         let is_confirmed = fault.event.is_some() || state.is_confirmed(node, fault, context.now);
-        is_confirmed && !fault.in_maintenance && !is_driver(fault)
+        is_confirmed
+            && !fault.in_maintenance
+            && !is_driver(fault)
+            && fault.source != ConditionSource::Scheduler
     };
     let named: Vec<_> = node
         .faults()

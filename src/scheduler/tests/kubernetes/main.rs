@@ -135,9 +135,12 @@ async fn pods_wait_for_machines(cluster: &Cluster, scheduler: &Kubernetes) {
     cluster.admin_request("POST", PODS, pod("small", "", 0)).await;
     let snapshot = wait_for(scheduler, |snapshot| snapshot.waiting.len() == 2).await;
     let [train, claims] = &snapshot.waiting[..] else { unreachable!() };
-    assert_eq!((train.id.as_str(), train.count, train.gpus), ("Job default/owner", 1, 8));
+    assert_eq!(
+        (train.id.as_str(), train.count, train.per_node["nvidia.com/gpu"]),
+        ("Job default/owner", 1, 8)
+    );
     assert_eq!(train.not_for_machines, None);
-    assert_eq!(claims.node_labels["pool"], "training");
+    assert_eq!(claims.node_selector[0][0].to_string(), "pool=training");
     assert_eq!(claims.not_for_machines.as_deref(), Some("a volume that does not exist"));
 
     scheduler.release("gpus").await.unwrap();

@@ -1,0 +1,288 @@
+//! One poll of one scheduler, and the sync that follows it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{StreamExt as _, stream};
+use navarch_fleet::{FleetState, Node, SchedulerStatus, SchedulingState};
+use navarch_host::Instant;
+use navarch_proto::fleet::{
+    NotifierSpec, RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
+};
+use navarch_scheduler::{Scheduler, SchedulerError, Snapshot};
+use navarch_store::leader::{LeaderSession, Report};
+
+use super::{
+    demand::PoolMemories,
+    health_conditions::HealthConditions,
+    matching,
+    node_steps::{Call, NodePlan, plan},
+    readiness::Observed,
+    schedulers::{SchedulerView, Schedulers},
+};
+use crate::notify::{
+    drainer::{accept, finish},
+    notifiers::schedulers,
+};
+
+/// The interval between attempts to create a scheduler's client.
+const RETRY_INTERVAL: Duration = Duration::from_secs(4);
+/// Maximum number of concurrent calls to one scheduler.
+const CALLS: usize = 16;
+/// How long a draining node must be unknown to its scheduler to count as drained. The node may be
+/// about to join, or a listing may be incomplete.
+const UNKNOWN_FOR: Duration = Duration::from_secs(30);
+/// Maximum number of node records per proposal.
+const RECORDS: usize = 1_000;
+
+/// The state that is carried from one poll of a scheduler to the next.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// Since when each draining node has been unknown to the scheduler.
+    unknown: BTreeMap<String, Instant>,
+    /// See [`SchedulerView::note_unresponsive`].
+    unresponsive_since_ms: BTreeMap<String, u64>,
+    health: HealthConditions,
+    /// The index of the latest fleet event at the time of the last poll.
+    pub(super) event_index: u64,
+    pub(super) poll_interval: Duration,
+    not_ready: Observed,
+    pools: PoolMemories,
+}
+
+pub(super) struct Pass {
+    pub(super) leader: LeaderSession,
+    pub(super) spec: NotifierSpec,
+    pub(super) scheduler: Result<Arc<dyn Scheduler>, SchedulerError>,
+    pub(super) schedulers: Schedulers,
+    pub(super) memory: Memory,
+}
+
+impl Pass {
+    pub(super) async fn run(mut self) -> (Report, Memory) {
+        let mut report = Report::default();
+        let at_ms = self.leader.now_ms();
+        let polled = self.poll().await;
+        let fleet = self.leader.view().fleet;
+        self.memory.pools.forget_changed(&fleet, self.memory.event_index);
+        self.memory.event_index = fleet.last_event_index();
+        self.memory.poll_interval =
+            self.scheduler.as_ref().map_or(RETRY_INTERVAL, |one| one.poll_interval());
+        let view =
+            polled.map(|(scheduler, snapshot)| self.assess(&fleet, &*scheduler, snapshot, at_ms));
+        if let Err(why) = &view {
+            report.fail(why.clone());
+            self.memory.not_ready.clear();
+            self.memory.pools.interrupt();
+        }
+        self.schedulers.record_poll(
+            &self.spec,
+            &schedulers(&fleet),
+            self.leader.now_ms(),
+            view.clone(),
+        );
+        let polled = view.as_deref().map_err(String::as_str);
+        let demands = self.memory.pools.records(&fleet, &self.spec, polled);
+        // A change of demand needs no early poll to confirm it, so it does not count as a step.
+        let _ = self.leader.apply_steps(demands, &mut report).await;
+        report.steps = 0;
+        if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
+            self.follow(&fleet, &view, &*scheduler, &mut report).await;
+        }
+        (report, self.memory)
+    }
+
+    async fn poll(&self) -> Result<(Arc<dyn Scheduler>, Snapshot), String> {
+        let scheduler = self.scheduler.clone();
+        let scheduler = scheduler.map_err(|error| format!("{}: {error}", self.spec.r#type))?;
+        let snapshot = scheduler.snapshot().await;
+        let snapshot = snapshot.map_err(|error| format!("{}: {error}", scheduler.name()))?;
+        Ok((scheduler, snapshot))
+    }
+
+    /// Relates a snapshot that was requested at `at_ms` to the fleet.
+    fn assess(
+        &mut self,
+        fleet: &FleetState,
+        scheduler: &dyn Scheduler,
+        snapshot: Snapshot,
+        at_ms: u64,
+    ) -> Arc<SchedulerView> {
+        let view = matching::view(fleet, &self.spec, scheduler.name(), snapshot);
+        let mut view = SchedulerView { at_ms, ..view };
+        view.note_unresponsive(fleet, &self.memory.unresponsive_since_ms);
+        self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
+        view.assess_readiness(fleet, &self.spec, &mut self.memory.not_ready);
+        view.demands =
+            self.memory.pools.assess(fleet, &self.spec, &view, scheduler.placement_time());
+        Arc::new(view)
+    }
+
+    async fn follow(
+        &mut self,
+        fleet: &FleetState,
+        view: &SchedulerView,
+        scheduler: &dyn Scheduler,
+        report: &mut Report,
+    ) {
+        let now_ms = self.leader.now_ms();
+        let mut calls = Vec::new();
+        for id in view.indexes.keys() {
+            if let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) {
+                let plan = plan(fleet, node, seen, view.name, now_ms);
+                calls.push(apply_plan(&self.leader, scheduler, &seen.name, plan));
+            }
+        }
+        let carried: Vec<_> = stream::iter(calls).buffer_unordered(CALLS).collect().await;
+        let (mut steps, mut node_records) = (Vec::new(), Vec::new());
+        for (name, plan, refused) in carried {
+            let NodePlan { call, step, mut record } = plan;
+            match refused {
+                None => {
+                    report.steps += u32::from(matches!(call, Some(Call::Hold(_) | Call::Release)));
+                    steps.extend(step);
+                }
+                Some(why) => {
+                    report.fail(format!("{} node {name}: {why}", view.name));
+                    // The drain counts as accepted by the scheduler even if an eviction must wait.
+                    // The evictions must succeed only for the drain to finish.
+                    let begun = fleet.node(&record.node_id).filter(|node| matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted));
+                    steps.extend(
+                        begun
+                            .filter(|_| matches!(call, Some(Call::Evict(_))))
+                            .map(|node| accept(node)),
+                    );
+                    if record.waits_for.is_empty() {
+                        record.waits_for = why.to_string();
+                    }
+                }
+            }
+            node_records.push(record);
+        }
+        steps.extend(self.unknown_to(fleet, view, &mut node_records));
+        for record in &mut node_records {
+            record.not_ready = view.not_ready.get(&record.node_id).cloned();
+        }
+        steps.extend(records(fleet, node_records));
+        let _ = self.leader.apply_steps(steps, report).await;
+        self.forget(view, scheduler, report).await;
+        if self.leader.check_lease().is_ok() {
+            self.memory.health.update(fleet, view, scheduler, report).await;
+        }
+    }
+
+    /// Finishes the drains of nodes that the scheduler does not know, and adds a record for each
+    /// unknown node that has a status.
+    fn unknown_to(
+        &mut self,
+        fleet: &FleetState,
+        view: &SchedulerView,
+        node_records: &mut Vec<SchedulerNodeRecord>,
+    ) -> Vec<Kind> {
+        let now = self.leader.store().clock().now();
+        let is_unknown = |node: &&Arc<Node>| {
+            !view.indexes.contains_key(node.id.as_str())
+                && fleet.notifier_of(node.pool.as_ref()) == Some(&self.spec)
+        };
+        let mut before = std::mem::take(&mut self.memory.unknown);
+        let mut steps = Vec::new();
+        for node in fleet.inactive_nodes().filter(is_unknown) {
+            if !matches!(node.administrative, SchedulingState::Draining(drain) if !drain.drained) {
+                continue;
+            }
+            let id = node.id.as_str();
+            let since = before.remove(id).unwrap_or(now);
+            self.memory.unknown.insert(id.to_owned(), since);
+            if let Some(unmatched) = view.unmatched_busy_node(fleet, node) {
+                let waits_for = format!(
+                    "{} is running jobs on a node named {}, which matches no machine of the \
+                     fleet by ID or name",
+                    view.name, unmatched.name
+                );
+                node_records.push(SchedulerNodeRecord {
+                    node_id: id.to_owned(),
+                    waits_for,
+                    ..SchedulerNodeRecord::default()
+                });
+            } else if now.since(since) >= UNKNOWN_FOR {
+                steps.push(finish(node, &format!("{} has no such node", view.name)));
+            }
+        }
+        let recorded: BTreeSet<String> =
+            node_records.iter().map(|record| record.node_id.clone()).collect();
+        let has_status = |node: &&Arc<Node>| {
+            node.scheduler.is_some() || view.not_ready.contains_key(node.id.as_str())
+        };
+        let stale = fleet.nodes().filter(has_status).filter(is_unknown);
+        let stale = stale.filter(|node| !recorded.contains(node.id.as_str()));
+        node_records.extend(stale.map(|node| SchedulerNodeRecord {
+            node_id: node.id.as_str().to_owned(),
+            ..SchedulerNodeRecord::default()
+        }));
+        steps
+    }
+
+    /// Removes dynamic nodes whose machine is gone from the scheduler, which would otherwise keep
+    /// waiting for them.
+    async fn forget(&self, view: &SchedulerView, scheduler: &dyn Scheduler, report: &mut Report) {
+        let gone = view.gone.iter().filter_map(|index| view.snapshot.nodes.get(*index));
+        for seen in gone.filter(|seen| seen.is_dynamic) {
+            let removed = match self.leader.check_lease() {
+                Ok(()) => scheduler.remove(&seen.name).await,
+                Err(doubt) => Err(SchedulerError::Failed(doubt.to_string())),
+            };
+            match removed {
+                Ok(()) => report.steps += 1,
+                Err(why) => {
+                    let (name, node) = (view.name, &seen.name);
+                    report.fail(format!(
+                        "cannot remove {name} node {node}, whose machine is gone: {why}"
+                    ));
+                }
+            }
+        }
+    }
+}
+
+/// Makes the plan's scheduler call, if any, and returns the plan together with the call's error.
+async fn apply_plan<'a>(
+    leader: &LeaderSession,
+    scheduler: &dyn Scheduler,
+    name: &'a str,
+    plan: NodePlan,
+) -> (&'a str, NodePlan, Option<SchedulerError>) {
+    let refused = call_scheduler(leader, scheduler, name, plan.call.as_ref()).await.err();
+    (name, plan, refused)
+}
+
+async fn call_scheduler(
+    leader: &LeaderSession,
+    scheduler: &dyn Scheduler,
+    node: &str,
+    call: Option<&Call>,
+) -> Result<(), SchedulerError> {
+    let Some(call) = call else { return Ok(()) };
+    leader.check_lease().map_err(|doubt| SchedulerError::Failed(doubt.to_string()))?;
+    match call {
+        Call::Hold(reason) | Call::UpdateReason(reason) => scheduler.hold(node, reason).await,
+        Call::Release => scheduler.release(node).await,
+        Call::Evict(eviction) => scheduler.evict(node, *eviction).await,
+    }
+}
+
+/// Returns proposals for the node records that have changed, in batches of up to `RECORDS`.
+fn records(fleet: &FleetState, node_records: Vec<SchedulerNodeRecord>) -> Vec<Kind> {
+    let is_news = |record: &SchedulerNodeRecord| {
+        fleet
+            .node(&record.node_id)
+            .is_some_and(|node| node.scheduler != SchedulerStatus::of_record(record))
+    };
+    let news: Vec<SchedulerNodeRecord> = node_records.into_iter().filter(is_news).collect();
+    let entries = news.chunks(RECORDS);
+    entries
+        .map(|nodes| Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: nodes.to_vec() }))
+        .collect()
+}

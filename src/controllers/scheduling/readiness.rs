@@ -1,0 +1,121 @@
+//! Decides what becomes of a node that its scheduler cannot use.
+
+use std::collections::BTreeMap;
+
+use navarch_fleet::{Cause, ConditionSource, FleetState, Node};
+use navarch_proto::fleet::{NotReady, NotifierSpec, not_ready::Verdict};
+use navarch_scheduler::SchedulerNode;
+
+use super::schedulers::SchedulerView;
+use crate::provisioning::shortage::truncate_reason;
+
+/// How long the leader must have observed a problem without a gap, unless the join timeout is
+/// shorter. A node gets this time after an outage of its scheduler, a reboot or a maintenance.
+const OBSERVED_MS: u64 = 300_000;
+
+/// Since when the leader has observed each node as not ready without a gap, by node ID.
+pub(super) type Observed = BTreeMap<String, u64>;
+
+impl SchedulerView {
+    /// Sets `not_ready` for the nodes of the scheduler `spec`.
+    pub(super) fn assess_readiness(
+        &mut self,
+        fleet: &FleetState,
+        spec: &NotifierSpec,
+        observed: &mut Observed,
+    ) {
+        let before = std::mem::take(observed);
+        let nodes =
+            fleet.nodes().filter(|node| fleet.notifier_of(node.pool.as_ref()) == Some(spec));
+        for node in nodes {
+            let is_running = fleet.instance_of(node).is_some_and(|instance| instance.is_live());
+            let Some(timeout_ms) = fleet.join_timeout_ms(node).filter(|_| is_running) else {
+                continue;
+            };
+            let (id, known) = (node.id.as_str(), fleet.not_ready(node));
+            let Some(reason) = self.problem(fleet, node) else { continue };
+            let is_busy = self.node(id).is_some_and(|seen| !seen.work.is_empty());
+            let mut not_ready = NotReady {
+                reason: truncate_reason(reason),
+                since_ms: known.map_or(self.at_ms, |known| known.since_ms),
+                is_joining: !is_busy && known.is_some_and(|known| known.is_joining),
+                ..NotReady::default()
+            };
+            if is_outage_expected(node) {
+                if known.is_none() {
+                    continue;
+                }
+                // A fault remains while a person or another operation works on the node.
+                let verdict = known.map(NotReady::verdict).filter(|one| *one == Verdict::Fault);
+                not_ready.set_verdict(verdict.unwrap_or_default());
+            } else if !is_busy {
+                let observed_ms = before.get(id).copied().unwrap_or(self.at_ms);
+                observed.insert(id.to_owned(), observed_ms);
+                let due_ms = not_ready.since_ms.saturating_add(timeout_ms);
+                let due_ms = due_ms.max(observed_ms.saturating_add(OBSERVED_MS.min(timeout_ms)));
+                let is_due = due_ms <= self.at_ms
+                    || known.is_some_and(|one| one.verdict() != Verdict::Unspecified);
+                let verdict = self.verdict(fleet, node, &not_ready, is_due);
+                not_ready.set_verdict(verdict);
+            }
+            self.not_ready.insert(id.to_owned(), not_ready);
+        }
+    }
+
+    /// Returns why the scheduler cannot use a node, if it cannot.
+    fn problem(&self, fleet: &FleetState, node: &Node) -> Option<String> {
+        let scheduler = self.name;
+        let Some(seen) = self.node(node.id.as_str()) else {
+            return Some(format!("{scheduler} has no node that matches the machine"));
+        };
+        let (name, expected) = (&seen.name, fleet.expected_gpus(node));
+        match (&seen.not_ready, seen.gpus) {
+            (Some(why), _) => Some(format!("{scheduler} cannot use node {name}: {why}")),
+            (None, Some(gpus)) if gpus < expected => {
+                Some(format!("{scheduler} offers {gpus} of the {expected} GPUs of node {name}"))
+            }
+            (None, _) => None,
+        }
+    }
+
+    /// Returns the verdict on an idle node. `is_due` is whether its time has run out.
+    fn verdict(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+        not_ready: &NotReady,
+        is_due: bool,
+    ) -> Verdict {
+        let ready_at =
+            fleet.instance_of(node).filter(|one| !one.adopted).and_then(|one| one.ready_at);
+        let new_until_ms =
+            ready_at.zip(fleet.join_timeout_ms(node)).map(|(at, ms)| at.plus_ms(ms).as_ms());
+        let is_new = not_ready.is_joining || new_until_ms.is_some_and(|ms| not_ready.since_ms < ms);
+        // Only an administrator resumes a node that Slurm has drained.
+        let is_rejected =
+            |seen: &SchedulerNode| seen.is_cordoned_automatically && seen.is_responding;
+        match self.node(node.id.as_str()) {
+            Some(seen) if is_new && is_rejected(seen) => Verdict::FailedLaunch,
+            _ if !is_due => Verdict::Unspecified,
+            Some(_) if not_ready.is_joining => Verdict::FailedLaunch,
+            Some(_) => Verdict::Fault,
+            // The machine may be running jobs under a name that Navarch does not recognize.
+            None if not_ready.is_joining && self.possible_aliases(fleet, node).next().is_none() => {
+                Verdict::FailedLaunch
+            }
+            None => Verdict::Unspecified,
+        }
+    }
+}
+
+/// Returns whether something other than the scheduler accounts for the node's state.
+fn is_outage_expected(node: &Node) -> bool {
+    let is_own = |cause| match cause {
+        Cause::NotJoined | Cause::ScaleDown => true,
+        Cause::Fault => node.faults().any(|one| one.source == ConditionSource::Scheduler),
+        _ => false,
+    };
+    node.is_lost()
+        || node.maintenance_since().is_some()
+        || node.operation().is_some_and(|operation| !is_own(operation.cause))
+}

@@ -1,0 +1,65 @@
+use std::sync::Arc;
+
+use navarch_proto::fleet::{
+    Accepted, FleetSpec, PoolDemand, PoolSpec, ProviderSpec, RecordPoolDemand,
+};
+
+use super::{apply_fleet_spec::find_pool, launch_failures::same_launch_settings, shared};
+use crate::{
+    event::{Context, Event, EventKind, Subject},
+    model::Pool,
+    outcome::Refusal,
+    readiness::scales_by_demand,
+    state::FleetState,
+};
+
+/// Records what a pool's scheduler reports. Requires level 2.
+pub(super) fn apply(
+    proposal: RecordPoolDemand,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let pool = shared::pool(state, &proposal.pool)?;
+    shared::check_revision(&format!("pool {}", pool.name), proposal.pool_revision, pool.revision)?;
+    let mut after = (*pool).clone();
+    if let Some(shapes) = proposal.shapes {
+        after.shapes = Some(Arc::new(shapes));
+    }
+    if let Some(demand) = proposal.demand {
+        let nodes = |demand: &PoolDemand| demand.nodes.map_or_else(String::new, |n| n.to_string());
+        let event = Event::new(EventKind::PoolDemandChanged, Subject::Pool(pool.name.as_str()))
+            .reason(&demand.summary)
+            .change("nodes", pool.demand.as_deref().map(nodes).unwrap_or_default(), nodes(&demand));
+        if event.has_changes() {
+            context.emit(event);
+        }
+        after.demand = Some(Arc::new(PoolDemand { since_ms: context.now.as_ms(), ..demand }));
+    }
+    state.pools.insert(after.name.clone(), Arc::new(after));
+    Ok(Accepted::default())
+}
+
+/// Forgets the node shapes of pools whose new machines may differ from the earlier ones, and the
+/// demand of pools that no longer follow it.
+pub(super) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after: &FleetSpec) {
+    for pool in pools.iter_mut().filter(|pool| pool.shapes.is_some() || pool.demand.is_some()) {
+        let name = pool.name.as_str();
+        let specs = find_pool(before, name).zip(find_pool(after, name));
+        let is_same = specs.is_some_and(|(old, new)| {
+            same_launch_settings(old, new)
+                && (&old.user_data, &old.notifier) == (&new.user_data, &new.notifier)
+                && providers(before, old).eq(providers(after, new))
+        });
+        let shapes = pool.shapes.clone().filter(|_| is_same);
+        let follows = specs.is_some_and(|(_, new)| scales_by_demand(new));
+        let demand = pool.demand.clone().filter(|_| follows);
+        *pool = Arc::new(Pool { shapes, demand, ..(**pool).clone() });
+    }
+}
+
+fn providers<'a>(
+    spec: &'a FleetSpec,
+    pool: &'a PoolSpec,
+) -> impl Iterator<Item = &'a ProviderSpec> {
+    spec.providers.iter().filter(|one| pool.providers.iter().any(|entry| entry.name == one.name))
+}

@@ -1,0 +1,91 @@
+use crate::{
+    Demand, Gang, PoolWork, Snapshot, WaitingWork, demands,
+    fit_test::{GPU, pool, shape, work},
+};
+
+fn demand(waiting: Vec<WaitingWork>, pools: &[PoolWork<'_>]) -> Vec<Demand> {
+    demands(&Snapshot { waiting, ..Snapshot::default() }, pools)
+}
+
+fn nodes(waiting: Vec<WaitingWork>, pools: &[PoolWork<'_>]) -> Vec<u32> {
+    demand(waiting, pools).iter().map(|demand| demand.nodes).collect()
+}
+
+fn jobs(count: u32, nodes: u32, gpus: u64) -> WaitingWork {
+    WaitingWork { nodes, is_exclusive: gpus == 0, ..work(count, &[(GPU, gpus)]) }
+}
+
+#[test]
+fn pending_jobs_are_bin_packed_to_compute_the_required_node_count() {
+    let shape = shape();
+    for (work, expected) in [
+        (vec![], 0),
+        (vec![jobs(40, 1, 8)], 40),
+        (vec![jobs(1, 4, 8), jobs(1, 1, 0)], 5),
+        (vec![jobs(9, 1, 1)], 2),
+        (vec![jobs(3, 1, 5)], 3),
+        (vec![jobs(3, 1, 3), jobs(3, 1, 5)], 3),
+        (vec![jobs(2, 1, 4), jobs(1, 1, 8), jobs(4, 1, 2)], 3),
+        (vec![jobs(8, 3, 1)], 3),
+        (vec![jobs(1, 11, 8)], 0),
+        (vec![jobs(1, 1, 16)], 0),
+    ] {
+        for shape in [None, Some(&shape)] {
+            assert_eq!(nodes(work.clone(), &[pool(shape)]), [expected], "{work:?}");
+        }
+    }
+    let by_cpu = work(4, &[(GPU, 1), ("cpu", 60_000)]);
+    assert_eq!(nodes(vec![by_cpu], &[pool(Some(&shape))]), [4]);
+}
+
+#[test]
+fn jobs_that_machines_would_not_help_are_named() {
+    let pools = [PoolWork { partition: "train", ..pool(None) }];
+    let of = |partitions: &[&str], work| WaitingWork {
+        partitions: partitions.iter().map(|name| (*name).to_owned()).collect(),
+        ..work
+    };
+    let held = WaitingWork { not_for_machines: Some("JobHeldUser".to_owned()), ..jobs(3, 1, 8) };
+    let large = WaitingWork { reason: "Resources".to_owned(), ..jobs(1, 99, 8) };
+    let waiting = vec![
+        of(&["infer"], jobs(1, 1, 8)),
+        of(&["onprem", "train"], jobs(1, 1, 8)),
+        of(&["train"], held),
+        of(&["train"], large),
+        of(&["train"], work(5, &[("amd.com/gpu", 8)])),
+    ];
+    let found = demand(waiting, &pools).remove(0);
+    assert_eq!((found.nodes, found.jobs, found.unknown_fit), (1, 1, 5));
+    let too_large = "job is waiting for more nodes than the pool's maximum of 10; the scheduler's reason: Resources";
+    assert_eq!(found.not_counted, [too_large, "job is waiting for JobHeldUser"]);
+    assert!(found.unserved.unwrap().contains("partition infer"));
+}
+
+#[test]
+fn job_that_fits_two_pools_is_counted_once() {
+    let pools = [pool(None), pool(None)];
+    assert_eq!(nodes(vec![jobs(4, 1, 8)], &pools), [4, 0]);
+    assert_eq!(nodes(vec![jobs(14, 1, 8)], &pools), [10, 4], "the second pool gets the overflow");
+    assert_eq!(nodes(vec![jobs(30, 1, 8)], &pools), [20, 10], "the first gets what fits nowhere");
+    assert_eq!(nodes(vec![jobs(88, 1, 1)], &pools), [10, 1]);
+}
+
+#[test]
+fn job_falls_back_from_a_stalled_pool_until_one_pool_has_a_machine() {
+    let of = |first: (bool, u32), second: u32| {
+        let first = PoolWork { is_stalled: first.0, present_nodes: first.1, ..pool(None) };
+        nodes(vec![jobs(2, 1, 8)], &[first, PoolWork { present_nodes: second, ..pool(None) }])
+    };
+    assert_eq!(of((true, 0), 0), [2, 2]);
+    assert_eq!(of((true, 1), 0), [2, 1]);
+    assert_eq!(of((false, 0), 2), [0, 2]);
+    assert_eq!(of((false, 2), 2), [2, 0], "the second pool's machines are surplus");
+}
+
+#[test]
+fn gang_counts_only_if_the_pools_can_hold_all_of_it() {
+    let gang = |size| WaitingWork { gang: Some(Gang { size }), ..jobs(12, 1, 8) };
+    assert_eq!(nodes(vec![gang(Some(12))], &[pool(None)]), [0]);
+    assert_eq!(nodes(vec![gang(Some(10))], &[pool(None)]), [12]);
+    assert_eq!(nodes(vec![gang(Some(12))], &[pool(None), pool(None)]), [10, 2]);
+}

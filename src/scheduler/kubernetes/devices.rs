@@ -1,0 +1,217 @@
+//! Dynamic resource allocation. Source: "Dynamic Resource Allocation", Kubernetes documentation.
+//!
+//! Devices are counted by driver. Their attributes and the selectors of claims are not evaluated, so
+//! a claim may seem to fit although it does not. The check after a launch finds such a Pod.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
+
+use serde::{Deserialize, de::IgnoredAny};
+
+use super::pod::Pod;
+use crate::{Resources, waiting::add};
+
+/// The prefix of the resource that stands for a driver's devices.
+pub(super) const DEVICES_OF: &str = "devices of ";
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Metadata {
+    namespace: String,
+    name: String,
+}
+
+/// The fields of a `ResourceClaim` that Navarch reads.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Claim {
+    metadata: Metadata,
+    spec: ClaimSpec,
+    status: ClaimStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClaimSpec {
+    devices: Requests,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Requests {
+    requests: Vec<Request>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Request {
+    exactly: Option<Exactly>,
+    first_available: Vec<Exactly>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Exactly {
+    device_class_name: String,
+    allocation_mode: String,
+    count: u64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClaimStatus {
+    allocation: Option<Allocation>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Allocation {
+    node_selector: Option<IgnoredAny>,
+}
+
+/// The fields of a `ResourceSlice` that Navarch reads.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Slice {
+    spec: SliceSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct SliceSpec {
+    driver: String,
+    node_name: String,
+    devices: Vec<IgnoredAny>,
+}
+
+/// The fields of a `DeviceClass` that Navarch reads.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Class {
+    metadata: Metadata,
+    spec: ClassSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ClassSpec {
+    selectors: Vec<Selector>,
+    extended_resource_name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Selector {
+    cel: Expression,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Expression {
+    expression: String,
+}
+
+impl Class {
+    /// Returns the driver in a selector such as `device.driver == "gpu.example.com" && ...`.
+    fn driver(&self) -> Option<&str> {
+        let expressions = self.spec.selectors.iter().map(|one| one.cel.expression.as_str());
+        expressions.filter(|text| !text.contains("||")).find_map(|text| {
+            let operand = text.split_once("device.driver")?.1.trim_start().strip_prefix("==")?;
+            operand.trim_start().strip_prefix(['"', '\''])?.split(['"', '\'']).next()
+        })
+    }
+}
+
+/// A cluster's claims and devices.
+pub(super) struct Devices<'a> {
+    claims: HashMap<(&'a str, &'a str), &'a Claim>,
+    /// The driver of each class, if its selector names one.
+    drivers: HashMap<&'a str, Option<&'a str>>,
+    of_nodes: HashMap<&'a str, Resources>,
+    /// The drivers with devices that belong to no single node.
+    remote: HashSet<&'a str>,
+}
+
+/// What a Pod's claims need on its node.
+#[derive(Default)]
+pub(super) struct Claimed {
+    pub(super) resources: Resources,
+    /// Whether a claim takes all devices of a class, or a number that is not known.
+    pub(super) is_exclusive: bool,
+}
+
+impl<'a> Devices<'a> {
+    pub(super) fn new(
+        claims: &'a [Arc<Claim>],
+        slices: &'a [Arc<Slice>],
+        classes: &'a [Arc<Class>],
+    ) -> Self {
+        let (mut of_nodes, mut remote) = (HashMap::<_, Resources>::new(), HashSet::new());
+        for SliceSpec { driver, node_name, devices } in slices.iter().map(|slice| &slice.spec) {
+            if node_name.is_empty() {
+                remote.insert(driver.as_str());
+                continue;
+            }
+            let of_driver = classes.iter().filter(|class| class.driver() == Some(driver));
+            let aliases = of_driver.map(|class| class.spec.extended_resource_name.clone());
+            let names =
+                aliases.filter(|name| !name.is_empty()).chain([format!("{DEVICES_OF}{driver}")]);
+            let amounts = names.map(|name| (name, devices.len() as u64)).collect();
+            add(of_nodes.entry(node_name.as_str()).or_default(), &amounts);
+        }
+        let key = |claim: &'a Claim| (&*claim.metadata.namespace, &*claim.metadata.name);
+        Self {
+            claims: claims.iter().map(|claim| (key(claim), &**claim)).collect(),
+            drivers: classes.iter().map(|class| (&*class.metadata.name, class.driver())).collect(),
+            of_nodes,
+            remote,
+        }
+    }
+
+    pub(super) fn of_node(&self, name: &str) -> Option<&Resources> {
+        self.of_nodes.get(name)
+    }
+
+    /// Returns what a Pod's claims need, or what the Pod waits for if no new machine would help.
+    pub(super) fn claimed_by(&self, pod: &Pod) -> Result<Claimed, String> {
+        let mut claimed = Claimed::default();
+        for name in pod.claim_names() {
+            let claim = name.and_then(|name| self.claims.get(&(&pod.metadata.namespace, name)));
+            let claim = claim.ok_or("a resource claim that does not exist")?;
+            match &claim.status.allocation {
+                Some(Allocation { node_selector: Some(_) }) => {
+                    return Err("the node on which its resource claim is allocated".to_owned());
+                }
+                Some(_) => {}
+                None => claim
+                    .spec
+                    .devices
+                    .requests
+                    .iter()
+                    .try_for_each(|one| self.add(one, &mut claimed))?,
+            }
+        }
+        Ok(claimed)
+    }
+
+    fn add(&self, request: &Request, claimed: &mut Claimed) -> Result<(), String> {
+        let Some(Exactly { device_class_name: class, allocation_mode, count }) = &request.exactly
+        else {
+            claimed.is_exclusive |= !request.first_available.is_empty();
+            return Ok(());
+        };
+        let driver = self.drivers.get(class.as_str());
+        match driver.ok_or_else(|| format!("device class {class}, which does not exist"))? {
+            Some(driver) if self.remote.contains(driver) => {}
+            Some(driver) => {
+                let amount = Resources::from([(format!("{DEVICES_OF}{driver}"), (*count).max(1))]);
+                add(&mut claimed.resources, &amount);
+                claimed.is_exclusive |= allocation_mode == "All";
+            }
+            None => claimed.is_exclusive = true,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,53 @@
+//! Builds a snapshot from a cluster's objects.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use super::{devices::Devices, node::Node, pod::Pod, waiting};
+use crate::{
+    SchedulerNode, Snapshot, WaitingWork,
+    waiting::{add, subtract},
+};
+
+/// `devices` is `None` if Navarch cannot read the objects of dynamic resource allocation.
+pub(super) fn build(
+    nodes: &[Arc<Node>],
+    pods: &[Arc<Pod>],
+    devices: Option<&Devices<'_>>,
+    now_ms: u64,
+) -> Snapshot {
+    let mut nodes: Vec<SchedulerNode> = nodes.iter().map(|node| node.describe(devices)).collect();
+    let names = nodes.iter().enumerate().map(|(index, node)| (node.name.clone(), index));
+    let names: HashMap<String, usize> = names.collect();
+    // Pods with the same owner and equal requirements are counted together, under one reason.
+    let mut pending: BTreeMap<WaitingWork, (u32, String)> = BTreeMap::new();
+    for pod in pods {
+        if pod.spec.node_name.is_empty() {
+            let Some(mut work) = waiting::work(pod, devices) else { continue };
+            let reason = std::mem::take(&mut work.reason);
+            pending.entry(work).or_insert((0, reason)).0 += 1;
+        } else if let Some(index) = names.get(&pod.spec.node_name) {
+            // A Pod whose node is not known yet appears in the next snapshot.
+            add_pod(&mut nodes[*index], pod, now_ms);
+        }
+    }
+    let work = |(work, (count, reason))| WaitingWork { count, reason, ..work };
+    Snapshot { nodes, waiting: pending.into_iter().map(work).collect() }
+}
+
+fn add_pod(node: &mut SchedulerNode, pod: &Pod, now_ms: u64) {
+    // Kubernetes has evicted this Pod, and only the kubelet could confirm its end.
+    if !node.is_responding && pod.is_overdue(now_ms) {
+        return;
+    }
+    let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
+    match (pod.work(is_held, now_ms), &mut node.shape) {
+        (Some(work), _) => node.work.push(work),
+        (None, Some(shape)) if pod.is_daemon() => {
+            subtract(&mut shape.resources, &pod.requests(), 1)
+        }
+        (None, _) => add(&mut node.used_by_services, &pod.requests()),
+    }
+}

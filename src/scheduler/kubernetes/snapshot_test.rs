@@ -1,0 +1,145 @@
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{devices::Devices, snapshot::build};
+use crate::{Gang, Snapshot};
+
+const NOW_MS: u64 = 1_795_773_600_000;
+
+fn read<T: DeserializeOwned>(objects: &[Value]) -> Vec<Arc<T>> {
+    objects.iter().map(|one| Arc::new(serde_json::from_value(one.clone()).unwrap())).collect()
+}
+
+fn snapshot(nodes: &[Value], pods: &[Value]) -> Snapshot {
+    build(&read(nodes), &read(pods), Some(&Devices::new(&[], &[], &[])), NOW_MS)
+}
+
+fn node(ready: &str, allocatable: Value) -> Value {
+    let conditions = json!([{ "type": "Ready", "status": ready }]);
+    json!({ "metadata": { "name": "a" }, "status": { "conditions": conditions, "allocatable": allocatable } })
+}
+
+fn pod(owner: &str, requests: Value) -> Value {
+    json!({
+        "metadata": { "namespace": "web", "name": "one",
+            "ownerReferences": [{ "kind": owner, "name": "owner", "controller": true }] },
+        "spec": { "containers": [{ "resources": { "limits": requests, "requests": requests } }] },
+    })
+}
+
+fn pending(owner: &str, reason: &str, message: &str) -> Value {
+    let mut pod = pod(owner, json!({ "nvidia.com/gpu": "8" }));
+    let condition =
+        json!({ "type": "PodScheduled", "status": "False", "reason": reason, "message": message });
+    pod["status"] = json!({ "conditions": [condition] });
+    pod
+}
+
+#[test]
+fn only_device_pods_that_lack_nodes_count_as_demand() {
+    let full = || pending("Job", "Unschedulable", "0/3 nodes are available. preemption: none");
+    let waiting = snapshot(&[], &[full(), full()]).waiting;
+    let [work] = &waiting[..] else { panic!("{waiting:?}") };
+    assert_eq!((&*work.id, work.count, work.per_node["nvidia.com/gpu"]), ("Job web/owner", 2, 8));
+    assert_eq!((&*work.reason, &work.not_for_machines), ("0/3 nodes are available.", &None));
+    let mut preempts = full();
+    preempts["status"]["nominatedNodeName"] = json!("a");
+    let volume =
+        pending("Job", "Unschedulable", "pod has unbound immediate PersistentVolumeClaims.");
+    for other in [preempts, volume, pending("Job", "SchedulingGated", "")] {
+        assert!(snapshot(&[], &[other]).waiting[0].not_for_machines.is_some());
+    }
+    let mut small = full();
+    small["spec"]["containers"] = json!([{}]);
+    let new = pod("Job", json!({ "nvidia.com/gpu": "8" }));
+    assert_eq!(snapshot(&[], &[small, new, pending("DaemonSet", "Unschedulable", "")]).waiting, []);
+}
+
+#[test]
+fn node_selector_is_combined_with_every_affinity_term() {
+    let mut pod = pending("Job", "Unschedulable", "");
+    pod["spec"]["nodeSelector"] = json!({ "pool": "a" });
+    pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] = json!({
+        "nodeSelectorTerms": [
+            { "matchExpressions": [{ "key": "spot", "operator": "DoesNotExist" }] },
+            { "matchFields": [{ "key": "metadata.name", "operator": "In", "values": ["n"] }] },
+        ],
+    });
+    let terms = snapshot(&[], &[pod]).waiting.remove(0).node_selector;
+    let texts: Vec<Vec<String>> =
+        terms.iter().map(|term| term.iter().map(ToString::to_string).collect()).collect();
+    assert_eq!(texts, [["pool=a", "!spot"], ["pool=a", "metadata.name=n"]]);
+}
+
+#[test]
+fn gang_is_recognized_by_its_group_and_the_size_in_volcanos_message() {
+    let mut member =
+        pending("Job", "Unschedulable", "pod group is not ready, 6 Pending, 6 minAvailable");
+    member["metadata"]["annotations"] = json!({ "scheduling.k8s.io/group-name": "llm" });
+    let work = snapshot(&[], &[member]).waiting.remove(0);
+    assert_eq!((&*work.id, work.gang), ("Pod group web/llm", Some(Gang { size: Some(6) })));
+}
+
+#[test]
+fn shape_excludes_daemons_but_not_services() {
+    let on_node = |owner: &str| {
+        let mut pod = pod(owner, json!({ "cpu": "1500m" }));
+        pod["spec"]["nodeName"] = json!("a");
+        pod
+    };
+    let node = node("True", json!({ "cpu": "8", "pods": "10" }));
+    let seen = snapshot(&[node], &[on_node("DaemonSet"), on_node("ReplicaSet")]).nodes.remove(0);
+    let shape = seen.shape.unwrap();
+    assert_eq!((shape.resources["cpu"], shape.resources["pods"]), (6_500, 9));
+    assert_eq!(seen.used_by_services["cpu"], 1_500);
+}
+
+#[test]
+fn node_reports_its_gpus_unless_they_may_be_partitioned() {
+    let gpus = |allocatable: Value| snapshot(&[node("True", allocatable)], &[]).nodes[0].gpus;
+    assert_eq!(gpus(json!({ "nvidia.com/gpu": "7", "rdma/hca": "1k" })), Some(7));
+    assert_eq!(gpus(json!({ "nvidia.com/gpu": "0" })), Some(0));
+    assert_eq!(gpus(json!({ "nvidia.com/gpu": "4", "nvidia.com/mig-1g.10gb": "28" })), None);
+    let unreadable = build(&read(&[node("True", json!({}))]), &[], None, NOW_MS);
+    assert_eq!(unreadable.nodes[0].gpus, None, "the GPUs may be in resource slices");
+}
+
+#[test]
+fn overdue_pod_is_no_work_once_the_kubelet_is_dead() {
+    let mut pod = pod("Job", json!({ "nvidia.com/gpu": "8" }));
+    pod["spec"]["nodeName"] = json!("a");
+    let work = |ready: &str, pod: &Value| {
+        snapshot(&[node(ready, json!({}))], std::slice::from_ref(pod)).nodes[0].work.len()
+    };
+    assert_eq!(work("Unknown", &pod), 1);
+    pod["metadata"]["deletionTimestamp"] = json!("2026-11-27T09:00:00Z");
+    assert_eq!((work("True", &pod), work("Unknown", &pod)), (1, 0));
+}
+
+#[test]
+fn claims_and_slices_count_devices_by_driver() {
+    let selector = json!({ "cel": { "expression": "device.driver == 'gpu.example.com' && true" } });
+    let classes =
+        read(&[json!({ "metadata": { "name": "gpu" }, "spec": { "selectors": [selector] } })]);
+    let slices = read(&[
+        json!({ "spec": { "driver": "gpu.example.com", "nodeName": "a", "devices": [{}, {}, {}] } }),
+    ]);
+    let request = json!({ "exactly": { "deviceClassName": "gpu", "count": 2 } });
+    let claims = read(&[json!({
+        "metadata": { "namespace": "web", "name": "one-gpu" }, "spec": { "devices": { "requests": [request] } },
+    })]);
+    let mut pod = pending("Job", "Unschedulable", "");
+    pod["spec"] =
+        json!({ "resourceClaims": [{ "name": "gpu", "resourceClaimTemplateName": "t" }] });
+    pod["status"]["resourceClaimStatuses"] =
+        json!([{ "name": "gpu", "resourceClaimName": "one-gpu" }]);
+    let (nodes, pods) = (read(&[node("True", json!({}))]), read(&[pod]));
+    let found = build(&nodes, &pods, Some(&Devices::new(&claims, &slices, &classes)), NOW_MS);
+    let name = "devices of gpu.example.com";
+    assert_eq!((found.waiting[0].per_node[name], found.nodes[0].gpus), (2, None));
+    assert_eq!(found.nodes[0].shape.as_ref().unwrap().resources[name], 3);
+    let unreadable = build(&nodes, &pods, None, NOW_MS).waiting.remove(0).not_for_machines;
+    assert!(unreadable.unwrap().contains("cannot read"));
+}

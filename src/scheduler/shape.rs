@@ -1,0 +1,114 @@
+//! Learns what the scheduler can place on a pool's nodes from the nodes that have joined.
+
+use std::collections::BTreeMap;
+
+use navarch_proto::fleet::{LabelValues, NodeShape};
+
+use crate::waiting::raise;
+
+/// The labels whose value is a node's own name or ID, which no new machine will have.
+pub(crate) const IDENTITY_LABELS: [&str; 3] =
+    ["kubernetes.io/hostname", "navarch.dev/instance", "metadata.name"];
+/// The most labels or resources of a shape. Node Feature Discovery sets about 100 labels.
+const MAX_ENTRIES: usize = 500;
+/// The most values of one label. A label with more, such as a rack number, identifies nodes.
+const MAX_VALUES: usize = 8;
+
+/// Returns the shape of the nodes at one launch location.
+///
+/// `nodes` are the shapes of its ready nodes, each with whether the node has had time to announce
+/// all its labels and devices. `known` is the last result. What one node has by
+/// accident, such as an operator's taint, must not keep work from the pool. The result therefore
+/// has the most generous view of all of them, and the check after a launch corrects it.
+pub fn learn<'a>(
+    known: Option<&NodeShape>,
+    nodes: impl IntoIterator<Item = (&'a NodeShape, bool)>,
+) -> Option<NodeShape> {
+    let (settled, young): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|(_, settled)| *settled);
+    let complete = known.filter(|known| known.is_complete);
+    let is_complete = !settled.is_empty();
+    let nodes = if is_complete || complete.is_some() { settled } else { young };
+    let Some((first, _)) = nodes.first() else { return known.cloned() };
+    let mut shape = NodeShape { taints: first.taints.clone(), is_complete, ..NodeShape::default() };
+    for (node, _) in &nodes {
+        raise(&mut shape.resources, &node.resources);
+    }
+    for node in complete.into_iter().chain(nodes.iter().map(|(node, _)| *node)) {
+        shape.taints.retain(|taint| node.taints.contains(taint));
+        add_labels(&mut shape, node);
+    }
+    // The amounts follow the current nodes, whose daemons may have changed. A device that they lack
+    // may only be restarting its plugin.
+    for (name, amount) in complete.iter().flat_map(|known| &known.resources) {
+        shape.resources.entry(name.clone()).or_insert(*amount);
+    }
+    shape.resources = shape.resources.into_iter().take(MAX_ENTRIES).collect();
+    Some(shape)
+}
+
+fn add_labels(shape: &mut NodeShape, node: &NodeShape) {
+    for (name, LabelValues { values }) in &node.labels {
+        let is_full = shape.labels.len() >= MAX_ENTRIES && !shape.labels.contains_key(name);
+        if is_full || IDENTITY_LABELS.contains(&name.as_str()) {
+            continue;
+        }
+        let known = &mut shape.labels.entry(name.clone()).or_default().values;
+        for value in values {
+            if known.len() < MAX_VALUES && !known.contains(value) {
+                known.push(value.clone());
+            }
+        }
+    }
+}
+
+/// Converts a node's labels to those of a shape.
+pub(crate) fn label_values<'a>(
+    labels: impl IntoIterator<Item = (&'a String, &'a String)>,
+) -> BTreeMap<String, LabelValues> {
+    let entry = |(name, value): (&String, &String)| {
+        (name.clone(), LabelValues { values: vec![value.clone()] })
+    };
+    labels.into_iter().map(entry).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::fleet::Taint;
+
+    use super::*;
+
+    fn node(cpu: u64, zone: &str, taints: &[&str]) -> NodeShape {
+        let labels = [("zone", zone), ("kubernetes.io/hostname", "a")];
+        let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let taint = |key: &&str| Taint { key: (*key).to_owned(), ..Taint::default() };
+        NodeShape {
+            resources: [("cpu".to_owned(), cpu)].into(),
+            labels: label_values(labels.iter().map(|(name, value)| (name, value))),
+            taints: taints.iter().map(taint).collect(),
+            is_complete: false,
+        }
+    }
+
+    #[test]
+    fn shape_is_the_most_generous_view_of_the_settled_nodes() {
+        let (one, two) = (node(7, "a", &["gpu", "debug"]), node(6, "b", &["gpu"]));
+        let young = node(8, "c", &[]);
+        let shape = learn(None, [(&one, true), (&two, true), (&young, false)]).unwrap();
+        assert!(shape.is_complete);
+        assert_eq!((shape.resources["cpu"], &shape.taints), (7, &two.taints));
+        assert_eq!(Vec::from_iter(shape.labels.keys()), ["zone"]);
+        assert_eq!(shape.labels["zone"].values, ["a", "b"]);
+        assert_eq!(learn(Some(&shape), []), Some(shape.clone()), "an empty pool keeps its shape");
+        assert_eq!(learn(Some(&shape), [(&young, false)]), Some(shape.clone()));
+        let later = learn(Some(&shape), [(&node(5, "a", &["gpu", "debug"]), true)]).unwrap();
+        assert_eq!((later.resources["cpu"], &later.taints), (5, &two.taints));
+    }
+
+    #[test]
+    fn shape_of_a_young_node_is_replaced_when_the_node_has_settled() {
+        let first = learn(None, [(&node(8, "a", &[]), false)]).unwrap();
+        assert!(!first.is_complete);
+        let shape = learn(Some(&first), [(&node(7, "a", &["gpu"]), true)]).unwrap();
+        assert_eq!((shape.resources["cpu"], shape.taints.len()), (7, 1));
+    }
+}

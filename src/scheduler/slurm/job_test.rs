@@ -1,0 +1,129 @@
+use std::collections::HashMap;
+
+use serde_json::{Value, json};
+
+use super::{job::*, limits::Limits};
+use crate::WaitingWork;
+
+fn job(fields: Value) -> Job {
+    let mut job = json!({
+        "job_id": 17, "job_state": ["PENDING"], "state_reason": "Resources", "partition": "train",
+        "node_count": { "set": true, "infinite": false, "number": 1 },
+    });
+    let Value::Object(fields) = fields else { panic!("the job fields must be a JSON object") };
+    job.as_object_mut().unwrap().extend(fields);
+    serde_json::from_value(job).unwrap()
+}
+
+fn waits(fields: Value) -> WaitingWork {
+    job(fields).waits(&HashMap::new(), false)
+}
+
+#[test]
+fn job_occupies_its_nodes_until_all_its_states_are_final() {
+    let is_there = |states: Value| {
+        let job = job(json!({ "job_state": states, "nodes": "n1" }));
+        matches!(job.placement(), Placement::On("n1"))
+    };
+    assert!(is_there(json!(["RUNNING"])) && is_there(json!(["SUSPENDED"])));
+    assert!(is_there(json!(["COMPLETED", "COMPLETING"])) && is_there(json!(["NEW_STATE"])));
+    assert!(!is_there(json!(["COMPLETED"])) && !is_there(json!(["NODE_FAIL"])));
+}
+
+#[test]
+fn only_slurm_jobs_pending_for_lack_of_nodes_count_as_autoscaling_demand() {
+    let why = |fields: Value| waits(fields).not_for_machines;
+    for reason in ["Resources", "Priority", "ReqNodeNotAvail", "PartitionConfig"] {
+        assert_eq!(why(json!({ "state_reason": reason })), None, "{reason}");
+    }
+    for reason in ["Dependency", "JobHeldUser", "AssocGrpGRES", "BeginTime", "Licenses"] {
+        assert_eq!(why(json!({ "state_reason": reason })).as_deref(), Some(reason));
+    }
+    assert_eq!(why(json!({ "state_reason": "BeginTime", "restart_cnt": 1 })), None, "requeued");
+    assert_eq!(why(json!({ "required_nodes": "n7" })).as_deref(), Some("nodes n7"));
+    let new = job(json!({ "state_reason": "None" }));
+    assert!(new.waits(&HashMap::new(), false).not_for_machines.is_some());
+    assert!(
+        new.waits(&HashMap::new(), true).not_for_machines.is_none(),
+        "a job that was already waiting for machines must still count"
+    );
+}
+
+#[test]
+fn job_array_demand_is_capped_by_its_task_limit() {
+    let array = |limit: u64| json!({ "array_job_id": 17, "array_task_string": "3-20%4", "array_max_tasks": limit });
+    assert_eq!(waits(array(0)).count, 18);
+    assert_eq!(waits(array(4)).count, 4);
+    let running = |count| job(array(4)).waits(&HashMap::from([(17, count)]), false);
+    assert_eq!((running(3).count, running(3).not_for_machines), (1, None));
+    assert_eq!(running(4).not_for_machines.as_deref(), Some("JobArrayTaskLimit"));
+}
+
+#[test]
+fn slurm_job_is_identified_by_its_squeue_id_and_has_no_end_time_without_a_time_limit() {
+    let number = |number: u64| json!({ "set": true, "infinite": false, "number": number });
+    let unlimited = json!({ "set": false, "infinite": true, "number": 0 });
+    let task = job(json!({
+        "array_job_id": number(5), "array_task_id": number(3), "user_name": "ann", "name": "train.sh",
+        "time_limit": unlimited, "end_time": number(1_829_684_224),
+    }));
+    assert_eq!(task.work().to_string(), "job 5_3 (ann, train.sh)");
+    assert_eq!(task.work().ends_by_ms, None);
+    let limited = job(json!({ "time_limit": number(5), "end_time": number(300) }));
+    assert_eq!(limited.work().ends_by_ms, Some(300_000));
+}
+
+#[test]
+fn job_requests_are_read_per_node_and_in_total() {
+    let gpus = |fields: Value| {
+        let work = waits(fields);
+        (work.per_node.get("gres/gpu").copied(), work.total.get("gres/gpu").copied())
+    };
+    assert_eq!(gpus(json!({ "tres_per_job": "gres/gpu:24" })), (None, Some(24)));
+    assert_eq!(gpus(json!({ "tres_per_node": "gres/gpu:h100:4" })), (Some(4), None));
+    assert_eq!(gpus(json!({ "tres_per_task": "gres/gpu=2", "tasks": 8 })), (Some(2), Some(16)));
+    assert_eq!(gpus(json!({ "tres_per_job": "license/x=9" })), (None, None));
+    let work = waits(json!({
+        "tres_per_job": "gres/gpu:2", "cpus": 1, "cpus_per_tres": "gres/gpu:3", "memory_per_cpu": 100,
+    }));
+    assert_eq!((work.total["cpu"], work.total["memory"]), (6_000, 600 << 20));
+}
+
+#[test]
+fn exclusive_job_is_recognized_in_every_api_version() {
+    assert!(waits(json!({ "shared": ["none"], "exclusive": ["true"] })).is_exclusive);
+    assert!(waits(json!({ "shared": [], "exclusive": "NODE" })).is_exclusive);
+    assert!(!waits(json!({ "shared": null, "exclusive": "NO" })).is_exclusive);
+}
+
+#[test]
+fn partition_limits_reservations_and_licenses_restrict_demand() {
+    let mut limits = Limits {
+        partitions: serde_json::from_value(json!([
+            { "name": "train", "maximums": { "nodes": 2 }, "partition": { "state": ["UP"] } },
+            { "name": "wide", "partition": { "state": ["UP"] } },
+        ]))
+        .unwrap(),
+        licenses: serde_json::from_value(json!([{ "LicenseName": "x", "Free": 3 }])).unwrap(),
+        reservations: serde_json::from_value(json!([
+            { "name": "fixed", "node_list": "n1" }, { "name": "flex", "node_list": "n1", "flags": ["FLEX"] },
+        ]))
+        .unwrap(),
+    };
+    let mut limited = |fields: Value| {
+        let mut work = waits(fields.clone());
+        let rest = limits.apply(&job(fields), &mut work);
+        (work, rest.map(|rest| rest.count))
+    };
+    let large = json!({ "node_count": 3, "state_reason": "PartitionNodeLimit" });
+    assert!(limited(large).0.not_for_machines.unwrap().contains("MaxNodes of partition train"));
+    let (either, _) = limited(json!({ "node_count": 3, "partition": "train,wide" }));
+    assert_eq!((either.partitions, either.not_for_machines), (vec!["wide".to_owned()], None));
+    let reserved = limited(json!({ "resv_name": "fixed" })).0;
+    assert_eq!(reserved.not_for_machines.as_deref(), Some("reservation fixed"));
+    assert_eq!(limited(json!({ "resv_name": "flex" })).0.not_for_machines, None);
+    let (array, rest) = limited(json!({ "licenses": "x:2", "array_task_string": "1-3" }));
+    assert_eq!((array.count, rest), (1, Some(2)));
+    assert_eq!(limited(json!({ "licenses": "x" })).0.not_for_machines, None);
+    assert_eq!(limited(json!({ "licenses": "x" })).0.not_for_machines.as_deref(), Some("Licenses"));
+}

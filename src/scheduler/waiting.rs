@@ -1,0 +1,178 @@
+//! What pending work requires of a node.
+
+use std::{collections::BTreeMap, fmt};
+
+use navarch_proto::fleet::Taint;
+
+/// Amounts by resource name. `cpu` is in thousandths of a CPU, and memory and storage in bytes.
+pub type Resources = BTreeMap<String, u64>;
+
+pub(crate) const CPU: &str = "cpu";
+pub(crate) const MEMORY: &str = "memory";
+
+/// Pending work that has not been assigned a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WaitingWork {
+    /// The kind and ID of the work, such as `job 17`.
+    pub id: String,
+    /// The number of identical pending jobs that could run concurrently, such as the tasks of a job
+    /// array.
+    pub count: u32,
+    /// The partitions in which the work may run. It is empty if the scheduler has no partitions.
+    pub partitions: Vec<String>,
+    /// The least number of nodes that each job needs.
+    pub nodes: u32,
+    /// The most nodes that each job may use, or `None` without a limit.
+    pub max_nodes: Option<u32>,
+    /// What a job needs on each of its nodes.
+    pub per_node: Resources,
+    /// What a job needs in all, however many nodes it uses.
+    pub total: Resources,
+    /// Whether a job shares its nodes with no other job.
+    pub is_exclusive: bool,
+    /// Whether the jobs must start together with the other work that has this ID.
+    pub gang: Option<Gang>,
+    /// Alternatives, each a list of requirements on a node's labels. Empty means any node.
+    pub node_selector: Vec<Vec<Requirement>>,
+    /// The taints that the work tolerates.
+    pub tolerations: Vec<Toleration>,
+    /// Whether the scheduler accepted the work only after comparing it with the nodes that its
+    /// configuration defines.
+    pub is_validated: bool,
+    /// Whether the work may wait for a while even beside enough idle nodes.
+    pub is_delayed: bool,
+    /// The scheduler's reason for not starting the work. It may be empty.
+    pub reason: String,
+    /// What the work waits for if more machines would not start it, or `None` if they would.
+    pub not_for_machines: Option<String>,
+}
+
+/// A group of Pods that start together or not at all.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Gang {
+    /// The least number of members that must start, if known.
+    pub size: Option<u32>,
+}
+
+/// A requirement on one label of a node. Source: "Node affinity" in "Assigning Pods to Nodes",
+/// Kubernetes documentation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
+pub struct Requirement {
+    /// The label's name.
+    pub key: String,
+    /// How the label is compared with `values`.
+    pub operator: Operator,
+    /// The operands.
+    #[serde(default)]
+    pub values: Vec<String>,
+}
+
+/// The operator of a [`Requirement`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
+pub enum Operator {
+    /// The label has one of the values.
+    In,
+    /// The label is absent, or has none of the values.
+    NotIn,
+    /// The label is present.
+    Exists,
+    /// The label is absent.
+    DoesNotExist,
+    /// The label is a greater integer.
+    Gt,
+    /// The label is a smaller integer.
+    Lt,
+    /// An operator of a later Kubernetes release.
+    #[serde(other)]
+    Other,
+}
+
+impl Requirement {
+    /// Returns whether a label with this value, or an absent label, meets the requirement.
+    pub(crate) fn allows(&self, value: Option<&str>) -> bool {
+        let is_listed = || value.is_some_and(|value| self.values.iter().any(|one| one == value));
+        let numbers = || {
+            let limit = self.values.first()?.parse::<i64>().ok()?;
+            Some((value?.parse::<i64>().ok()?, limit))
+        };
+        match self.operator {
+            Operator::In => is_listed(),
+            Operator::NotIn => !is_listed(),
+            Operator::Exists => value.is_some(),
+            Operator::DoesNotExist => value.is_none(),
+            Operator::Gt => numbers().is_some_and(|(value, limit)| value > limit),
+            Operator::Lt => numbers().is_some_and(|(value, limit)| value < limit),
+            // The check after the launch decides.
+            Operator::Other => true,
+        }
+    }
+}
+
+impl fmt::Display for Requirement {
+    /// Formats the requirement as kubectl's `--selector` has it.
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (key, values) = (&self.key, self.values.join(","));
+        match self.operator {
+            Operator::In if self.values.len() == 1 => write!(formatter, "{key}={values}"),
+            Operator::In => write!(formatter, "{key} in ({values})"),
+            Operator::NotIn => write!(formatter, "{key} notin ({values})"),
+            Operator::Exists | Operator::Other => write!(formatter, "{key}"),
+            Operator::DoesNotExist => write!(formatter, "!{key}"),
+            Operator::Gt => write!(formatter, "{key}>{values}"),
+            Operator::Lt => write!(formatter, "{key}<{values}"),
+        }
+    }
+}
+
+/// A Pod's toleration. Source: "Taints and Tolerations", Kubernetes documentation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Deserialize)]
+#[serde(default)]
+pub struct Toleration {
+    /// The taint's key. Empty means every key.
+    pub key: String,
+    /// `Equal`, which is the default, `Exists`, `Gt` or `Lt`.
+    pub operator: String,
+    /// The value to compare the taint's with.
+    pub value: String,
+    /// The taint's effect. Empty means every effect.
+    pub effect: String,
+}
+
+impl Toleration {
+    pub(crate) fn covers(&self, taint: &Taint) -> bool {
+        let numbers = || taint.value.parse::<i64>().ok().zip(self.value.parse::<i64>().ok());
+        (self.effect.is_empty() || self.effect == taint.effect)
+            && (self.key.is_empty() || self.key == taint.key)
+            && match self.operator.as_str() {
+                "Exists" => true,
+                "Gt" => numbers().is_some_and(|(value, limit)| value > limit),
+                "Lt" => numbers().is_some_and(|(value, limit)| value < limit),
+                _ => self.value == taint.value,
+            }
+    }
+}
+
+/// Adds `more` to `sum`.
+pub(crate) fn add(sum: &mut Resources, more: &Resources) {
+    for (name, amount) in more {
+        let known = sum.entry(name.clone()).or_default();
+        *known = known.saturating_add(*amount);
+    }
+}
+
+/// Raises each amount in `most` to that in `other`.
+pub(crate) fn raise(most: &mut Resources, other: &Resources) {
+    for (name, amount) in other {
+        let known = most.entry(name.clone()).or_default();
+        *known = (*known).max(*amount);
+    }
+}
+
+/// Subtracts `times` the `request` from `free`, down to 0.
+pub(crate) fn subtract(free: &mut Resources, request: &Resources, times: u32) {
+    for (name, amount) in request {
+        if let Some(left) = free.get_mut(name) {
+            *left = left.saturating_sub(amount.saturating_mul(times.into()));
+        }
+    }
+}
