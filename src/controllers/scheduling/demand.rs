@@ -1,6 +1,6 @@
 //! Works out how many machines each pool's work needs.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use navarch_fleet::{EventKind, FleetState, scales_by_demand};
 use navarch_proto::fleet::{
@@ -187,7 +187,9 @@ fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
         1 => ", 1 job may fit, which the first ready node will show".to_owned(),
         jobs => format!(", {jobs} jobs may fit, which the first ready node will show"),
     };
-    let others = waiting.others.iter().take(NAMED);
+    let mut others = Vec::from_iter(&waiting.others);
+    others.sort_by_key(|(_, count)| Reverse(**count));
+    let others = others.into_iter().take(NAMED);
     let others: Vec<String> = others.map(|(why, count)| format!("{count} for {why}")).collect();
     if !others.is_empty() {
         summary += &format!(" (jobs waiting for other reasons: {})", others.join(", "));

@@ -95,8 +95,6 @@ pub(super) struct Job {
     #[serde(default)]
     cpus_per_tres: String,
     #[serde(default)]
-    memory_per_tres: String,
-    #[serde(default)]
     features: String,
     #[serde(default)]
     pub(super) licenses: String,
@@ -273,7 +271,8 @@ impl Job {
         self.time_minimum.0.filter(|minutes| *minutes > 0).or(self.time_limit.0)
     }
 
-    /// Returns what the job needs on each node, and in all. Slurm gives memory in MiB.
+    /// Returns what the job needs on each node, and in all. Slurm gives memory in MiB. It enforces
+    /// `--mem-per-gpu` only where memory is consumable, so that is left to the check after a launch.
     fn resources(&self) -> (Resources, Resources) {
         let times = |resources: Resources, factor: Number| -> Resources {
             let factor = factor.0.unwrap_or(1).max(1);
@@ -284,9 +283,7 @@ impl Job {
         raise(&mut per_node, &times(generic(&self.tres_per_task), self.tasks_per_node));
         let mut total = generic(&self.tres_per_job);
         raise(&mut total, &times(generic(&self.tres_per_task), self.tasks));
-        let per_gpu = |text: &str| generic(text).get(GPU).copied().unwrap_or(0);
-        let (cpus_per_gpu, memory_per_gpu) =
-            (per_gpu(&self.cpus_per_tres), per_gpu(&self.memory_per_tres));
+        let cpus_per_gpu = generic(&self.cpus_per_tres).get(GPU).copied().unwrap_or(0);
         let number = |number: Number| number.0.unwrap_or(0);
         for (resources, cpus, memory) in [
             (&mut per_node, number(self.minimum_cpus_per_node), number(self.memory_per_node)),
@@ -294,9 +291,7 @@ impl Job {
         ] {
             let gpus = resources.get(GPU).copied().unwrap_or(0);
             let cpus = cpus.max(gpus.saturating_mul(cpus_per_gpu));
-            let memory = memory
-                .max(gpus.saturating_mul(memory_per_gpu))
-                .max(cpus.saturating_mul(number(self.memory_per_cpu)));
+            let memory = memory.max(cpus.saturating_mul(number(self.memory_per_cpu)));
             resources.insert(CPU.to_owned(), cpus.saturating_mul(1_000));
             resources.insert(MEMORY.to_owned(), memory.saturating_mul(1 << 20));
             resources.retain(|_, amount| *amount > 0);

@@ -18,7 +18,8 @@ pub(super) fn generic(text: &str) -> Resources {
         parts.truncate(parts.len() - usize::from(count.is_some()));
         let is_unlimited = parts.contains(&"no_consume");
         parts.retain(|part| *part != "no_consume");
-        let Some(name) = parts.first().filter(|name| !name.is_empty() && !name.contains('/'))
+        let Some(name) =
+            parts.first().filter(|name| !["", "cpu"].contains(name) && !name.contains('/'))
         else {
             continue;
         };
@@ -82,7 +83,7 @@ mod tests {
     fn generic_resources_are_parsed_as_jobs_and_nodes_write_them() {
         for (text, expected) in [
             ("gres/gpu:8", &[("gres/gpu", 8)][..]),
-            ("gres/gpu=1,license/x=9", &[("gres/gpu", 1)]),
+            ("cpu=2,gres/gpu=1,license/x=9", &[("gres/gpu", 1)]),
             ("gres:gpu:h100", &[("gres/gpu", 1), ("gres/gpu:h100", 1)]),
             (
                 "gpu:1g.10gb:7(S:0,1),gpu:a:1",
