@@ -112,6 +112,8 @@ const LIBRARY_USERS: &[(&str, &[&str])] = &[
     ("openraft", &["cluster"]),
     ("sled", &["cluster"]),
     ("cel", &["health"]),
+    ("kube", &["scheduler"]),
+    ("k8s-openapi", &["scheduler"]),
     ("nvml-wrapper", &["agent"]),
     ("reqwest", &["agent", "notify", "outbound", "provider", "scaling", "scheduler"]),
 ];

@@ -1,4 +1,4 @@
-# RBAC permissions for a cluster whose nodes Navarch manages: list nodes and Pods, cordon and drain nodes, and delete a
+# RBAC permissions for a cluster whose nodes Navarch manages: watch nodes and Pods, cordon and drain nodes, and delete a
 # node after its machine is terminated. Apply this file in each such cluster. Navarch itself may run elsewhere:
 #
 #     kubectl apply -f deploy/kubernetes/scheduler.yaml
@@ -21,12 +21,14 @@ metadata:
   labels: {app.kubernetes.io/name: navarch}
 rules:
   # `patch` sets the taint that cordons a node. `delete` removes a node after its machine is terminated.
-  - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch, delete]}
+  - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch, patch, delete]}
   # Required to set the NavarchHealthy condition.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   # After the drain deadline, `delete` removes Pods that a PodDisruptionBudget protects and that would block the drain.
-  - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  # Optional: the devices that Pods request through dynamic resource allocation.
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

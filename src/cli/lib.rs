@@ -105,7 +105,7 @@ use self::{
 /// Default log filter for long-running commands. OpenRaft is limited to errors, because it logs an
 /// unreachable replica ten times a second and dumps its state at each start. `navarch_cluster` logs
 /// the relevant Raft events.
-const SERVING_LEVEL: &str = "info,openraft=error";
+const SERVING_LEVEL: &str = "info,openraft=error,kube_client=off,kube_runtime=off";
 
 /// Runs the command line `arguments`, which starts with the binary's name, and returns the exit
 /// code.

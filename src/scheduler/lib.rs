@@ -13,8 +13,8 @@
 //! | [`kubernetes`] | Kubernetes |
 //!
 //! This crate does not know the fleet: the leader compares each snapshot with the fleet's nodes and
-//! decides what to do. The crate does not retry either. The leader repeats a failed call if the
-//! next snapshot still requires it, so every call must be idempotent.
+//! decides what to do. The crate does not retry writes either. The leader repeats a failed call if
+//! the next snapshot still requires it, so every call must be idempotent.
 
 mod contract;
 mod demand;

@@ -87,14 +87,6 @@ impl Notifiers {
         built(&self.schedulers, fleet, spec, &self.build_scheduler)
     }
 
-    /// Drops the cached scheduler client, so that the next call rebuilds it and rereads its files.
-    pub(crate) fn forget_scheduler(&self, spec: &NotifierSpec) {
-        self.schedulers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .retain(|(known, _)| known != spec);
-    }
-
     fn channels(
         &self,
         fleet: &FleetState,

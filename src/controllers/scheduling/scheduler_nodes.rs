@@ -75,11 +75,6 @@ impl SchedulerNodes {
             if self.calls.is_busy(&lane) || !(has_changes || self.polls.is_due(&lane, now)) {
                 continue;
             }
-            if spec.kubernetes.is_some() && self.errors.contains_key(&lane) {
-                // The client is rebuilt after an error, because the kubeconfig may have been
-                // renewed.
-                self.notifiers.forget_scheduler(spec);
-            }
             let pass = Pass {
                 leader: leader.clone(),
                 spec: spec.clone(),

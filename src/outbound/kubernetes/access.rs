@@ -1,4 +1,5 @@
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
@@ -11,13 +12,14 @@ use rustls::{
 };
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::Deserialize;
+use serde_json::{Value, json};
 
-use super::credential_program::CredentialProgram;
+use super::{Credential, CredentialProgram, check_client_certificate, unsupported_key};
 use crate::{Identity, Trust};
 
 /// The service account files mounted in every Pod. Source: "Accessing the Kubernetes API from a
 /// Pod", Kubernetes documentation.
-const POD_FILES: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+pub const POD_FILES: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// A Kubernetes cluster's address and credentials.
 pub struct Access {
@@ -44,6 +46,43 @@ pub enum Token {
 }
 
 impl Token {
+    /// Selects among a kubeconfig's `token`, `tokenFile` and `exec` as kubectl does: a token file
+    /// takes precedence if it exists, and a plugin is used only if there is no token.
+    pub fn select(
+        token: Option<SecretString>,
+        file: Option<PathBuf>,
+        program: Option<CredentialProgram>,
+    ) -> Self {
+        match (token, file, program) {
+            (None, Some(file), _) => Self::File(file),
+            (Some(_), Some(file), _) if file.is_file() => Self::File(file),
+            (Some(token), ..) => Self::Fixed(token),
+            (None, None, Some(program)) => Self::Program(Box::new(program)),
+            (None, None, None) => Self::None,
+        }
+    }
+
+    /// Like [`Token::read`], but also returns a credential plugin's client certificate.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message if the token file or credential plugin fails.
+    pub async fn credential(&self, clock: &Clock) -> Result<Credential, String> {
+        match self {
+            Self::Program(program) => {
+                program.credential(clock).await.map_err(|why| plugin_failed(program, &why))
+            }
+            _ => Ok(Credential { token: self.read(clock).await?, certificate: None }),
+        }
+    }
+
+    /// Discards a credential plugin's cached result, because the server has rejected it.
+    pub async fn invalidate(&self) {
+        if let Self::Program(program) = self {
+            program.invalidate().await;
+        }
+    }
+
     /// Returns the current token, if there is one.
     ///
     /// # Errors
@@ -59,13 +98,15 @@ impl Token {
                 })?;
                 Ok(Some(SecretString::from(text.trim())))
             }
-            Self::Program(program) => program
-                .token(clock)
-                .await
-                .map(Some)
-                .map_err(|why| format!("credential plugin {} failed: {why}", program.name())),
+            Self::Program(program) => {
+                program.token(clock).await.map(Some).map_err(|why| plugin_failed(program, &why))
+            }
         }
     }
+}
+
+fn plugin_failed(program: &CredentialProgram, why: &str) -> String {
+    format!("credential plugin {} failed: {why}", program.name())
 }
 
 /// A kubeconfig file. Source: "kubeconfig (v1)", Kubernetes reference.
@@ -104,6 +145,8 @@ struct Cluster {
     certificate_authority_data: Option<String>,
     #[serde(default)]
     insecure_skip_tls_verify: bool,
+    #[serde(flatten)]
+    other: BTreeMap<String, Value>,
 }
 
 #[derive(Deserialize)]
@@ -123,6 +166,8 @@ struct User {
     client_key_data: Option<SecretString>,
     #[serde(default)]
     exec: Option<CredentialProgram>,
+    #[serde(flatten)]
+    other: BTreeMap<String, Value>,
 }
 
 impl Access {
@@ -163,21 +208,42 @@ impl Access {
         let user = find(config.users, "user", &context.user)?;
         // Relative paths are resolved against the kubeconfig's directory.
         let folder = path.parent().unwrap_or(Path::new("."));
+        check_keys("cluster", &cluster.other)?;
+        check_keys("user", &user.other)?;
         let trust = trust(&cluster, &user, folder)?;
-        let token = match (user.token, user.token_file, user.exec) {
-            (Some(token), ..) => Token::Fixed(token),
-            (None, Some(file), _) => Token::File(folder.join(file)),
-            (None, None, Some(program)) => Token::Program(Box::new(program.within(folder))),
-            _ if matches!(trust, Trust::Mutual(..) | Trust::Plaintext) => Token::None,
-            _ => {
-                return Err(format!(
-                    "user {} has neither a token nor a certificate; make a token with `kubectl create token`",
-                    context.user
-                ));
-            }
-        };
+        let program =
+            user.exec.map(|exec| exec.within(folder).for_cluster(cluster_info(&cluster, folder)));
+        let file = user.token_file.map(|file| folder.join(file));
+        let token = Token::select(user.token, file, program.transpose()?);
+        if matches!((&token, &trust), (Token::None, Trust::System | Trust::Only(_))) {
+            return Err(format!(
+                "user {} has neither a token nor a certificate; make a token with `kubectl create token`",
+                context.user
+            ));
+        }
         Ok(Self { server: cluster.server, trust, token, namespace: context.namespace })
     }
+}
+
+/// Refuses the keys that [`Access`] does not apply. Extensions are meant for other programs, and
+/// responses are never compressed.
+fn check_keys(section: &str, keys: &BTreeMap<String, Value>) -> Result<(), String> {
+    let is_harmless = |key: &str| matches!(key, "extensions" | "disable-compression");
+    let mut set = keys.iter().filter(|(_, value)| !value.is_null() && **value != "");
+    set.find(|(key, _)| !is_harmless(key))
+        .map_or(Ok(()), |(key, _)| Err(unsupported_key(section, key)))
+}
+
+/// Returns the cluster as it is passed to a credential plugin. Source: "Client Authentication
+/// (v1)", Kubernetes reference.
+fn cluster_info(cluster: &Cluster, folder: &Path) -> Value {
+    let file = || fs::read(folder.join(cluster.certificate_authority.as_ref()?)).ok();
+    let ca = cluster.certificate_authority_data.clone().or_else(|| Some(STANDARD.encode(file()?)));
+    let extensions = cluster.other.get("extensions").and_then(Value::as_array);
+    let mut extensions = extensions.into_iter().flatten();
+    let config = extensions.find(|one| one["name"] == "client.authentication.k8s.io/exec");
+    let config = config.map(|one| &one["extension"]);
+    json!({ "server": cluster.server, "certificate-authority-data": ca, "config": config })
 }
 
 /// Builds the TLS configuration from a kubeconfig's cluster and user.
@@ -191,9 +257,7 @@ fn trust(cluster: &Cluster, user: &User, folder: &Path) -> Result<Trust, String>
         (None, None) => Ok(None),
     };
     if cluster.insecure_skip_tls_verify {
-        let message = "insecure-skip-tls-verify is not supported; set certificate-authority for the \
-             cluster in the kubeconfig";
-        return Err(message.to_owned());
+        return Err(unsupported_key("cluster", "insecure-skip-tls-verify"));
     }
     let ca_pem =
         data(&cluster.certificate_authority, cluster.certificate_authority_data.as_deref())?;
@@ -234,6 +298,7 @@ fn ca_roots(pem: &[u8]) -> Result<RootCertStore, String> {
 }
 
 fn identity(certificate: &[u8], key: &[u8]) -> Result<Identity, String> {
+    check_client_certificate(certificate)?;
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<_, _>>();
     let chain = chain.map_err(|error| format!("invalid client certificate: {error}"))?;
     let key = PrivateKeyDer::from_pem_slice(key);
@@ -278,6 +343,15 @@ users:
         for (context, expected) in [("b", "create token"), ("x", "no context")] {
             let refused = Access::of_file(&path, context).err().unwrap();
             assert!(refused.contains(expected), "{refused}");
+        }
+        for (old, new, key) in [
+            ("tokenFile: token", "tokenFile: token, as: viewer", "as is not supported"),
+            ("6443'", "6443', proxy-url: 'http://127.0.0.1:1'", "proxy-url is not supported"),
+            ("6443'", "6443', tls-server-name: k", "tls-server-name is not supported"),
+        ] {
+            fs::write(&path, CONFIG.replace(old, new)).unwrap();
+            let refused = Access::of_file(&path, "").err().unwrap();
+            assert!(refused.starts_with(key), "{refused}");
         }
         fs::write(&path, "token: very-secret").unwrap();
         let refused = Access::of_file(&path, "").err().unwrap();

@@ -2,16 +2,18 @@ use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
     process::Stdio,
+    sync::Arc,
     time::Duration,
 };
 
 use jiff::Timestamp;
 use navarch_host::{Clock, run_program};
-use secrecy::SecretString;
-use serde::Deserialize;
-use serde_json::json;
+use secrecy::{ExposeSecret as _, SecretString};
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{Value, json};
 use tokio::{process::Command, sync::Mutex};
 
+use super::{check_client_certificate, unsupported_key};
 use crate::quote;
 
 /// The credential plugin's timeout.
@@ -35,8 +37,34 @@ pub struct CredentialProgram {
     args: Option<Vec<String>>,
     #[serde(default)]
     env: Option<Vec<Variable>>,
+    install_hint: Option<String>,
+    interactive_mode: Option<String>,
+    #[serde(default)]
+    provide_cluster_info: bool,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, IgnoredAny>,
     #[serde(skip)]
-    last: Mutex<Option<(u64, SecretString)>>,
+    cluster: Option<Value>,
+    #[serde(skip)]
+    last: Mutex<Option<(u64, Credential)>>,
+}
+
+/// The credentials for one request.
+#[derive(Clone, Default)]
+pub struct Credential {
+    /// The bearer token.
+    pub token: Option<SecretString>,
+    /// A client certificate from a credential plugin. It is the same allocation until the plugin
+    /// runs again.
+    pub certificate: Option<Arc<ClientCertificate>>,
+}
+
+/// A client certificate in PEM format.
+pub struct ClientCertificate {
+    /// The certificate chain, leaf first.
+    pub chain: String,
+    /// The private key.
+    pub key: SecretString,
 }
 
 #[derive(Deserialize)]
@@ -46,7 +74,7 @@ struct Variable {
 }
 
 #[derive(Deserialize)]
-struct Credential {
+struct Output {
     status: Option<Status>,
 }
 
@@ -57,6 +85,8 @@ struct Status {
     token: Option<SecretString>,
     #[serde(default)]
     expiration_timestamp: Option<String>,
+    client_certificate_data: Option<String>,
+    client_key_data: Option<SecretString>,
 }
 
 impl CredentialProgram {
@@ -68,29 +98,77 @@ impl CredentialProgram {
         self
     }
 
+    /// Checks the plugin's keys, and sets the cluster that it receives if `provideClusterInfo` is
+    /// true.
+    ///
+    /// # Errors
+    ///
+    /// Returns a message that names a key that is not supported.
+    pub fn for_cluster(mut self, mut cluster: Value) -> Result<Self, String> {
+        if let Some(key) = self.unknown.keys().next() {
+            return Err(unsupported_key("`exec`", key));
+        }
+        if self.interactive_mode.as_deref() == Some("Always") {
+            return Err(unsupported_key("`exec` with the value Always", "interactiveMode"));
+        }
+        if let Value::Object(keys) = &mut cluster {
+            keys.retain(|_, value| !value.is_null());
+        }
+        self.cluster = self.provide_cluster_info.then_some(cluster);
+        Ok(self)
+    }
+
     /// Returns the cached token, running the plugin if that is missing or about to expire.
     pub async fn token(&self, clock: &Clock) -> Result<SecretString, String> {
+        let Credential { token, .. } = self.credential(clock).await?;
+        token.ok_or_else(|| {
+            "the plugin returned only clientCertificateData, which the Kubernetes provider does \
+             not support; use a plugin that returns a token"
+                .to_owned()
+        })
+    }
+
+    /// Discards the cached credential.
+    pub(super) async fn invalidate(&self) {
+        *self.last.lock().await = None;
+    }
+
+    /// Returns the cached credential, running the plugin if that is missing or about to expire.
+    pub(super) async fn credential(&self, clock: &Clock) -> Result<Credential, String> {
         let mut last = self.last.lock().await;
         let now = clock.wall_ms();
-        if let Some((until, token)) = &*last
+        if let Some((until, credential)) = &*last
             && now < *until
         {
-            return Ok(token.clone());
+            return Ok(credential.clone());
         }
         let status = self.run(clock).await?;
-        let token = status.token.ok_or(
-            "the plugin returned no token; client certificates from plugins are not supported",
-        )?;
+        let chain = status.client_certificate_data.filter(|chain| !chain.is_empty());
+        let certificate = match chain.zip(status.client_key_data) {
+            Some((chain, key)) => {
+                check_client_certificate(chain.as_bytes())?;
+                Some(Arc::new(ClientCertificate { chain, key }))
+            }
+            None => None,
+        };
+        let token = status.token.filter(|token| !token.expose_secret().is_empty());
+        if token.is_none() && certificate.is_none() {
+            return Err("the plugin returned neither a token nor a certificate and key".to_owned());
+        }
+        let credential = Credential { token, certificate };
         let ends = status.expiration_timestamp.and_then(|at| at.parse::<Timestamp>().ok());
         let ends = ends.map(|at| u64::try_from(at.as_millisecond()).unwrap_or(0));
         let until =
             ends.map_or(now + DEFAULT_LIFETIME_MS, |at| at.saturating_sub(REFRESH_MARGIN_MS));
-        *last = Some((until, token.clone()));
-        Ok(token)
+        *last = Some((until, credential.clone()));
+        Ok(credential)
     }
 
     async fn run(&self, clock: &Clock) -> Result<Status, String> {
-        let info = json!({ "apiVersion": self.api_version, "kind": "ExecCredential", "spec": { "interactive": false } });
+        let mut info = json!({ "apiVersion": self.api_version, "kind": "ExecCredential", "spec": { "interactive": false } });
+        if let Some(cluster) = &self.cluster {
+            info["spec"]["cluster"] = cluster.clone();
+        }
         let variables = self.env.iter().flatten().map(|one| (&one.name, &one.value));
         let mut command = Command::new(&self.command);
         for name in WITHHELD {
@@ -104,7 +182,10 @@ impl CredentialProgram {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let ended = run_program(clock, command, LIMIT, ANSWER_LIMIT).await;
-        let ended = ended.map_err(|error| format!("the plugin cannot be started: {error}"))?;
+        let ended = ended.map_err(|error| {
+            let hint = self.install_hint.as_deref().unwrap_or("install it on every replica");
+            format!("the plugin cannot be started: {error}; {}", quote(hint.as_bytes()))
+        })?;
         let ended =
             ended.map_err(|_| format!("the plugin ran longer than {} s", LIMIT.as_secs()))?;
         if !ended.status.success() {
@@ -115,9 +196,9 @@ impl CredentialProgram {
             ));
         }
         // The output is left out of the error because it may contain the token.
-        let credential: Option<Credential> = serde_json::from_slice(&ended.output).ok();
-        credential
-            .and_then(|credential| credential.status)
+        let output: Option<Output> = serde_json::from_slice(&ended.output).ok();
+        output
+            .and_then(|output| output.status)
             .ok_or_else(|| "the plugin's output is not an ExecCredential".to_owned())
     }
 
@@ -130,8 +211,6 @@ impl CredentialProgram {
 #[cfg(test)]
 mod tests {
     use std::{fs, os::unix::fs::PermissionsExt as _};
-
-    use secrecy::ExposeSecret as _;
 
     use super::*;
 

@@ -1,9 +1,11 @@
 //! A Kubernetes cluster's address and credentials.
 
 mod access;
+mod checks;
 mod credential_program;
 
 pub use self::{
-    access::{Access, Token},
-    credential_program::CredentialProgram,
+    access::{Access, POD_FILES, Token},
+    checks::{check_client_certificate, unsupported_key},
+    credential_program::{ClientCertificate, Credential, CredentialProgram},
 };

@@ -1,21 +1,21 @@
-use std::time::Duration;
+use std::{fmt::Display, sync::Arc};
 
+use http::{Method, Request, StatusCode, header::CONTENT_TYPE};
 use navarch_host::Clock;
-use navarch_outbound::{
-    Reply, TransportError, client, exchange,
-    kubernetes::{Access, Token},
-    quote,
+use navarch_outbound::{Reply, quote};
+use reqwest::Url;
+use serde::{
+    Deserialize,
+    de::{DeserializeOwned, IgnoredAny},
 };
-use reqwest::{Client, Method, RequestBuilder, StatusCode, Url, header::CONTENT_TYPE};
-use secrecy::ExposeSecret as _;
-use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::KubernetesOptions;
+use super::transport::Transport;
 use crate::SchedulerError;
 
 /// Objects per page. Even with objects of 60 KB each, a page stays below `ANSWER_LIMIT`.
-const PAGE: &str = "250";
+pub(super) const PAGE: u32 = 250;
+const JSON: &str = "application/json";
 /// The maximum number of pages per list, which guards against a server that repeats its `continue`
 /// token.
 const PAGE_LIMIT: usize = 10_000;
@@ -34,11 +34,7 @@ pub(super) enum Patch {
 
 /// A client for a cluster's API server.
 pub(super) struct Api {
-    client: Client,
-    server: Url,
-    token: Token,
-    clock: Clock,
-    timeout: Duration,
+    transport: Arc<Transport>,
 }
 
 /// One page of a list response. Source: "Retrieving large results sets in chunks" in "Kubernetes
@@ -102,82 +98,45 @@ impl Status {
 }
 
 impl Api {
-    pub(super) fn new(options: KubernetesOptions) -> Result<Self, String> {
-        let access = match &options.kubeconfig {
-            Some(path) => Access::of_file(path, &options.context)?,
-            None => Access::of_pod(&options.environment)?,
-        };
-        let server = access.server.as_str();
-        let url = Url::parse(server).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or_else(|| {
-            format!(
-                "the cluster's server {server:?} is not a URL; set one like \
-                 https://10.0.0.1:6443 in the kubeconfig"
-            )
-        })?;
-        Ok(Self {
-            client: client(concat!("navarch/", env!("CARGO_PKG_VERSION")), access.trust)?,
-            server: url,
-            token: access.token,
-            clock: options.clock,
-            timeout: options.timeout,
-        })
+    pub(super) fn new(transport: Transport) -> Self {
+        Self { transport: Arc::new(transport) }
+    }
+
+    pub(super) fn transport(&self) -> &Arc<Transport> {
+        &self.transport
     }
 
     pub(super) fn clock(&self) -> &Clock {
-        &self.clock
+        &self.transport.clock
     }
 
-    /// Builds an authenticated request for `path`, escaping each segment.
-    async fn request(
+    /// Sends a request with an optional media type and body.
+    async fn send(
         &self,
         method: Method,
-        path: &[&str],
-    ) -> Result<RequestBuilder, SchedulerError> {
-        // With an empty name, DELETE would delete all objects of the kind. `Url` also drops `.` and
-        // `..` segments.
-        if path.iter().any(|part| matches!(*part, "" | "." | "..")) {
-            let message = format!(
-                "/{} has an empty, `.` or `..` path segment; specify the object's name",
-                path.join("/")
-            );
-            return Err(SchedulerError::Refused(message));
-        }
-        let mut url = self.server.clone();
-        // This never fails: every HTTP URL has a path.
-        if let Ok(mut segments) = url.path_segments_mut() {
-            segments.pop_if_empty().extend(path);
-        }
-        let request = self.client.request(method, url);
-        let token = self.token.read(&self.clock).await.map_err(SchedulerError::Failed)?;
-        Ok(match token {
-            Some(token) => request.bearer_auth(token.expose_secret()),
-            None => request,
-        })
+        target: String,
+        body: Option<(&str, &Value)>,
+    ) -> Result<Reply, SchedulerError> {
+        let request = Request::builder().method(method).uri(target);
+        let request = match body {
+            Some((kind, body)) => request.header(CONTENT_TYPE, kind).body(body.to_string().into()),
+            None => request.body(Vec::new()),
+        };
+        self.transport.exchange(request.map_err(|error| invalid_request(&error))?).await
     }
 
-    async fn send(&self, request: RequestBuilder) -> Result<Reply, SchedulerError> {
-        exchange(request, &self.clock, self.timeout).await.map_err(|loss| {
-            SchedulerError::Failed(match loss {
-                TransportError::NotSent(why) => format!(
-                    "cannot connect to the API server {}: {why}; check the network, and `server` in the kubeconfig",
-                    self.server
-                ),
-                TransportError::Lost(why) => format!(
-                    "no complete response from the API server {}: {why}; check its load and its \
-                     log",
-                    self.server
-                ),
-            })
-        })
+    /// Checks that the API server responds, can read its storage and accepts Navarch's credentials.
+    pub(super) async fn probe(&self) -> Result<(), SchedulerError> {
+        let target = target(&["api", "v1", "nodes"], &[("limit", "1")])?;
+        decode::<Page<IgnoredAny>>(&self.send(Method::GET, target, None).await?).map(drop)
     }
 
     pub(super) async fn get(&self, path: &[&str]) -> Result<Reply, SchedulerError> {
-        self.send(self.request(Method::GET, path).await?).await
+        self.send(Method::GET, target(path, &[])?, None).await
     }
 
     pub(super) async fn post(&self, path: &[&str], body: &Value) -> Result<Reply, SchedulerError> {
-        self.send(self.request(Method::POST, path).await?.json(body)).await
+        self.send(Method::POST, target(path, &[])?, Some((JSON, body))).await
     }
 
     pub(super) async fn delete(
@@ -185,7 +144,7 @@ impl Api {
         path: &[&str],
         options: &Value,
     ) -> Result<Reply, SchedulerError> {
-        self.send(self.request(Method::DELETE, path).await?.json(options)).await
+        self.send(Method::DELETE, target(path, &[])?, Some((JSON, options))).await
     }
 
     pub(super) async fn patch(
@@ -198,8 +157,7 @@ impl Api {
             Patch::Merge => "application/merge-patch+json",
             Patch::Strategic => "application/strategic-merge-patch+json",
         };
-        let request = self.request(Method::PATCH, path).await?.header(CONTENT_TYPE, kind);
-        self.send(request.body(body.to_string())).await
+        self.send(Method::PATCH, target(path, &[])?, Some((kind, body))).await
     }
 
     /// Lists the objects of `kind` that match a field selector, or all if it is empty. `keep`
@@ -231,11 +189,10 @@ impl Api {
         keep: &(impl Fn(T) -> Option<U> + Sync),
     ) -> Result<Option<Vec<U>>, SchedulerError> {
         let (mut items, mut next) = (Vec::new(), String::new());
+        let limit = PAGE.to_string();
         for _ in 0..PAGE_LIMIT {
-            let query = [("limit", PAGE), ("fieldSelector", selector), ("continue", &next)];
-            let query = query.into_iter().filter(|(_, value)| !value.is_empty());
-            let request = self.request(Method::GET, &["api", "v1", kind]).await?;
-            let reply = self.send(request.query(&query.collect::<Vec<_>>())).await?;
+            let query = [("limit", &*limit), ("fieldSelector", selector), ("continue", &next)];
+            let reply = self.send(Method::GET, target(&["api", "v1", kind], &query)?, None).await?;
             if reply.status == StatusCode::GONE {
                 return Ok(None);
             }
@@ -254,18 +211,47 @@ impl Api {
     }
 }
 
+/// Returns the escaped path and query of a request. Parameters with empty values are omitted.
+fn target(path: &[&str], query: &[(&str, &str)]) -> Result<String, SchedulerError> {
+    // With an empty name, DELETE would delete all objects of the kind. `Url` also drops `.` and
+    // `..` segments.
+    if path.iter().any(|part| matches!(*part, "" | "." | "..")) {
+        let message = format!(
+            "/{} has an empty, `.` or `..` path segment; specify the object's name",
+            path.join("/")
+        );
+        return Err(SchedulerError::Refused(message));
+    }
+    // Only the path and the query are used. `kube` prepends the server's URL.
+    let mut url = Url::parse("http://localhost").map_err(|error| invalid_request(&error))?;
+    // This never fails: every HTTP URL has a path.
+    if let Ok(mut segments) = url.path_segments_mut() {
+        segments.pop_if_empty().extend(path);
+    }
+    for (name, value) in query.iter().filter(|(_, value)| !value.is_empty()) {
+        url.query_pairs_mut().append_pair(name, value);
+    }
+    Ok(url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path())))
+}
+
+fn invalid_request(error: &dyn Display) -> SchedulerError {
+    SchedulerError::Refused(format!("cannot build the request: {error}; check the object's name"))
+}
+
 /// Decodes the object in a 200 response, or converts any other response to an error.
 pub(super) fn decode<T: DeserializeOwned>(reply: &Reply) -> Result<T, SchedulerError> {
     if reply.status != StatusCode::OK {
         return Err(refused(reply));
     }
-    serde_json::from_slice(&reply.body).map_err(|error| {
-        let error = quote(error.to_string().as_bytes());
-        SchedulerError::Failed(format!(
-            "cannot decode the API server's response: {error}; check that the server in the \
-             kubeconfig is a Kubernetes API server"
-        ))
-    })
+    serde_json::from_slice(&reply.body).map_err(|error| undecodable(&error))
+}
+
+pub(super) fn undecodable(error: &dyn Display) -> SchedulerError {
+    let error = quote(error.to_string().as_bytes());
+    SchedulerError::Failed(format!(
+        "cannot decode the API server's response: {error}; check that the server in the \
+         kubeconfig is a Kubernetes API server"
+    ))
 }
 
 /// Converts an error response to an error that includes the remedy.

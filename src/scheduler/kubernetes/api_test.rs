@@ -12,9 +12,10 @@ fn page(names: &[&str], next: &str) -> (u16, Value) {
 async fn list_restarts_when_continue_token_expires() {
     let gone = (410, json!({ "kind": "Status", "code": 410, "reason": "Expired" }));
     let nodes = [page(&["a", "b"], "more"), gone, page(&["a"], "more"), page(&["c"], "")];
-    let (scheduler, script, _folder) = client([&nodes[..], &[page(&[], "")]].concat()).await;
-    let names = scheduler.snapshot().await.unwrap().nodes.into_iter().map(|node| node.name);
-    assert_eq!(names.collect::<Vec<_>>(), ["a", "c"]);
+    let (scheduler, script, _folder) = client(nodes.to_vec()).await;
+    let connection = scheduler.connection().unwrap();
+    let name = |node: Value| Some(node["metadata"]["name"].clone());
+    assert_eq!(connection.api.list("nodes", "", name).await.unwrap(), ["a", "c"]);
     let requests = script.lock().unwrap().requests.clone();
     let (first, next) =
         ("GET /api/v1/nodes?limit=250", "GET /api/v1/nodes?limit=250&continue=more");

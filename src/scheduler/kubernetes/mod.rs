@@ -2,7 +2,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `kubeconfig`, `transport` | the cluster's address and credentials, and the `kube` client |
 //! | `api` | requests, paginated lists and errors |
+//! | `watch`, `cache`, `reader` | watches, cached objects, and direct reads where a cache may lag |
+//! | `snapshot` | the snapshot that results from a cluster's objects |
+//! | `devices` | the objects of dynamic resource allocation |
 //! | `node` | a node's machine IDs and cordon state |
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
@@ -30,6 +34,7 @@
 mod api;
 #[cfg(test)]
 mod api_test;
+mod cache;
 mod devices;
 mod evict;
 #[cfg(test)]
@@ -39,6 +44,7 @@ mod fuzz_test;
 mod gang;
 mod health;
 mod hold;
+mod kubeconfig;
 #[cfg(test)]
 mod mock_server;
 mod node;
@@ -46,22 +52,34 @@ mod pod;
 #[cfg(test)]
 mod pod_test;
 mod quantity;
+mod reader;
 mod snapshot;
 #[cfg(test)]
 mod snapshot_test;
+mod transport;
 mod waiting;
+mod watch;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use async_trait::async_trait;
+use http::StatusCode;
 use navarch_host::{Clock, Environment};
-use reqwest::StatusCode;
 use serde_json::json;
 
 use self::{
     api::{Api, Status, refused},
-    node::Node,
-    pod::{NOT_TERMINATED, Pod},
+    devices::Devices,
+    kubeconfig::Settings,
+    reader::{Objects, Reader},
+    transport::Transport,
 };
 use crate::{Eviction, Scheduler, SchedulerError, Snapshot};
 
@@ -80,8 +98,31 @@ pub struct KubernetesOptions {
 }
 
 /// A scheduler client for a Kubernetes cluster.
+///
+/// The first snapshot starts watches. They end when the client is dropped, or two minutes after the
+/// last snapshot. Keep the client after an error: it reconnects and rereads its kubeconfig by
+/// itself, whereas a new client lists the whole cluster again.
 pub struct Kubernetes {
+    options: KubernetesOptions,
+    connection: Mutex<Arc<Connection>>,
+    /// Whether a call has failed since the kubeconfig was last read.
+    has_failed: AtomicBool,
+}
+
+/// The client and the caches for one version of the kubeconfig.
+struct Connection {
     api: Api,
+    reader: Reader,
+    digest: Vec<u8>,
+}
+
+impl Connection {
+    fn new(settings: Settings, options: &KubernetesOptions) -> Result<Arc<Self>, SchedulerError> {
+        let digest = settings.digest.clone();
+        let transport = Transport::new(settings, options.clock.clone(), options.timeout);
+        let api = Api::new(transport.map_err(SchedulerError::Refused)?);
+        Ok(Arc::new(Self { reader: Reader::new(&api), api, digest }))
+    }
 }
 
 impl Kubernetes {
@@ -91,7 +132,36 @@ impl Kubernetes {
     ///
     /// Returns an error if the options or the kubeconfig are invalid.
     pub fn new(options: KubernetesOptions) -> Result<Self, SchedulerError> {
-        Api::new(options).map(|api| Self { api }).map_err(SchedulerError::Refused)
+        let settings = Settings::load(&options).map_err(SchedulerError::Refused)?;
+        let connection = Mutex::new(Connection::new(settings, &options)?);
+        Ok(Self { options, connection, has_failed: AtomicBool::new(false) })
+    }
+
+    /// Returns the connection. After a failure, it is replaced if the kubeconfig has changed.
+    fn connection(&self) -> Result<Arc<Connection>, SchedulerError> {
+        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.has_failed.load(Ordering::Relaxed) {
+            let settings = Settings::load(&self.options).map_err(SchedulerError::Refused)?;
+            if settings.digest != connection.digest {
+                *connection = Connection::new(settings, &self.options)?;
+            }
+            self.has_failed.store(false, Ordering::Relaxed);
+        }
+        Ok(Arc::clone(&connection))
+    }
+
+    fn record<T>(&self, result: Result<T, SchedulerError>) -> Result<T, SchedulerError> {
+        result.inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed))
+    }
+
+    /// Records a write to `node`, so that the next snapshot reflects it.
+    fn record_write(
+        &self,
+        node: &str,
+        result: Result<(), SchedulerError>,
+    ) -> Result<(), SchedulerError> {
+        self.connection.lock().unwrap_or_else(PoisonError::into_inner).reader.record_write(node);
+        self.record(result)
     }
 }
 
@@ -112,34 +182,44 @@ impl Scheduler for Kubernetes {
     }
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
-        let nodes = self.api.list("nodes", "", |node: Node| Some(Arc::new(node))).await?;
-        let pods = self.api.list("pods", NOT_TERMINATED, |pod: Pod| Some(Arc::new(pod))).await?;
-        let devices = devices::Devices::new(&[], &[], &[]);
-        Ok(snapshot::build(&nodes, &pods, Some(&devices), self.api.clock().wall_ms()))
+        let connection = self.connection()?;
+        let objects = self.record(connection.reader.read(&connection.api).await)?;
+        let Objects { nodes, pods, claims, slices, classes } = objects;
+        let devices = match (&claims, &slices, &classes) {
+            (Some(claims), Some(slices), Some(classes)) => {
+                Some(Devices::new(claims, slices, classes))
+            }
+            _ => None,
+        };
+        Ok(snapshot::build(&nodes, &pods, devices.as_ref(), self.options.clock.wall_ms()))
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
-        hold::set_taint(&self.api, node, Some(reason)).await
+        self.record_write(node, hold::set_taint(&self.connection()?.api, node, Some(reason)).await)
     }
 
     async fn release(&self, node: &str) -> Result<(), SchedulerError> {
-        hold::set_taint(&self.api, node, None).await
+        self.record_write(node, hold::set_taint(&self.connection()?.api, node, None).await)
     }
 
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
-        evict::evict(&self.api, node, eviction).await
+        self.record(evict::evict(&self.connection()?.api, node, eviction).await)
     }
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
-        let reply = self.api.delete(&["api", "v1", "nodes", node], &json!({})).await?;
-        match reply.status {
-            code if code.is_success() => Ok(()),
-            StatusCode::NOT_FOUND if Status::read(&reply.body).is_missing("nodes") => Ok(()),
-            _ => Err(refused(&reply)),
-        }
+        self.record_write(node, delete_node(&self.connection()?.api, node).await)
     }
 
     async fn report_health(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
-        health::update_condition(&self.api, node, why).await
+        self.record(health::update_condition(&self.connection()?.api, node, why).await)
+    }
+}
+
+async fn delete_node(api: &Api, node: &str) -> Result<(), SchedulerError> {
+    let reply = api.delete(&["api", "v1", "nodes", node], &json!({})).await?;
+    match reply.status {
+        code if code.is_success() => Ok(()),
+        StatusCode::NOT_FOUND if Status::read(&reply.body).is_missing("nodes") => Ok(()),
+        _ => Err(refused(&reply)),
     }
 }

@@ -3,19 +3,21 @@ use std::{
     net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::Arc,
+    sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
 
 use navarch_host::Clock;
 use navarch_outbound::{client, kubernetes::Access};
-use navarch_scheduler::kubernetes::{Kubernetes, KubernetesOptions};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use reqwest::{Client, Method, header::CONTENT_TYPE};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const ADMIN: &str = "an-admins-token";
-const RBAC_API: &str = "/apis/rbac.authorization.k8s.io/v1";
+use crate::settled::Kubernetes;
+
+pub(crate) const ADMIN: &str = "an-admins-token";
+pub(crate) const RBAC_API: &str = "/apis/rbac.authorization.k8s.io/v1";
 const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
 const LOOPBACK: &str = "127.0.0.1";
 
@@ -65,8 +67,10 @@ impl Drop for Process {
 /// A test cluster with etcd, the API server and kube-scheduler. The test plays the part of the
 /// controllers and kubelets.
 pub(crate) struct Cluster {
-    client: Client,
-    url: String,
+    pub client: Client,
+    pub url: String,
+    client_ca: CertifiedIssuer<'static, KeyPair>,
+    kubeconfigs: AtomicUsize,
     // The processes are declared first, so that they stop before their directory is deleted.
     _processes: Vec<Process>,
     folder: TempDir,
@@ -77,6 +81,10 @@ impl Cluster {
         let folder = tempfile::Builder::new().prefix("navarch-kubernetes-").tempdir().unwrap();
         let port = free_port();
         let url = format!("https://{LOOPBACK}:{port}");
+        let mut ca = CertificateParams::default();
+        ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let client_ca = CertifiedIssuer::self_signed(ca, KeyPair::generate().unwrap()).unwrap();
+        fs::write(folder.path().join("clients.crt"), client_ca.pem()).unwrap();
         let (etcd, store) = start_etcd(&binaries.etcd, folder.path());
         let api_server = start_api_server(&binaries.api_server, folder.path(), port, &store);
         let mut processes = vec![etcd, api_server];
@@ -86,19 +94,39 @@ impl Cluster {
         let arguments = ["--kubeconfig", &kubeconfig, "--leader-elect=false", "--bind-address"];
         let arguments = [&arguments[..], &[LOOPBACK, "--secure-port", &port]].concat();
         processes.push(start(&binaries.scheduler, folder.path(), &arguments));
-        Self { client, url, _processes: processes, folder }
+        Self {
+            client,
+            url,
+            client_ca,
+            kubeconfigs: AtomicUsize::new(0),
+            _processes: processes,
+            folder,
+        }
     }
 
     /// Returns the client under test, authenticated with `token`.
     pub(crate) fn scheduler(&self, token: &str) -> Kubernetes {
-        let options = KubernetesOptions {
-            kubeconfig: Some(kubeconfig(self.folder.path(), "navarch", &self.url, token)),
-            context: String::new(),
-            timeout: Duration::from_secs(30),
-            clock: Clock::system(),
-            environment: Arc::new(|_| None),
-        };
-        Kubernetes::new(options).unwrap()
+        Kubernetes::new(self.kubeconfig(json!({}), json!({ "token": token })))
+    }
+
+    /// Returns the path of a file in the directory of the kubeconfigs.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    /// Writes a new kubeconfig, in which `cluster` overrides this cluster's keys.
+    pub(crate) fn kubeconfig(&self, mut cluster: Value, user: Value) -> PathBuf {
+        cluster.as_object_mut().unwrap().entry("server").or_insert(json!(self.url));
+        let number = self.kubeconfigs.fetch_add(1, Ordering::Relaxed);
+        write_kubeconfig(self.path(&format!("{number}.kubeconfig")), cluster, user)
+    }
+
+    /// Returns an administrator's client certificate and its key, in PEM format.
+    pub(crate) fn admin_certificate(&self) -> (String, String) {
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+        params.distinguished_name.push(DnType::CommonName, "admin");
+        params.distinguished_name.push(DnType::OrganizationName, "system:masters");
+        (params.signed_by(&key, &self.client_ca).unwrap().pem(), key.serialize_pem())
     }
 
     /// Applies `scheduler.yaml`.
@@ -191,6 +219,7 @@ fn start_api_server(program: &Path, folder: &Path, port: u16, store: &str) -> Pr
         "--endpoint-reconciler-type=none",
         &format!("--cert-dir={}", path("certificates")),
         &format!("--token-auth-file={}", path("tokens.csv")),
+        &format!("--client-ca-file={}", path("clients.crt")),
         "--authorization-mode=RBAC",
         "--service-account-issuer=https://kubernetes.default.svc",
         &format!("--service-account-key-file={key}"),
@@ -230,11 +259,16 @@ async fn connect(folder: &Path, url: &str) -> Client {
 /// Writes a kubeconfig for the given token and returns its path.
 fn kubeconfig(folder: &Path, name: &str, url: &str, token: &str) -> PathBuf {
     let file = folder.join(format!("{name}.kubeconfig"));
-    let cluster = json!({ "server": url, "certificate-authority": "certificates/apiserver.crt" });
+    write_kubeconfig(file, json!({ "server": url }), json!({ "token": token }))
+}
+
+fn write_kubeconfig(file: PathBuf, mut cluster: Value, user: Value) -> PathBuf {
+    let ca = cluster.as_object_mut().unwrap().entry("certificate-authority");
+    ca.or_insert(json!("certificates/apiserver.crt"));
     let config = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "it",
         "contexts": [{ "name": "it", "context": { "cluster": "it", "user": "it" } }],
-        "clusters": [{ "name": "it", "cluster": cluster }], "users": [{ "name": "it", "user": { "token": token } }],
+        "clusters": [{ "name": "it", "cluster": cluster }], "users": [{ "name": "it", "user": user }],
     });
     fs::write(&file, config.to_string()).unwrap();
     file

@@ -4,16 +4,21 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod cluster;
+mod kubeconfigs;
+mod proxy;
+mod settled;
+mod watches;
 
 use std::time::Duration;
 
 use navarch_host::Clock;
-use navarch_scheduler::{
-    Eviction, Scheduler as _, SchedulerError, SchedulerNode, Snapshot, kubernetes::Kubernetes,
-};
+use navarch_scheduler::{Eviction, Scheduler as _, SchedulerError, SchedulerNode, Snapshot};
 use serde_json::{Value, json};
 
-use self::cluster::{Binaries, Cluster};
+use self::{
+    cluster::{Binaries, Cluster},
+    settled::Kubernetes,
+};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const BUDGETS: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";

@@ -1,0 +1,46 @@
+use rustls::{
+    pki_types::{CertificateDer, pem::PemObject as _},
+    server::ParsedCertificate,
+};
+
+/// The maximum number of characters of a key that a message quotes.
+const KEY_LIMIT: usize = 32;
+
+/// Returns the error message for a key in a section of a kubeconfig that Navarch does not apply.
+pub fn unsupported_key(section: &str, key: &str) -> String {
+    // If the space after a colon is missing, the parser reads a token as part of its key.
+    let is_plain = |character: &char| character.is_ascii_alphabetic() || "-_".contains(*character);
+    let key: String = key.chars().take_while(is_plain).take(KEY_LIMIT).collect();
+    let remedy = match key.as_str() {
+        "insecure-skip-tls-verify" => "set certificate-authority for the cluster instead",
+        "auth-provider" | "username" | "password" => {
+            "use a token, a client certificate or an `exec` plugin instead"
+        }
+        "interactiveMode" => "a replica has no terminal, so set it to Never or IfAvailable",
+        _ => "remove it",
+    };
+    format!("{key} is not supported in the kubeconfig's {section}; {remedy}")
+}
+
+/// Checks that the first certificate in `pem` can be used as a client certificate.
+///
+/// # Errors
+///
+/// Returns a message with the remedy if it cannot.
+pub fn check_client_certificate(pem: &[u8]) -> Result<(), String> {
+    let problem = match CertificateDer::from_pem_slice(pem) {
+        Err(_) => "is not in PEM format",
+        Ok(certificate) => match ParsedCertificate::try_from(&certificate) {
+            Ok(_) => return Ok(()),
+            // rustls has no variant for this error, and its message blames the peer.
+            Err(error) if error.to_string().contains("UnsupportedCertVersion") => {
+                "is an X.509 version 1 certificate, which is not supported"
+            }
+            Err(_) => "cannot be parsed",
+        },
+    };
+    Err(format!(
+        "the client-certificate {problem}; issue a version 3 certificate, for example with a \
+         CertificateSigningRequest, or use a token"
+    ))
+}

@@ -1,0 +1,213 @@
+//! Reads a cluster's objects from caches, and from the API server where a delay would be unsafe.
+//!
+//! Each cache lags behind the API server by an unknown time. Two cases are therefore read directly,
+//! in every snapshot, until the cache agrees with the API server:
+//!
+//! - A node that Navarch has modified. Its old taint would look like an operator's change.
+//! - The Pods of a newly cordoned node. Without a Pod that has just started, it would look idle.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use http::StatusCode;
+use serde::de::DeserializeOwned;
+
+use super::{
+    api::{Api, Status, decode},
+    cache::{Cache, Entries, Entry, Source},
+    devices::{Claim, Class, Slice},
+    node::Node,
+    pod::{NOT_TERMINATED, Pod},
+    watch::{Collection, Object},
+};
+use crate::SchedulerError;
+
+/// The maximum number of concurrent requests for single nodes. If more nodes are newly cordoned,
+/// one list of all Pods replaces the lists for each node.
+const REQUESTS: usize = 16;
+
+/// The objects from which a snapshot is built, sorted by namespace and name.
+pub(super) struct Objects {
+    pub nodes: Vec<Arc<Node>>,
+    pub pods: Vec<Arc<Pod>>,
+    pub claims: Option<Vec<Arc<Claim>>>,
+    pub slices: Option<Vec<Arc<Slice>>>,
+    pub classes: Option<Vec<Arc<Class>>>,
+}
+
+pub(super) struct Reader {
+    nodes: Cache<Node>,
+    pods: Cache<Pod>,
+    claims: Cache<Claim>,
+    slices: Cache<Slice>,
+    classes: Cache<Class>,
+    /// The nodes whose cached version may predate a write, and the number of such writes.
+    written: Mutex<BTreeMap<String, u64>>,
+    /// The cordoned nodes whose Pods are all cached, and the [`Entry::stable_since`] for which that
+    /// was confirmed. The lock also serializes reads.
+    confirmed: tokio::sync::Mutex<BTreeMap<String, String>>,
+}
+
+impl Reader {
+    pub(super) fn new(api: &Api) -> Self {
+        let core = |plural, selector| Collection { group: "", plural, selector };
+        let nodes = Source {
+            collection: core("nodes", ""),
+            is_optional: false,
+            is_significant: |old, new| cordons(old) != cordons(new),
+        };
+        let collection = core("pods", NOT_TERMINATED);
+        let pods = Source { collection, is_optional: false, is_significant: |_, _| true };
+        Self {
+            nodes: Cache::new(api.transport(), nodes),
+            pods: Cache::new(api.transport(), pods),
+            claims: device_cache(api, "resourceclaims"),
+            slices: device_cache(api, "resourceslices"),
+            classes: device_cache(api, "deviceclasses"),
+            written: Mutex::default(),
+            confirmed: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Records that a write to `node` has ended. A write that failed may also have taken effect.
+    pub(super) fn record_write(&self, node: &str) {
+        *self.written().entry(node.to_owned()).or_default() += 1;
+    }
+
+    pub(super) async fn read(&self, api: &Api) -> Result<Objects, SchedulerError> {
+        let mut confirmed = self.confirmed.lock().await;
+        api.probe().await?;
+        let (mut nodes, mut pods, claims, slices, classes) = tokio::try_join!(
+            self.nodes.read(),
+            self.pods.read(),
+            read_optional(&self.claims),
+            read_optional(&self.slices),
+            read_optional(&self.classes),
+        )?;
+        self.reread_written(api, &mut nodes).await?;
+        confirm_cordons(api, &nodes, &mut pods, &mut confirmed).await?;
+        Ok(Objects { nodes: objects(&nodes), pods: objects(&pods), claims, slices, classes })
+    }
+
+    /// Replaces the cached nodes that may predate a write.
+    async fn reread_written(
+        &self,
+        api: &Api,
+        nodes: &mut Entries<Node>,
+    ) -> Result<(), SchedulerError> {
+        let written = self.written().clone();
+        let reads = stream::iter(written).map(|(name, writes)| async move {
+            read_node(api, &name).await.map(|node| (name, writes, node))
+        });
+        let reads: Vec<_> = reads.buffer_unordered(REQUESTS).try_collect().await?;
+        let mut written = self.written();
+        for (name, writes, node) in reads {
+            let version = node.as_ref().map(|node| &node.version);
+            if version == nodes.get(&name).map(|cached| &cached.version) {
+                if written.get(&name) == Some(&writes) {
+                    written.remove(&name);
+                }
+            } else if let Some(node) = node {
+                nodes.insert(name, Arc::new(node));
+            } else {
+                nodes.remove(&name);
+            }
+        }
+        Ok(())
+    }
+
+    fn written(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns a cache for a resource type of dynamic resource allocation.
+fn device_cache<T>(api: &Api, plural: &'static str) -> Cache<T>
+where
+    T: DeserializeOwned + Send + Sync + 'static,
+{
+    let collection = Collection { group: "resource.k8s.io", plural, selector: "" };
+    let source = Source { collection, is_optional: true, is_significant: |_, _| true };
+    Cache::new(api.transport(), source)
+}
+
+/// Returns `None` instead of an error.
+async fn read_optional<T>(cache: &Cache<T>) -> Result<Option<Vec<Arc<T>>>, SchedulerError>
+where
+    T: DeserializeOwned + Send + Sync + 'static,
+{
+    Ok(cache.read().await.ok().map(|entries| objects(&entries)))
+}
+
+fn objects<T>(entries: &Entries<T>) -> Vec<Arc<T>> {
+    entries.values().map(|entry| Arc::clone(&entry.object)).collect()
+}
+
+/// Returns whether Navarch has cordoned the node, and whether another party has.
+fn cordons(node: &Node) -> [bool; 2] {
+    let node = node.describe(None);
+    [node.cordoned_by_us.is_some(), node.cordoned_by_others.is_some()]
+}
+
+async fn read_node(api: &Api, name: &str) -> Result<Option<Entry<Node>>, SchedulerError> {
+    // A name that cannot be part of a path does not belong to a node.
+    if matches!(name, "" | "." | "..") {
+        return Ok(None);
+    }
+    let reply = api.get(&["api", "v1", "nodes", name]).await?;
+    if reply.status == StatusCode::NOT_FOUND && Status::read(&reply.body).is_missing("nodes") {
+        return Ok(None);
+    }
+    decode::<Object<Node>>(&reply)?.try_into().map(Some)
+}
+
+/// Replaces the cached Pods of each cordoned node that is not yet confirmed.
+async fn confirm_cordons(
+    api: &Api,
+    nodes: &Entries<Node>,
+    pods: &mut Entries<Pod>,
+    confirmed: &mut BTreeMap<String, String>,
+) -> Result<(), SchedulerError> {
+    confirmed.retain(|name, since| nodes.get(name).is_some_and(|node| node.stable_since == *since));
+    let unconfirmed = nodes.values().filter(|node| !confirmed.contains_key(&node.key));
+    let unconfirmed = unconfirmed.filter(|node| cordons(&node.object).contains(&true));
+    let mut names: BTreeSet<String> = unconfirmed.map(|node| node.key.clone()).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let listed = list_pods(api, &names).await?;
+    let is_cached = |pod: &Entry<Pod>| {
+        pods.get(&pod.key).is_some_and(|cached| {
+            let (cached, pod) = (&cached.object, &pod.object);
+            cached.metadata.uid == pod.metadata.uid && cached.spec.node_name == pod.spec.node_name
+        })
+    };
+    let uncached = listed.iter().filter(|pod| !is_cached(pod));
+    let lagging: Vec<_> = uncached.map(|pod| pod.object.spec.node_name.clone()).collect();
+    pods.retain(|_, pod| !names.contains(&pod.object.spec.node_name));
+    pods.extend(listed.into_iter().map(|pod| (pod.key.clone(), Arc::new(pod))));
+    for name in &lagging {
+        names.remove(name);
+    }
+    let current = names.iter().filter_map(|name| nodes.get(name));
+    confirmed.extend(current.map(|node| (node.key.clone(), node.stable_since.clone())));
+    Ok(())
+}
+
+/// Lists the Pods on `nodes` directly from the API server.
+async fn list_pods(api: &Api, nodes: &BTreeSet<String>) -> Result<Vec<Entry<Pod>>, SchedulerError> {
+    let selectors = if nodes.len() > REQUESTS {
+        vec![NOT_TERMINATED.to_owned()]
+    } else {
+        nodes.iter().map(|node| format!("spec.nodeName={node},{NOT_TERMINATED}")).collect()
+    };
+    let keep = |pod: Object<Pod>| match Entry::try_from(pod) {
+        Ok(pod) if !nodes.contains(&pod.object.spec.node_name) => None,
+        result => Some(result),
+    };
+    let lists = selectors.iter().map(|selector| api.list("pods", selector, keep));
+    futures::future::try_join_all(lists).await?.into_iter().flatten().collect()
+}
