@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::{PoolWork, SchedulerNode, WaitingWork, fit::Fit};
+use crate::{Gang, PoolWork, SchedulerNode, WaitingWork, fit::Fit};
 
 /// How long unplaceable work does not count after its last idle node is gone. The time doubles with
 /// each attempt, and so does the scheduler's time to place the work.
@@ -88,9 +88,7 @@ impl IdleCheck {
         let count = u32::try_from(usable.len()).unwrap_or(u32::MAX);
         let obstructed = u32::try_from(idle.len() - usable.len()).unwrap_or(u32::MAX);
         // The scheduler may be keeping the idle nodes for a job that needs more of them.
-        let is_conclusive = count > 0
-            && count.saturating_add(obstructed) >= pool.present_nodes
-            && counted.iter().all(|(_, job)| job.nodes <= count);
+        let is_conclusive = count > 0 && counted.iter().all(|(_, job)| job.nodes <= count);
         let last_idle_ms = usable.into_iter().max().filter(|_| is_conclusive);
         let placement_ms = u64::try_from(placement_time.as_millis()).unwrap_or(u64::MAX);
         for (id, candidate) in &candidates {
@@ -152,9 +150,13 @@ fn candidates<'a>(
         job.nodes = match (&placement, work.gang) {
             (None, _) => job.nodes.max(1),
             (Some(one), None) => job.nodes.max(one.nodes),
-            (Some(one), Some(_)) => job.nodes.saturating_add(work.count.div_ceil(one.per_node())),
-        }
-        .min(pool.max_nodes);
+            (Some(one), Some(Gang { size })) => {
+                let members = work.count.min(size.unwrap_or(u32::MAX));
+                let nodes = job.nodes.saturating_add(members.div_ceil(one.per_node()));
+                // A gang of a known size that exceeds this pool also waits for another one.
+                if size.is_some() { nodes } else { nodes.min(pool.max_nodes) }
+            }
+        };
         job.is_certain |= placement.is_some();
         job.count = job.count.saturating_add(work.count);
         job.work.push(work);

@@ -3,7 +3,7 @@ use std::time::Duration;
 use navarch_proto::fleet::{NodeShape, Taint};
 
 use crate::{
-    Gang, IdleCheck, PoolWork, SchedulerNode, WaitingWork,
+    Gang, IdleCheck, SchedulerNode, WaitingWork,
     fit_test::{GPU, pool, shape, work},
 };
 
@@ -13,17 +13,16 @@ fn node(name: &str) -> SchedulerNode {
     SchedulerNode { name: name.to_owned(), shape: Some(shape()), ..SchedulerNode::default() }
 }
 
-/// Observes a pool whose machines are `idle` and `booting`. Returns whether the first job counts,
+/// Observes a pool whose machines are `idle`. Returns whether the first job counts,
 /// and the number of obstructed nodes.
 fn observe(
     check: &mut IdleCheck,
     second: u64,
     idle: &[&SchedulerNode],
-    booting: u32,
     waiting: &[WaitingWork],
 ) -> (bool, u32) {
-    let (shape, present_nodes) = (shape(), u32::try_from(idle.len()).unwrap() + booting);
-    let pool = PoolWork { present_nodes, ..pool(Some(&shape)) };
+    let shape = shape();
+    let pool = pool(Some(&shape));
     let obstructed = check.observe(&pool, idle, waiting, Duration::from_secs(30), second * 1_000);
     (!check.unplaceable().contains_key(&waiting[0].id), obstructed)
 }
@@ -32,7 +31,7 @@ fn observe(
 fn job_beside_an_idle_node_stops_counting_and_is_retried_with_a_backoff() {
     let (mut check, one, waiting) = (IdleCheck::default(), node("a"), [work(1, &[(GPU, 8)])]);
     let mut counts =
-        |second, idle: &[&SchedulerNode]| observe(&mut check, second, idle, 0, &waiting).0;
+        |second, idle: &[&SchedulerNode]| observe(&mut check, second, idle, &waiting).0;
     assert!(counts(0, &[]) && counts(600, &[&one]) && counts(629, &[&one]));
     assert!(!counts(630, &[&one]) && !counts(900, &[&one]));
     assert!(!counts(899 + 30 * MINUTE, &[]));
@@ -46,26 +45,25 @@ fn idle_nodes_prove_nothing_while_the_scheduler_may_be_collecting_them() {
     let (one, two, small) = (node("a"), node("b"), || work(1, &[(GPU, 8)]));
     let wide = WaitingWork { id: "wide".to_owned(), nodes: 2, ..small() };
     let gang = WaitingWork { gang: Some(Gang::default()), ..work(2, &[(GPU, 8)]) };
-    for (idle, booting, waiting, counts) in [
-        (&[&one][..], 1, vec![small()], true),
-        (&[&one], 0, vec![small(), wide.clone()], true),
-        (&[&one, &two], 0, vec![small(), wide], false),
-        (&[&one], 0, vec![gang.clone()], true),
-        (&[&one, &two], 0, vec![gang], false),
-        (&[&one], 0, vec![WaitingWork { is_delayed: true, ..small() }], true),
+    for (idle, waiting, counts) in [
+        (&[&one][..], vec![small(), wide.clone()], true),
+        (&[&one, &two], vec![small(), wide], false),
+        (&[&one], vec![gang.clone()], true),
+        (&[&one, &two], vec![gang], false),
+        (&[&one], vec![WaitingWork { is_delayed: true, ..small() }], true),
     ] {
         let mut check = IdleCheck::default();
-        observe(&mut check, 0, idle, booting, &waiting);
-        assert_eq!(observe(&mut check, 100, idle, booting, &waiting).0, counts, "{waiting:?}");
+        observe(&mut check, 0, idle, &waiting);
+        assert_eq!(observe(&mut check, 100, idle, &waiting).0, counts, "{waiting:?}");
     }
 }
 
 #[test]
 fn job_counts_again_when_a_part_of_it_starts() {
     let (mut check, one) = (IdleCheck::default(), node("a"));
-    observe(&mut check, 0, &[&one], 0, &[work(3, &[(GPU, 8)])]);
-    assert!(!observe(&mut check, 30, &[&one], 0, &[work(3, &[(GPU, 8)])]).0);
-    assert!(observe(&mut check, 32, &[], 0, &[work(2, &[(GPU, 8)])]).0);
+    observe(&mut check, 0, &[&one], &[work(3, &[(GPU, 8)])]);
+    assert!(!observe(&mut check, 30, &[&one], &[work(3, &[(GPU, 8)])]).0);
+    assert!(observe(&mut check, 32, &[], &[work(2, &[(GPU, 8)])]).0);
 }
 
 #[test]
@@ -77,8 +75,8 @@ fn tainted_node_is_proof_only_if_it_came_after_the_job() {
     };
     let (mut check, old, new, waiting) =
         (IdleCheck::default(), tainted("a"), tainted("b"), [work(1, &[(GPU, 8)])]);
-    observe(&mut check, 0, &[&old], 0, &waiting);
-    assert_eq!(observe(&mut check, 100, &[&old], 0, &waiting), (true, 1));
-    observe(&mut check, 200, &[&old, &new], 0, &waiting);
-    assert_eq!(observe(&mut check, 230, &[&old, &new], 0, &waiting), (false, 1));
+    observe(&mut check, 0, &[&old], &waiting);
+    assert_eq!(observe(&mut check, 100, &[&old], &waiting), (true, 1));
+    observe(&mut check, 200, &[&old, &new], &waiting);
+    assert_eq!(observe(&mut check, 230, &[&old, &new], &waiting), (false, 1));
 }

@@ -111,6 +111,7 @@ impl Scenario {
             events.extend(rollout(&dice, &events));
         }
         if level > 1
+            && !is_upgrade
             && setup.workloads == Workloads::Scheduler
             && seed % QUEUE_EVERY == QUEUE_EVERY - 2
         {

@@ -4,9 +4,9 @@ use crate::{Invariant, Scenario, Swarm};
 
 /// Seeds that once failed at the highest feature level, because of a bug in Navarch or in the oracle.
 const REGRESSIONS: &[u64] = &[
-    8, 41, 57, 64, 119, 253, 492, 765, 1147, 1327, 1338, 1397, 1564, 1576, 1658, 1927, 1964, 2012,
-    2038, 2106, 2121, 2273, 2387, 2663, 3025, 3453, 3492, 3515, 3519, 3921, 3930, 4067, 4197, 4221,
-    4334, 4337, 4346, 4424, 4452, 4585, 4830,
+    8, 41, 57, 64, 119, 253, 492, 565, 765, 1147, 1327, 1338, 1356, 1397, 1564, 1576, 1658, 1927,
+    1964, 2012, 2038, 2106, 2121, 2273, 2387, 2663, 3025, 3453, 3492, 3515, 3519, 3921, 3930, 4067,
+    4197, 4221, 4334, 4337, 4346, 4424, 4452, 4585, 4830,
 ];
 
 /// As many seeds as run in three minutes in a debug build, together with the other tests here.

@@ -81,7 +81,6 @@ impl PoolMemories {
                 shapes: self.shapes[&pool.name].by_location.values().collect(),
                 gpus_per_node: gpus_per_node(fleet, pool, current),
                 max_nodes: pool.max_nodes,
-                present_nodes: usage.present,
                 is_stalled: is_stalled(fleet, pool),
                 ..PoolWork::default()
             };
