@@ -103,7 +103,7 @@ const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("host", &[]),
     ("outbound", &["host"]),
     ("proto", &[]),
-    ("scheduler", &["host", "outbound"]),
+    ("scheduler", &["host", "outbound", "proto"]),
     ("testing", &["proto"]),
 ];
 

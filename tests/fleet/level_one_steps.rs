@@ -35,6 +35,7 @@ pub(super) fn kind(
         }),
         4 => Kind::RecordSchedulerNodes(RecordSchedulerNodes {
             nodes: vec![SchedulerNodeRecord {
+                not_ready: None,
                 node_id,
                 cordoned_by_us: two > 2,
                 cordoned_by_others: reason,

@@ -39,7 +39,9 @@ async fn request_and_response_metadata_are_propagated() {
     assert_eq!(state.calls[1].text("navarch-consistency"), "");
 }
 
-#[tokio::test]
+/// Building the response takes seconds on a busy machine. On a single thread, the replica could not
+/// answer the client's pings meanwhile, and the client would close the connection.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn large_multi_frame_response_is_received_completely() {
     let script = Script::new();
     let mock = MockReplica::start(&script);
