@@ -196,6 +196,9 @@ async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Res
     let pool = require_pool(suggest_pool(answer, &name, invocation).await?.pool, &what)?;
     let value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     let text = match pool.target.saturating_sub(pool.size) {
+        0 if pool.autoscaler == "demand" => {
+            format!("pool {name} may retry launches now, and reconsiders its waiting jobs")
+        }
         0 => {
             format!("pool {name} may retry launches now, but the pool is not below its target size")
         }

@@ -103,7 +103,10 @@ impl PoolWork<'_> {
     fn fit_of_shape(&self, work: &WaitingWork, shape: Option<&NodeShape>) -> Fit {
         let term = |term: &Vec<Requirement>| {
             let unmet = term.iter().filter_map(|one| self.unmet(one, work, shape));
-            unmet.min()
+            match unmet.min() {
+                Some(Fit::Elsewhere(why)) if self.is_named_by(term) => Some(Fit::No(why)),
+                answer => answer,
+            }
         };
         // `None` means that a term is met, which is the best answer.
         let labels = work
@@ -117,6 +120,13 @@ impl PoolWork<'_> {
         };
         let others = labels.flatten().into_iter().chain(shape.and_then(|shape| taint(work, shape)));
         others.fold(resources, Ord::min)
+    }
+
+    /// Returns whether a term selects this pool by its configured labels.
+    fn is_named_by(&self, term: &[Requirement]) -> bool {
+        let configured =
+            |one: &Requirement| Some(one.allows(Some(self.node_labels.get(&one.key)?)));
+        term.iter().filter_map(configured).reduce(|one, two| one && two).unwrap_or(false)
     }
 
     /// Returns the answer if a new node may not meet a requirement, or `None` if it will.

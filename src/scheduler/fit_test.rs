@@ -129,3 +129,17 @@ fn total_request_spreads_over_as_many_nodes_as_the_job_allows() {
     assert_eq!(spread(20, Some(2)), "more nvidia.com/gpu per node (10) than the pool's 8");
     assert_eq!(spread(88, None), "more nodes than the pool's maximum of 10");
 }
+
+#[test]
+fn work_that_selects_the_pool_and_an_absent_label_is_reported_for_that_pool() {
+    let equals = |key: &str| Requirement {
+        key: key.to_owned(),
+        operator: Operator::In,
+        values: vec!["a".to_owned()],
+    };
+    let work = WaitingWork {
+        node_selector: vec![vec![equals("pool"), equals("team")]],
+        ..work(1, &[(GPU, 1)])
+    };
+    assert_eq!(answer(&pool(None), &work), "a node with team=a (see workload.node_labels)");
+}

@@ -122,9 +122,7 @@ impl SchedulerView {
                 && node.conditions().iter().all(|one| one.source != ConditionSource::Scheduler);
             match (seen, not_ready) {
                 (Some(seen), _) if !seen.work.is_empty() => usage.busy += 1,
-                (Some(_), _)
-                    if is_cordoned || is_by_hand(fleet, node) || (is_broken && is_stuck) =>
-                {
+                _ if is_cordoned || is_by_hand(fleet, node) || (is_broken && is_stuck) => {
                     usage.held += 1;
                 }
                 // The pool launches another machine after this one has failed, with a backoff.

@@ -198,8 +198,7 @@ impl Pass {
             self.memory.unknown.insert(id.to_owned(), since);
             if let Some(unmatched) = view.unmatched_busy_node(fleet, node) {
                 let waits_for = format!(
-                    "{} is running jobs on a node named {}, which matches no machine of the \
-                     fleet by ID or name",
+                    "the work on an unidentified {} node that may be this machine ({})",
                     view.name, unmatched.name
                 );
                 node_records.push(SchedulerNodeRecord {

@@ -66,7 +66,11 @@ impl SchedulerView {
     fn problem(&self, fleet: &FleetState, node: &Node) -> Option<String> {
         let scheduler = self.name;
         let Some(seen) = self.node(node.id.as_str()) else {
-            return Some(format!("{scheduler} has no node that matches the machine"));
+            let alias = self
+                .alias(fleet, node)
+                .map(|seen| format!(", unless it is the busy node {}", seen.name));
+            let alias = alias.unwrap_or_default();
+            return Some(format!("{scheduler} has no node that matches the machine{alias}"));
         };
         let (name, expected) = (&seen.name, fleet.expected_gpus(node));
         match (&seen.not_ready, seen.gpus) {
@@ -99,12 +103,25 @@ impl SchedulerView {
             _ if !is_due => Verdict::Unspecified,
             Some(_) if not_ready.is_joining => Verdict::FailedLaunch,
             Some(_) => Verdict::Fault,
-            // The machine may be running jobs under a name that Navarch does not recognize.
-            None if not_ready.is_joining && self.possible_aliases(fleet, node).next().is_none() => {
+            None if not_ready.is_joining && self.alias(fleet, node).is_none() => {
                 Verdict::FailedLaunch
             }
             None => Verdict::Unspecified,
         }
+    }
+
+    /// Returns a busy node that may be this machine under a name that Navarch does not recognize. A
+    /// node without GPUs, or with the labels of another pool, is not.
+    fn alias(&self, fleet: &FleetState, node: &Node) -> Option<&SchedulerNode> {
+        let spec = fleet.pool_spec(node.pool.as_ref()?.as_str())?;
+        let labels = || spec.workload.iter().flat_map(|workload| &workload.node_labels);
+        let is_other = |seen: &SchedulerNode| {
+            (seen.gpus == Some(0) && fleet.expected_gpus(node) > 0)
+                || labels()
+                    .any(|(name, value)| seen.labels.get(name).is_some_and(|own| own != value))
+        };
+        let of_pool = self.unmatched_busy_node(fleet, node);
+        of_pool.or_else(|| self.possible_aliases(fleet, node).find(|seen| !is_other(seen)))
     }
 }
 

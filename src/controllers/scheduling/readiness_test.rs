@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use navarch_proto::api::{GpuInfo, RegisterNodeRequest};
 use navarch_proto::fleet::{
-    Autoscaling, Demand, FailureKind, NodeShape, NotifierSpec, PoolSpec, RegisterNode, RetryPool,
-    ScalePool, SlurmSpec, Workload, autoscaling::Strategy, proposal::Kind,
+    Autoscaling, CordonNode, Demand, FailureKind, NodeShape, NotifierSpec, PoolSpec, RegisterNode,
+    RetryPool, ScalePool, SlurmSpec, Workload, autoscaling::Strategy, proposal::Kind,
 };
 use navarch_scaling::Autoscalers;
 use navarch_store::leader::Controller;
@@ -147,9 +147,22 @@ async fn machine_is_kept_if_it_may_be_working_or_need_not_join_or_had_no_chance(
     world.slurm.run("other", &["job 1"]);
     world.run(2 * TIMEOUT).await;
     assert_eq!(world.failure().0, FailureKind::Unspecified, "the busy node may be the machine");
+    let reason =
+        world.fleet.node("m-i1").scheduler.clone().unwrap().not_ready.clone().unwrap().reason;
+    assert!(reason.ends_with("unless it is the busy node other"), "{reason}");
+    world.slurm.join("web", "unknown");
+    world.slurm.run("web", &["job 2"]);
+    world
+        .slurm
+        .change("web", |node| (node.gpus, node.partitions) = (Some(0), vec!["web".to_owned()]));
     world.slurm.change("other", |node| node.joined_ms = Some(1));
     world.run(100).await;
-    assert_eq!(world.failure().0, FailureKind::NotJoined, "the busy node is older");
+    assert_eq!(
+        world.failure().0,
+        FailureKind::NotJoined,
+        "one busy node is older, and the other has no GPUs"
+    );
+    assert_eq!(world.fleet.events("node-ready"), [""; 0]);
 
     let mut world = Fixture::new(|pool| (pool.autoscaling, pool.workload) = (None, None));
     world.run(2 * TIMEOUT).await;
@@ -161,6 +174,18 @@ async fn machine_is_kept_if_it_may_be_working_or_need_not_join_or_had_no_chance(
     world.slurm.silence(false);
     world.run(200).await;
     assert_eq!(world.failure().0, FailureKind::Unspecified, "Slurm has only just returned");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn cordoned_machine_that_has_not_joined_is_kept_beside_another_one() {
+    let mut world = Fixture::new(|_| {});
+    world.slurm.wait(1);
+    world.fleet.accept(Kind::CordonNode(CordonNode {
+        node_id: "m-i1".to_owned(),
+        ..CordonNode::default()
+    }));
+    world.run(2 * TIMEOUT).await;
+    assert_eq!((world.failure().0, world.pool().target), (FailureKind::Unspecified, 2));
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -164,6 +164,9 @@ impl FleetState {
         let deadline = command.map(|command| command.deadline);
         let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
         let text = match (step, node.administrative) {
+            (Step::Drain, _) if operation.cause == Cause::NotJoined && work.is_empty() => {
+                "waiting for the scheduler to confirm that the machine runs no work"
+            }
             (Step::Drain, SchedulingState::Draining(drain)) => {
                 let work = if work.is_empty() { "the node's work" } else { work };
                 return (format!("waiting for {work} to end"), drain.deadline);

@@ -33,7 +33,9 @@ pub(super) fn apply(
         if event.has_changes() {
             context.emit(event);
         }
-        after.demand = Some(Arc::new(PoolDemand { since_ms: context.now.as_ms(), ..demand }));
+        let unchanged = pool.demand.as_ref().filter(|known| known.summary == demand.summary);
+        let since_ms = unchanged.map_or(context.now.as_ms(), |known| known.since_ms);
+        after.demand = Some(Arc::new(PoolDemand { since_ms, ..demand }));
     }
     state.pools.insert(after.name.clone(), Arc::new(after));
     Ok(Accepted::default())

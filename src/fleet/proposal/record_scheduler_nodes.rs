@@ -50,11 +50,12 @@ fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, before: &
     let not_ready = |node: &Node| node.scheduler.as_ref().and_then(|one| one.not_ready.clone());
     let subject = Subject::Node(node.id.as_str());
     match (not_ready(before), not_ready(&node)) {
-        (old, new) if old == new => return,
+        (old, new) if old == new || state.is_leaving(&node) => return,
         (Some(old), Some(new)) if old.reason == new.reason => {}
         (_, Some(new)) => {
             context.emit(Event::new(EventKind::NodeNotReady, subject).reason(&new.reason))
         }
+        (_, None) if state.join_timeout_ms(&node).is_none() => {}
         (_, None) => context.emit(Event::new(EventKind::NodeReady, subject)),
     }
     reports::follow_readiness(state, context, &node);

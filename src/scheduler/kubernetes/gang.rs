@@ -14,6 +14,10 @@ pub(super) struct GangKeys {
     volcano: Option<String>,
     #[serde(rename = "scheduling.x-k8s.io/pod-group")]
     coscheduling: Option<String>,
+    #[serde(rename = "pod-group.scheduling.sigs.k8s.io/name")]
+    early_coscheduling: Option<String>,
+    #[serde(rename = "pod-group.scheduling.sigs.k8s.io/min-available")]
+    early_coscheduling_size: Option<String>,
     #[serde(rename = "kueue.x-k8s.io/pod-group-name")]
     kueue: Option<String>,
     #[serde(rename = "pod-group-name")]
@@ -26,7 +30,7 @@ pub(super) struct GangKeys {
 
 impl GangKeys {
     fn name(&self) -> Option<&str> {
-        [&self.volcano, &self.coscheduling, &self.kueue, &self.kai]
+        [&self.volcano, &self.coscheduling, &self.early_coscheduling, &self.kueue, &self.kai]
             .into_iter()
             .find_map(Option::as_deref)
     }
@@ -45,6 +49,7 @@ pub(super) fn of(pod: &Pod, message: &str) -> Option<Gang> {
     let reported =
         message.split_once(" minAvailable").and_then(|(text, _)| text.rsplit(' ').next());
     let size = reported.or(keys.volcano_size.as_deref()).or(keys.kueue_size.as_deref());
+    let size = size.or(pod.metadata.labels.early_coscheduling_size.as_deref());
     let size = size.and_then(|text| text.parse().ok());
     let is_default = matches!(pod.spec.scheduler_name.as_str(), "" | "default-scheduler");
     match size {

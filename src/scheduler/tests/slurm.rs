@@ -125,6 +125,10 @@ fn is_busy(snapshot: &Snapshot) -> bool {
     snapshot.nodes.iter().any(|node| !node.work.is_empty())
 }
 
+fn gpus(work: &WaitingWork) -> u64 {
+    *work.total.get("gres/gpu").or(work.per_node.get("gres/gpu")).unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     if let Some(why) = missing() {
@@ -144,9 +148,6 @@ async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     cluster.submit("--gpus=8 --hold");
     let waits = |snapshot: &Snapshot| {
         let for_machines = snapshot.waiting.iter().filter(|work| work.not_for_machines.is_none());
-        let gpus = |work: &WaitingWork| {
-            *work.total.get("gres/gpu").or(work.per_node.get("gres/gpu")).unwrap()
-        };
         for_machines.map(|work| (work.count, work.nodes, gpus(work))).collect::<Vec<_>>()
     };
     let expected = [(1, 1, 8), (2, 1, 4)];

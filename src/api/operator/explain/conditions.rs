@@ -41,6 +41,9 @@ pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option
     let outlook = match not_ready.verdict() {
         Verdict::FailedLaunch => "the launch has failed".to_owned(),
         Verdict::Fault => "the node has a fault".to_owned(),
+        Verdict::Unspecified if node.maintenance_since().is_some() => {
+            "the machine is kept during its maintenance".to_owned()
+        }
         Verdict::Unspecified if now < due => {
             format!("`workload.join_timeout` ends {}", relative(due, now))
         }

@@ -194,6 +194,7 @@ fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let seen = seen
         .map_or("no heartbeat recorded".to_owned(), |ago| format!("last recorded heartbeat {ago}"));
     match &node.liveness {
+        Liveness::Beating if node.is_gone() => seen,
         Liveness::Beating => format!("sending heartbeats; {seen}"),
         Liveness::Lost(loss) => format!("lost {}: {}; {seen}", when(loss.at, now), loss.reason),
     }

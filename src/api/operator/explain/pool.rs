@@ -1,9 +1,11 @@
-use navarch_fleet::{BreakerKey, Cooldown, FleetState, LaunchFailures, LogTime, Pool, PoolCounts};
+use navarch_fleet::{
+    BackoffKey, BreakerKey, Cooldown, FleetState, LaunchFailures, LogTime, Pool, PoolCounts,
+};
 use navarch_proto::{
     api::{ExplainResponse, Finding},
-    fleet::{DecisionInputs, FailureKind, LastDecision, PoolSpec},
+    fleet::{DecisionInputs, FailureKind, LastDecision, PoolProvider, PoolSpec},
 };
-use navarch_provider::drift::Drift;
+use navarch_provider::drift::{Drift, instance_type, known_types};
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use tonic::Status;
 
@@ -279,10 +281,17 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
 
 /// Reports the pool's locations that are in backoff after a provider refused a launch.
 fn backoffs(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec<Finding> {
-    let of_pool = |name: &str| spec.providers.iter().any(|entry| entry.name == name);
-    let open = fleet
-        .backoffs()
-        .filter(|(key, backoff)| of_pool(key.provider.as_str()) && backoff.until > now);
+    let providers = fleet.spec().map_or(&[][..], |spec| &spec.providers);
+    let is_launched = |entry: &PoolProvider, launched: &str| {
+        let provider = providers.iter().find(|one| one.name == entry.name);
+        let native = provider.and_then(|provider| instance_type(spec, entry, provider).ok());
+        native.is_none_or(|native| known_types(entry, native, 0).iter().any(|one| one == launched))
+    };
+    let of_pool = |key: &BackoffKey| {
+        let mut entries = spec.providers.iter().filter(|entry| entry.name == key.provider.as_str());
+        entries.any(|entry| is_launched(entry, &key.instance_type))
+    };
+    let open = fleet.backoffs().filter(|(key, backoff)| of_pool(key) && backoff.until > now);
     open.map(|(key, backoff)| {
         let provider_message =
             fleet.last_refusal(key).map(|words| format!("; provider message: {words}"));

@@ -143,7 +143,9 @@ impl FleetState {
             FailureKind::Invalid => return failed("the provider rejected the launch request"),
             FailureKind::Stale => return failed("it did not become ready in time"),
             FailureKind::Preflight => return failed("it did not pass its preflight check"),
-            FailureKind::NotJoined => return failed(&instance.status_message),
+            FailureKind::NotJoined => {
+                return failed(instance.status_message.trim_start_matches("failed: "));
+            }
             FailureKind::NodeLost => return failed("its node sent no heartbeats"),
             FailureKind::NodeUnhealthy => return failed("its node was unhealthy"),
             _ => {}
