@@ -149,8 +149,8 @@ event_kinds! {
     LevelRaised = "level-raised";
     /// A pool's next launch is delayed because earlier instances never became ready.
     LaunchBackoff = "launch-backoff";
-    /// The number of nodes that a pool's scheduler needs has changed.
-    PoolDemandChanged = "pool-demand-changed";
+    /// The number of nodes that a pool's scheduler needs has increased.
+    PoolDemandIncreased = "pool-demand-increased";
     /// A pool's launch backoff was cleared.
     PoolRetried = "pool-retried";
     /// Another group, restored from a snapshot, manages the fleet's machines.

@@ -26,12 +26,13 @@ pub(super) fn apply(
         after.shapes = Some(Arc::new(shapes));
     }
     if let Some(demand) = proposal.demand {
-        let nodes = |demand: &PoolDemand| demand.nodes.map_or_else(String::new, |n| n.to_string());
-        let event = Event::new(EventKind::PoolDemandChanged, Subject::Pool(pool.name.as_str()))
-            .reason(&demand.summary)
-            .change("nodes", pool.demand.as_deref().map(nodes).unwrap_or_default(), nodes(&demand));
-        if event.has_changes() {
-            context.emit(event);
+        // The event wakes the autoscaler. A decrease waits for its interval, because the demand
+        // also drops for a moment between one job and the next.
+        let before = pool.demand.as_ref().and_then(|known| known.nodes).unwrap_or(0);
+        if let Some(nodes) = demand.nodes.filter(|nodes| *nodes > before) {
+            let event =
+                Event::new(EventKind::PoolDemandIncreased, Subject::Pool(pool.name.as_str()));
+            context.emit(event.reason(&demand.summary).change("nodes", before, nodes));
         }
         let unchanged = pool.demand.as_ref().filter(|known| known.summary == demand.summary);
         let since_ms = unchanged.map_or(context.now.as_ms(), |known| known.since_ms);
