@@ -149,8 +149,6 @@ event_kinds! {
     LevelRaised = "level-raised";
     /// A pool's next launch is delayed because earlier instances never became ready.
     LaunchBackoff = "launch-backoff";
-    /// The number of nodes that a pool's scheduler needs has increased.
-    PoolDemandIncreased = "pool-demand-increased";
     /// A pool's launch backoff was cleared.
     PoolRetried = "pool-retried";
     /// Another group, restored from a snapshot, manages the fleet's machines.
@@ -187,10 +185,6 @@ event_kinds! {
     NodeCordonedInScheduler = "node-cordoned-in-scheduler";
     /// A scheduler cordon that was set outside Navarch was removed.
     NodeUncordonedInScheduler = "node-uncordoned-in-scheduler";
-    /// A node's scheduler cannot use it, or no longer for the same reason.
-    NodeNotReady = "node-not-ready";
-    /// A node's scheduler can use it.
-    NodeReady = "node-ready";
     /// Scale-down of a pool is on hold.
     ScaleDownHeld = "scale-down-held";
     /// Scale-down of a pool resumed.
@@ -227,6 +221,12 @@ event_kinds! {
     RolloutResumed = "rollout-resumed";
     /// A rollout succeeded, failed or was canceled.
     RolloutFinished = "rollout-finished";
+    /// The number of nodes that a pool's scheduler needs has increased.
+    PoolDemandIncreased = "pool-demand-increased";
+    /// A node's scheduler cannot use it, or no longer for the same reason.
+    NodeNotReady = "node-not-ready";
+    /// A node's scheduler can use it.
+    NodeReady = "node-ready";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.

@@ -180,10 +180,15 @@ fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
 
 /// Finds a machine that a pool above its minimum keeps although no job can use it.
 fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
-    // A machine may stand in for one whose job is about to lose its node.
-    let is_draining = |one: &Machine| one.job_until.is_some() && !world.accepts_work(one, fleet);
+    // A machine may stand in for one whose job is about to lose its node, and a spare for one that an
+    // operator holds.
+    let has_spares = world.setup.pools[machine.pool].spares > 0;
+    let is_covered = |one: &Machine| {
+        (one.job_until.is_some() && !world.accepts_work(one, fleet))
+            || (has_spares && one.hold.is_some())
+    };
     let is_kept = follows_queue(world, fleet, machine.pool)
-        && !world.members(machine.pool).any(is_draining)
+        && !world.members(machine.pool).any(is_covered)
         && !machine.is_orphan
         && machine.job_until.is_none()
         && world.accepts_work(machine, fleet)
