@@ -57,6 +57,7 @@ struct Exactly {
     device_class_name: String,
     allocation_mode: String,
     count: u64,
+    selectors: Vec<IgnoredAny>,
 }
 
 #[derive(Default, Deserialize)]
@@ -140,6 +141,8 @@ pub(super) struct Claimed {
     pub(super) resources: Resources,
     /// Whether a claim takes all devices of a class, or a number that is not known.
     pub(super) is_exclusive: bool,
+    /// The class of each request, and whether the request takes all its devices.
+    classes: Vec<(String, bool)>,
 }
 
 impl<'a> Devices<'a> {
@@ -197,11 +200,21 @@ impl<'a> Devices<'a> {
     }
 
     fn add(&self, request: &Request, claimed: &mut Claimed) -> Result<(), String> {
-        let Some(Exactly { device_class_name: class, allocation_mode, count }) = &request.exactly
+        let Some(Exactly { device_class_name: class, allocation_mode, count, selectors }) =
+            &request.exactly
         else {
             claimed.is_exclusive |= !request.first_available.is_empty();
             return Ok(());
         };
+        let takes_all = allocation_mode == "All" && selectors.is_empty();
+        if claimed
+            .classes
+            .iter()
+            .any(|(other, took_all)| other == class && (*took_all || takes_all))
+        {
+            return Err(format!("more than all devices of class {class}"));
+        }
+        claimed.classes.push((class.clone(), takes_all));
         let driver = self.drivers.get(class.as_str());
         match driver.ok_or_else(|| format!("device class {class}, which does not exist"))? {
             Some(driver) if self.remote.contains(driver) => {}
