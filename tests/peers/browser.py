@@ -23,7 +23,7 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from programs import PROGRAM, Programs, free_port, is_open, wait_for
+from programs import PROGRAM, Programs, free_dev_port, free_port, is_open, wait_for
 
 TOKEN = "a-token-of-operators"
 # WebDriver's element identifier and key codes. Source: W3C, "WebDriver", sections 12 and 17.4.2.
@@ -161,7 +161,7 @@ class Group:
         threading.Thread(target=provider.serve_forever, daemon=True).start()
         file = programs.folder / "fleet.yaml"
         file.write_text(FLEET.replace("PORT", str(provider.server_port)))
-        self.port = free_port()
+        self.port = free_dev_port()
         command = [PROGRAM, "dev", "--port", str(self.port), "--data-dir", str(programs.folder / "dev"), "--restart-after", "0"]
         self.token = {"NAVARCH_AUTH_TOKEN": TOKEN}
         self.process = programs.start("dev", [*command, "--config", str(file)], **self.token)

@@ -22,6 +22,12 @@ def free_port() -> int:
         return int(one.getsockname()[1])
 
 
+def free_dev_port() -> int:
+    """Returns a port for `navarch dev`, which also uses the next ones. They are below those of outgoing connections."""
+    candidates = range(20000 + os.getpid() % 9000, 30000)
+    return next(port for port in candidates if not any(is_open(port + offset) for offset in (0, 1, 2, 50)))
+
+
 class Programs:
     """Tracks the processes that a check starts, so that it can terminate them."""
 
