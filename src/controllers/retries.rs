@@ -19,9 +19,10 @@ struct Retry {
 }
 
 impl<K: Ord> Retries<K> {
-    /// Creates an empty backoff table whose jitter comes from the system's random source.
+    /// Creates an empty backoff table. Only the leader retries, so jitter has to differ between keys
+    /// but not between processes. A fixed seed keeps tests and simulations repeatable.
     pub(crate) fn new() -> Self {
-        Self::with_rng(SharedRng::system())
+        Self::with_rng(SharedRng::seeded(0))
     }
 
     /// Creates an empty backoff table whose jitter comes from `rng`.

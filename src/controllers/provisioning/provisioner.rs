@@ -187,6 +187,7 @@ impl Provisioner {
         let mut launch_error = None;
         match answer {
             Ok(machine) => {
+                self.launch_errors.remove(&instance.id);
                 let steps = record_launch(&leader.view().fleet, instance, machine);
                 let _ = leader.apply_steps(steps, report).await;
             }

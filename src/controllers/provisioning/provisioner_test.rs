@@ -155,11 +155,15 @@ async fn launch_with_unknown_outcome_stays_pending_if_its_retry_is_rejected_as_u
     }
     let held = world.fleet().pool("a").unwrap().held_reason.to_string();
     assert_eq!(held, "cloud has not confirmed a launch request: refused: key expired");
-    for _ in 0..9 {
-        world.reconcile(&mut provisioner);
-        world.advance(1).await;
+    // With the most jitter, the fourth attempt is due in the eighth pass.
+    for _ in 0..8 {
+        if states(&world) == ["provisioning"] {
+            world.reconcile(&mut provisioner);
+            world.advance(1).await;
+        }
     }
     assert_eq!(states(&world), ["pending_registration"]);
+    world.reconcile(&mut provisioner);
     assert_eq!(&*world.fleet().pool("a").unwrap().held_reason, "");
 }
 

@@ -10,6 +10,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use navarch_fleet::{FleetState, Instance, Node, NodeNumber};
+use navarch_host::SharedRng;
 use navarch_proto::{
     api::{GpuMetrics, HealthStatus, NodeMetadata, NodeMetrics, RegisterNodeRequest},
     fleet::{
@@ -118,7 +119,7 @@ impl TestFleet {
             liveness,
             metrics: Arc::new(metrics.with(heartbeats)),
             clouds,
-            providers: Arc::new(providers),
+            providers: Arc::new(providers.with_chance(SharedRng::seeded(1))),
             notifiers: Arc::new(workloads.notifiers()),
             workloads,
             store,

@@ -9,7 +9,7 @@ use std::{
 
 use navarch_cluster::ReplicaId;
 use navarch_fleet::FleetState;
-use navarch_host::{Clock, FakeClock, SystemSpawner};
+use navarch_host::{Clock, FakeClock, SharedRng, SystemSpawner};
 use navarch_notify::Observers;
 use navarch_proto::{
     api::{FleetEvent, GpuMetrics, NodeMetadata, NodeMetrics, RegisterNodeRequest},
@@ -98,7 +98,8 @@ impl Scene {
             let cloud = Arc::clone(&cloud);
             let build: crate::ProviderFactory = Box::new(move |_| Ok(Arc::clone(&cloud)));
             let (id_of_cluster, clock) = ("cluster-1".to_owned(), group.clock.clone());
-            let providers = Arc::new(Providers::built_by(build, id_of_cluster, clock));
+            let providers = Providers::built_by(build, id_of_cluster, clock);
+            let providers = Arc::new(providers.with_chance(SharedRng::seeded(id)));
             let liveness = Arc::clone(&replica.liveness);
             let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
             let metrics = Arc::new(Sources::new(group.clock.clone()).with(heartbeats));
