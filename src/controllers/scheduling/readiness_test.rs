@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use navarch_proto::api::{GpuInfo, RegisterNodeRequest};
 use navarch_proto::fleet::{
-    Autoscaling, CordonNode, Demand, FailureKind, NodeShape, NotifierSpec, PoolSpec, RegisterNode,
-    RetryPool, ScalePool, SlurmSpec, Workload, autoscaling::Strategy, proposal::Kind,
+    ApplyFleetSpec, Autoscaling, CordonNode, Demand, FailureKind, NodeShape, NotifierSpec,
+    PoolSpec, RegisterNode, RetryPool, ScalePool, SlurmSpec, Workload, autoscaling::Strategy,
+    proposal::Kind,
 };
 use navarch_scaling::Autoscalers;
 use navarch_store::leader::Controller;
@@ -211,6 +212,22 @@ async fn older_node_that_slurm_drains_has_a_fault_once_it_is_idle() {
         (faults(&world), world.fleet.node("m-i1").administrative.to_string()),
         (0, "active".to_owned())
     );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn fault_from_a_scheduler_is_cleared_when_the_scheduler_is_no_longer_configured() {
+    let mut world = Fixture::new(|pool| (pool.autoscaling, pool.min_nodes) = (None, 1));
+    world.slurm.join("n1", "i1");
+    world.run(2 * TIMEOUT).await;
+    world.reject(Some("Kill task failed"));
+    world.run(2 * TIMEOUT).await;
+    assert_eq!(world.fleet.node("m-i1").faults().count(), 1);
+    let spec = Some(spec(vec![pool("a", 1, 9)]));
+    world.fleet.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..Default::default() }));
+    world.run(TIMEOUT).await;
+    let node = world.fleet.node("m-i1");
+    assert_eq!((node.faults().count(), node.operation()), (0, None));
+    assert!(world.fleet.instance("i1").is_live());
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -43,6 +43,11 @@ impl SchedulerStatus {
         Self { waits_for: Arc::default(), ..self.clone() }.non_default()
     }
 
+    /// Returns a copy with `not_ready` cleared, or `None` if no other field is set.
+    pub(crate) fn without_readiness(&self) -> Option<Arc<Self>> {
+        Self { not_ready: None, ..self.clone() }.non_default()
+    }
+
     /// Returns the status after the node's scheduling state has changed. An active node forgets
     /// Navarch's cordon, so that its removal is not mistaken for an operator's uncordon later.
     pub(crate) fn after_change(&self, is_active: bool) -> Option<Arc<Self>> {

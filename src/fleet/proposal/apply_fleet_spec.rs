@@ -60,6 +60,7 @@ pub(super) fn apply(
         let metrics = std::mem::take(&mut state.pool_metrics).into_iter();
         state.pool_metrics = metrics.filter(|(name, _)| state.pools.contains_key(name)).collect();
         state.spec = Some(Arc::new(spec));
+        super::record_scheduler_nodes::forget_unchecked(state, context);
     }
     Ok(Accepted { revision: state.spec_revision, ..Accepted::default() })
 }

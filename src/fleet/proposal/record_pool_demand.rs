@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{
-    Accepted, FleetSpec, PoolDemand, PoolSpec, ProviderSpec, RecordPoolDemand,
+    Accepted, FleetSpec, NotifierSpec, PoolDemand, PoolSpec, ProviderSpec, RecordPoolDemand,
 };
 
 use super::{apply_fleet_spec::find_pool, launch_failures::same_launch_settings, shared};
@@ -50,7 +50,8 @@ pub(super) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after:
         let specs = find_pool(before, name).zip(find_pool(after, name));
         let is_same = specs.is_some_and(|(old, new)| {
             same_launch_settings(old, new)
-                && (&old.user_data, &old.notifier) == (&new.user_data, &new.notifier)
+                && old.user_data == new.user_data
+                && notifier(before, old) == notifier(after, new)
                 && providers(before, old).eq(providers(after, new))
         });
         let shapes = pool.shapes.clone().filter(|_| is_same);
@@ -58,6 +59,10 @@ pub(super) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after:
         let demand = pool.demand.clone().filter(|_| follows);
         *pool = Arc::new(Pool { shapes, demand, ..(**pool).clone() });
     }
+}
+
+fn notifier<'a>(spec: &'a FleetSpec, pool: &'a PoolSpec) -> Option<&'a NotifierSpec> {
+    pool.notifier.as_ref().or(spec.settings.as_ref().and_then(|one| one.notifier.as_ref()))
 }
 
 fn providers<'a>(

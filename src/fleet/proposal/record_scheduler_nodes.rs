@@ -61,6 +61,20 @@ fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, before: &
     reports::follow_readiness(state, context, &node);
 }
 
+/// Forgets that nodes are not ready if the configuration no longer expects them in a scheduler.
+/// Nothing else would clear their faults.
+pub(super) fn forget_unchecked(state: &mut FleetState, context: &mut Context<'_>) {
+    let is_unchecked = |node: &&Arc<Node>| {
+        node.scheduler.as_ref().is_some_and(|status| status.not_ready.is_some())
+            && state.join_timeout_ms(node).is_none()
+    };
+    for node in state.nodes().filter(is_unchecked).cloned().collect::<Vec<_>>() {
+        let status = node.scheduler.as_ref().and_then(|status| status.without_readiness());
+        state.nodes.update(node.id.as_str(), |node| node.scheduler = status);
+        follow_readiness(state, context, &node);
+    }
+}
+
 /// Marks the node of a new machine as not ready until its scheduler reports otherwise.
 pub(super) fn await_join(state: &mut FleetState, context: &Context<'_>, id: &str) {
     if state.nodes.get(id).is_none_or(|node| state.join_timeout_ms(node).is_none()) {
