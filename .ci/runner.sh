@@ -17,7 +17,7 @@ done
 allowed_skips='they need --long|Docker daemon|docker compose|/dev/kmsg|requires root|allows no namespaces|strace is not permitted'
 max_parallel=3
 results=$(mktemp -d)
-touch "$results"/{start,steps,skips,background}
+touch "$results"/{start,steps,skips,failures,background}
 waiting_for=$from finished='' started=0
 trap 'wait; rm -rf "$results"' EXIT
 
@@ -49,6 +49,7 @@ run_step() {
     fi
     printf -- '-- %s: %s after %s s\n' "$name" $result $((SECONDS - begun))
     printf '%s\t%s\t%s\n' $result $((SECONDS - begun)) "$name" >>"$results/steps"
+    [ $result != FAILED ] || { printf '\nEnd of the output of "%s"\n' "$name" && tail -n 25 "$output"; } >>"$results/failures"
 }
 
 step() {
@@ -96,6 +97,7 @@ print_slowest_tests() {
 finish() {
     wait
     print_slowest_tests
+    cut -c1-300 "$results/failures"
     printf '\nSteps (seconds)\n'
     awk -F '\t' '{ printf "%6s  %-8s %s\n", $2, $1, $3 }' "$results/steps"
     printf '%6s  in total\n\n' $SECONDS
