@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    PoolWork, Snapshot, WaitingWork,
+    PoolWork, Quota, Snapshot, WaitingWork,
     fit::{Fit, Placement},
     packing::Packing,
 };
@@ -29,9 +29,10 @@ pub struct Demand {
 }
 
 impl Demand {
-    fn exclude(&mut self, pool: &PoolWork<'_>, work: &WaitingWork, why: &str) {
+    /// Records that `count` of the work's jobs wait for something else than machines.
+    fn exclude(&mut self, pool: &PoolWork<'_>, work: &WaitingWork, count: u32, why: &str) {
         let others = self.others.entry(why.to_owned()).or_default();
-        *others = others.saturating_add(work.count);
+        *others = others.saturating_add(count);
         if self.not_counted.len() < NAMED {
             let reason = pool.unplaceable.get(&work.id).unwrap_or(&work.reason);
             let mut text = format!("{} is waiting for {why}", work.id);
@@ -50,6 +51,30 @@ struct Job {
     options: Vec<(usize, Placement)>,
 }
 
+/// How much of each quota the jobs that count so far will use. Jobs that fit no pool take nothing,
+/// because the scheduler lets other jobs pass them.
+#[derive(Default)]
+struct Taken<'a>(BTreeMap<&'a str, u64>);
+
+impl<'a> Taken<'a> {
+    /// Returns how many of the work's jobs its quotas allow, and the quota that stops the others.
+    fn take(&mut self, work: &'a WaitingWork) -> (u32, Option<&'a str>) {
+        let allowed = |quota: &'a Quota| {
+            let taken = self.0.get(quota.name.as_str()).copied().unwrap_or(0);
+            let jobs = quota.free.saturating_sub(taken).checked_div(quota.per_job)?;
+            Some((u32::try_from(jobs).ok()?, quota.name.as_str()))
+        };
+        let limit = work.quotas.iter().filter_map(allowed).min();
+        let (count, name) = limit.filter(|(count, _)| *count < work.count).unzip();
+        let count = count.unwrap_or(work.count);
+        for quota in &work.quotas {
+            let taken = self.0.entry(&quota.name).or_default();
+            *taken = taken.saturating_add(quota.per_job.saturating_mul(count.into()));
+        }
+        (count, name)
+    }
+}
+
 /// Returns the number of machines that each pool needs for the pending work.
 ///
 /// A job goes to an idle or booting machine of any pool, or else to the first pool with room. If
@@ -59,8 +84,9 @@ pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
     let mut demands = vec![Demand::default(); pools.len()];
     let (fitting, others): (Vec<_>, Vec<_>) =
         snapshot.waiting.iter().partition(|work| work.not_for_machines.is_none());
-    let all = fitting.into_iter().chain(others);
-    let mut jobs: Vec<Job> = all.filter_map(|work| classify(work, pools, &mut demands)).collect();
+    let (all, mut taken) = (fitting.into_iter().chain(others), Taken::default());
+    let mut jobs: Vec<Job> =
+        all.filter_map(|work| classify(work, pools, &mut taken, &mut demands)).collect();
     // Large jobs go first, which packs better.
     jobs.sort_by_cached_key(|job| job.options.first().map(|(_, placement)| placement.per_node()));
     let mut packings = vec![Packing::default(); pools.len()];
@@ -96,14 +122,23 @@ pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
 }
 
 /// Returns the work as a job if it fits a pool. Otherwise records it in the demands.
-fn classify(work: &WaitingWork, pools: &[PoolWork<'_>], demands: &mut [Demand]) -> Option<Job> {
+fn classify<'a>(
+    work: &'a WaitingWork,
+    pools: &[PoolWork<'_>],
+    taken: &mut Taken<'a>,
+    demands: &mut [Demand],
+) -> Option<Job> {
     let mut fits: Vec<Fit> = pools.iter().map(|pool| pool.fit(work)).collect();
     limit_gang(work, pools, &mut fits);
     match fits.iter().max()? {
         Fit::Yes(_) => {
             let option = |(at, fit)| if let Fit::Yes(one) = fit { Some((at, one)) } else { None };
-            let options = fits.into_iter().enumerate().filter_map(option).collect();
-            return Some(Job { left: work.count, options });
+            let options: Vec<_> = fits.into_iter().enumerate().filter_map(option).collect();
+            let (left, quota) = taken.take(work);
+            if let (Some(quota), Some((at, _))) = (quota, options.first()) {
+                demands[*at].exclude(&pools[*at], work, work.count - left, quota);
+            }
+            return Some(Job { left, options });
         }
         Fit::Unknown => {
             for at in (0..pools.len()).filter(|at| fits[*at] == Fit::Unknown) {
@@ -116,7 +151,7 @@ fn classify(work: &WaitingWork, pools: &[PoolWork<'_>], demands: &mut [Demand]) 
         Fit::No(_) => {
             for ((fit, pool), demand) in fits.iter().zip(pools).zip(demands) {
                 if let Fit::No(why) = fit {
-                    demand.exclude(pool, work, why);
+                    demand.exclude(pool, work, work.count, why);
                 }
             }
         }

@@ -1,5 +1,5 @@
 use crate::{
-    Demand, Gang, PoolWork, Snapshot, WaitingWork, demands,
+    Demand, Gang, PoolWork, Quota, Snapshot, WaitingWork, demands,
     fit_test::{GPU, pool, shape, work},
 };
 
@@ -59,6 +59,15 @@ fn jobs_that_machines_would_not_help_are_named() {
     let too_large = "job is waiting for more nodes than the pool's maximum of 10; the scheduler's reason: Resources";
     assert_eq!(found.not_counted, [too_large, "job is waiting for JobHeldUser"]);
     assert!(found.unserved.unwrap().contains("partition infer"));
+}
+
+#[test]
+fn only_jobs_that_fit_a_pool_use_up_a_quota() {
+    let quotas = vec![Quota { name: "license x".to_owned(), free: 7, per_job: 2 }];
+    let licensed = |work| WaitingWork { quotas: quotas.clone(), ..work };
+    let waiting = [jobs(3, 99, 8), jobs(2, 1, 8), jobs(3, 1, 8), jobs(1, 1, 8)].map(licensed);
+    let found = demand(waiting.to_vec(), &[pool(None)]).remove(0);
+    assert_eq!((found.nodes, found.jobs, found.others["license x"]), (3, 3, 3));
 }
 
 #[test]

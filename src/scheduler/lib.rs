@@ -40,5 +40,5 @@ pub use self::{
     fit::PoolWork,
     idle_check::IdleCheck,
     shape::learn,
-    waiting::{Gang, Operator, Requirement, Resources, Toleration, WaitingWork},
+    waiting::{Gang, Operator, Quota, Requirement, Resources, Toleration, WaitingWork},
 };

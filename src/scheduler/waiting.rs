@@ -36,6 +36,8 @@ pub struct WaitingWork {
     pub node_selector: Vec<Vec<Requirement>>,
     /// The taints that the work tolerates.
     pub tolerations: Vec<Toleration>,
+    /// The limited amounts that the jobs share with other pending work.
+    pub quotas: Vec<Quota>,
     /// Whether the scheduler accepted the work only after comparing it with the nodes that its
     /// configuration defines.
     pub is_validated: bool,
@@ -45,6 +47,17 @@ pub struct WaitingWork {
     pub reason: String,
     /// What the work waits for if more machines would not start it, or `None` if they would.
     pub not_for_machines: Option<String>,
+}
+
+/// A limited amount that pending jobs compete for, such as a license.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Quota {
+    /// What a job waits for if too little is left. Quotas with the same name are one quota.
+    pub name: String,
+    /// The amount that running jobs leave.
+    pub free: u64,
+    /// The amount that each job needs.
+    pub per_job: u64,
 }
 
 /// A group of Pods that start together or not at all.

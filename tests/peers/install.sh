@@ -111,7 +111,8 @@ unpack_slurm() {
     set -- -qyo "Dir::State::status=$PWD/status" -o "Dir::State::lists=$PWD/lists" -o "Dir::Cache=$PWD/cache" \
         -o "Dir::Etc::sourcelist=$PWD/sources.list" -o Dir::Etc::sourceparts=- -o APT::Install-Recommends=0
     apt-get "$@" update && apt-get "$@" --download-only install \
-        slurmctld slurmd slurmrestd slurm-client slurm-wlm-jwt-plugin munge bash coreutils || return 1
+        slurmctld slurmd slurmrestd slurm-client slurm-wlm-jwt-plugin munge bash coreutils \
+        slurmdbd slurm-wlm-mysql-plugin mariadb-server-core || return 1
     rm -rf "$home/slurm"
     mkdir -p "$home/slurm/s" "$home/slurm/proc" "$home/slurm/dev" "$home/slurm/usr"
     for folder in bin sbin lib lib64; do

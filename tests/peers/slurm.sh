@@ -14,6 +14,7 @@
 #   slurm.sh run FOLDER sbatch --gpus=8 --wrap 'sleep 5'
 #
 # `start` adds the lines in the variable SLURM_SH_CONF to slurm.conf, and `machine` adds SLURM_SH_NODE to its `--conf`.
+# If those lines set AccountingStorageType, `start` also runs slurmdbd and MariaDB.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)/target/peers/slurm
 verb=${1:?see the usage in this file}
@@ -69,6 +70,40 @@ ${SLURM_SH_CONF-}
 END
 }
 
+# Writes the script that starts slurmdbd on address $1 and waits for it. The database listens only on a socket in the folder.
+configure_accounting() {
+    dbd_port=$(free_port)
+    printf 'AccountingStorageHost=%s\nAccountingStoragePort=%s\nAccountingStoragePass=/s/munge.sock\n' "$1" "$dbd_port" \
+        >>"$folder/slurm.conf"
+    # slurmdbd could create its database, but MariaDB's client library is unusable after the first connection has failed.
+    mkdir -p "$folder/database/slurm_acct_db"
+    (umask 77 && cat >"$folder/slurmdbd.conf") <<END
+DbdHost=control
+DbdAddr=$1
+DbdPort=$dbd_port
+SlurmUser=root
+AuthInfo=socket=/s/munge.sock
+AuthAltTypes=auth/jwt
+AuthAltParameters=jwt_key=/s/jwt.key
+StorageType=accounting_storage/mysql
+StorageHost=localhost
+StorageUser=root
+PidFile=/s/slurmdbd.pid
+LogFile=/s/slurmdbd.log
+END
+    cat >"$folder/accounting.sh" <<END
+export MYSQL_UNIX_PORT=/s/database.sock
+database() {
+    mariadbd --no-defaults --user=root --datadir=/s/database --innodb-flush-log-at-trx-commit=0 "\$@" >>/s/database.log 2>&1
+}
+{ printf 'CREATE DATABASE mysql;\nUSE mysql;\n' && cat /usr/share/mariadb/mariadb_system_tables.sql; } | database --bootstrap
+database --socket=/s/database.sock --skip-networking --skip-grant-tables &
+until [ -e /s/database.sock ]; do sleep 0.2; done
+slurmdbd
+until sacctmgr show cluster >/dev/null 2>&1; do sleep 0.2; done
+END
+}
+
 case $verb in
 missing)
     if [ "$(id -u)" != 0 ]; then
@@ -81,16 +116,21 @@ missing)
     ;;
 start)
     configure "${3:?no address}"
+    accounting=true plugins=slurmctld
+    if grep -q ^AccountingStorageType= "$folder/slurm.conf"; then
+        configure_accounting "$3"
+        accounting='sh /s/accounting.sh' plugins=slurmctld,slurmdbd
+    fi
     port=$(free_port)
     (isolated control "$3" sh -c "munged --force --key-file=/s/munge.key --socket=/s/munge.sock \
-        --pid-file=/s/munged.pid --log-file=/s/munged.log --seed-file=/s/munged.seed && slurmctld &&
-        SLURM_JWT=daemon SLURMRESTD_SECURITY=disable_user_check exec slurmrestd -a rest_auth/jwt -s slurmctld $3:$port") \
+        --pid-file=/s/munged.pid --log-file=/s/munged.log --seed-file=/s/munged.seed && $accounting && slurmctld &&
+        SLURM_JWT=daemon SLURMRESTD_SECURITY=disable_user_check exec slurmrestd -a rest_auth/jwt -s $plugins $3:$port") \
         </dev/null >"$folder/slurmrestd.log" 2>&1 &
     echo $! >"$folder/cluster.pid"
     tries=0
     until listens "$port" && "$0" run "$folder" scontrol ping 2>/dev/null | grep -q UP; do
         tries=$((tries + 1))
-        if [ "$tries" = 100 ] || ! kill -0 "$(cat "$folder/cluster.pid")" 2>/dev/null; then
+        if [ "$tries" = 300 ] || ! kill -0 "$(cat "$folder/cluster.pid")" 2>/dev/null; then
             "$0" stop "$folder"
             tail -n 3 "$folder"/*.log >&2
             exit 1
@@ -141,7 +181,7 @@ stop)
     done
     ;;
 *)
-    sed -n '2,16s/^# *//p' "$0" >&2
+    sed -n '2,17s/^# *//p' "$0" >&2
     exit 2
     ;;
 esac

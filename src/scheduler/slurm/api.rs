@@ -41,7 +41,7 @@ pub(super) struct Api {
 #[derive(Deserialize)]
 struct Listing<T> {
     #[serde(alias = "nodes", alias = "jobs", alias = "partitions")]
-    #[serde(alias = "licenses", alias = "reservations")]
+    #[serde(alias = "licenses", alias = "reservations", alias = "qos")]
     items: Option<Vec<T>>,
     #[serde(default)]
     errors: Vec<Problem>,
@@ -89,16 +89,17 @@ impl Api {
         T: DeserializeOwned + Send + 'static,
     {
         let reply = self.call(Method::GET, &[kind, ""], None).await?;
-        // Decoding megabytes of JSON would block other tasks on this thread.
-        let read = task::spawn_blocking(move || decode::<Listing<T>>(&reply)).await;
-        let list = read.map_err(|error| SchedulerError::Failed(error.to_string()))??;
-        match (list.items, list.errors.first()) {
-            (_, Some(problem)) => Err(refused(problem)),
-            (Some(items), None) => Ok(items),
-            (None, None) => Err(SchedulerError::Failed(format!(
-                "the response from slurmrestd contains no {kind}"
-            ))),
-        }
+        decode_list(reply, kind).await
+    }
+
+    /// Lists all objects of `kind` in slurmdbd. Fails if slurmrestd has not loaded its
+    /// `openapi/slurmdbd` plugin.
+    pub(super) async fn list_accounting<T>(&self, kind: &str) -> Result<Vec<T>, SchedulerError>
+    where
+        T: DeserializeOwned + Send + 'static,
+    {
+        let path = ["slurmdb", &self.version().await?, kind, ""];
+        decode_list(self.send(Method::GET, &path, None).await?, kind).await
     }
 
     /// Returns the objects at `path`, or an empty list if none exist. Slurm reports a missing
@@ -144,11 +145,7 @@ impl Api {
                 "a Slurm node name must not be empty, `.` or `..`".to_owned(),
             ));
         }
-        let version = match self.version.load(Ordering::Relaxed) {
-            0 => self.newest_version().await?,
-            known => known,
-        };
-        let version = format!("v0.0.{version}");
+        let version = self.version().await?;
         let path = [&["slurm", &version][..], path].concat();
         let reply = self.send(method, &path, body).await?;
         if reply.status == StatusCode::NOT_FOUND {
@@ -158,6 +155,15 @@ impl Api {
             return Err(SchedulerError::Failed(message));
         }
         Ok(reply)
+    }
+
+    /// Returns the API version as paths have it, and negotiates it if needed.
+    async fn version(&self) -> Result<String, SchedulerError> {
+        let version = match self.version.load(Ordering::Relaxed) {
+            0 => self.newest_version().await?,
+            known => known,
+        };
+        Ok(format!("v0.0.{version}"))
     }
 
     async fn newest_version(&self) -> Result<u32, SchedulerError> {
@@ -226,6 +232,22 @@ impl Api {
 fn version_of(path: &str) -> Option<u32> {
     let version = path.strip_prefix("/slurm/v0.0.")?;
     version.trim_end_matches('/').strip_suffix("/nodes")?.parse().ok()
+}
+
+async fn decode_list<T>(reply: Reply, kind: &str) -> Result<Vec<T>, SchedulerError>
+where
+    T: DeserializeOwned + Send + 'static,
+{
+    // Decoding megabytes of JSON would block other tasks on this thread.
+    let read = task::spawn_blocking(move || decode::<Listing<T>>(&reply)).await;
+    let list = read.map_err(|error| SchedulerError::Failed(error.to_string()))??;
+    match (list.items, list.errors.first()) {
+        (_, Some(problem)) => Err(refused(problem)),
+        (Some(items), None) => Ok(items),
+        (None, None) => {
+            Err(SchedulerError::Failed(format!("the response from slurmrestd contains no {kind}")))
+        }
+    }
 }
 
 /// Decodes a response body regardless of its HTTP status, because Slurm reports errors in the body.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     host_list::count_tasks,
-    resources::{GPU, constraint, generic},
+    resources::{GPU, constraint, count, generic},
 };
 use crate::{
     Resources, WaitingWork, Work,
@@ -67,9 +67,21 @@ pub(super) struct Job {
     #[serde(default)]
     restart_cnt: Number,
     #[serde(default)]
-    partition: String,
+    pub(super) partition: String,
     #[serde(default)]
     user_name: String,
+    #[serde(default)]
+    user_id: Number,
+    #[serde(default)]
+    pub(super) account: String,
+    #[serde(default)]
+    pub(super) qos: String,
+    /// The trackable resources that the job requests, such as `cpu=1,gres/gpu=8`.
+    #[serde(default)]
+    tres_req_str: String,
+    /// Those that it has, once it runs.
+    #[serde(default)]
+    tres_alloc_str: String,
     #[serde(default)]
     name: String,
     #[serde(default)]
@@ -264,6 +276,23 @@ impl Job {
             }
             false => Some(self.state_reason.clone()),
         }
+    }
+
+    /// Returns the user's name, or the ID if slurmctld does not know the name.
+    pub(super) fn user(&self) -> String {
+        match self.user_name.as_str() {
+            "" => self.user_id.count().to_string(),
+            name => name.to_owned(),
+        }
+    }
+
+    /// Returns how much of a trackable resource the job has, or needs at least.
+    pub(super) fn trackable(&self, resource: &str) -> Option<u64> {
+        let all = match self.placement() {
+            Placement::On(_) => &self.tres_alloc_str,
+            Placement::Waits | Placement::Ended => &self.tres_req_str,
+        };
+        all.split(',').find_map(|entry| count(entry.strip_prefix(resource)?.strip_prefix('=')?))
     }
 
     /// Returns the least time limit with which the job may start, in minutes.

@@ -3,9 +3,9 @@ use std::collections::HashMap;
 use serde_json::{Value, json};
 
 use super::{job::*, limits::Limits};
-use crate::WaitingWork;
+use crate::{Quota, WaitingWork};
 
-fn job(fields: Value) -> Job {
+pub(super) fn job(fields: Value) -> Job {
     let mut job = json!({
         "job_id": 17, "job_state": ["PENDING"], "state_reason": "Resources", "partition": "train",
         "node_count": { "set": true, "infinite": false, "number": 1 },
@@ -98,7 +98,7 @@ fn exclusive_job_is_recognized_in_every_api_version() {
 
 #[test]
 fn partition_limits_reservations_and_licenses_restrict_demand() {
-    let mut limits = Limits {
+    let limits = Limits {
         partitions: serde_json::from_value(json!([
             { "name": "train", "maximums": { "nodes": 2 }, "partition": { "state": ["UP"] } },
             { "name": "wide", "partition": { "state": ["UP"] } },
@@ -109,21 +109,25 @@ fn partition_limits_reservations_and_licenses_restrict_demand() {
             { "name": "fixed", "node_list": "n1" }, { "name": "flex", "node_list": "n1", "flags": ["FLEX"] },
         ]))
         .unwrap(),
+        ..Limits::default()
     };
-    let mut limited = |fields: Value| {
+    let limited = |fields: Value| {
         let mut work = waits(fields.clone());
-        let rest = limits.apply(&job(fields), &mut work);
-        (work, rest.map(|rest| rest.count))
+        limits.apply(&job(fields), &mut work);
+        work
     };
     let large = json!({ "node_count": 3, "state_reason": "PartitionNodeLimit" });
-    assert!(limited(large).0.not_for_machines.unwrap().contains("MaxNodes of partition train"));
-    let (either, _) = limited(json!({ "node_count": 3, "partition": "train,wide" }));
+    assert!(limited(large).not_for_machines.unwrap().contains("MaxNodes of partition train"));
+    let either = limited(json!({ "node_count": 3, "partition": "train,wide" }));
     assert_eq!((either.partitions, either.not_for_machines), (vec!["wide".to_owned()], None));
-    let reserved = limited(json!({ "resv_name": "fixed" })).0;
+    let reserved = limited(json!({ "resv_name": "fixed" }));
     assert_eq!(reserved.not_for_machines.as_deref(), Some("reservation fixed"));
-    assert_eq!(limited(json!({ "resv_name": "flex" })).0.not_for_machines, None);
-    let (array, rest) = limited(json!({ "licenses": "x:2", "array_task_string": "1-3" }));
-    assert_eq!((array.count, rest), (1, Some(2)));
-    assert_eq!(limited(json!({ "licenses": "x" })).0.not_for_machines, None);
-    assert_eq!(limited(json!({ "licenses": "x" })).0.not_for_machines.as_deref(), Some("Licenses"));
+    assert_eq!(limited(json!({ "resv_name": "flex" })).not_for_machines, None);
+    let licensed = limited(json!({ "licenses": "x:2" }));
+    let quota = Quota { name: "license x".to_owned(), free: 3, per_job: 2 };
+    assert_eq!((licensed.quotas, licensed.not_for_machines), (vec![quota], None));
+    assert_eq!(
+        limited(json!({ "licenses": "x:4" })).not_for_machines.as_deref(),
+        Some("license x")
+    );
 }

@@ -4,10 +4,11 @@
 use serde::Deserialize;
 
 use super::{
-    job::{Job, Number},
+    job::{Job, Number, Placement},
+    qos::{Qos, QosUsage},
     resources,
 };
-use crate::WaitingWork;
+use crate::{Quota, WaitingWork};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -16,6 +17,13 @@ pub(super) struct Partition {
     maximums: Maximums,
     minimums: Minimums,
     partition: State,
+    qos: PartitionQos,
+}
+
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default)]
+struct PartitionQos {
+    assigned: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -68,6 +76,7 @@ pub(super) struct Limits {
     pub(super) partitions: Vec<Partition>,
     pub(super) licenses: Vec<License>,
     pub(super) reservations: Vec<Reservation>,
+    pub(super) qos: QosUsage,
 }
 
 impl Partition {
@@ -94,24 +103,26 @@ impl Partition {
 }
 
 impl Limits {
-    /// Applies the limits to a pending job, and takes the licenses that it will use. Returns the
-    /// tasks that get no license as separate work.
-    pub(super) fn apply(&mut self, job: &Job, work: &mut WaitingWork) -> Option<WaitingWork> {
+    /// Sets the QOS limits, and counts the running jobs towards them.
+    pub(super) fn set_qos(&mut self, all: &[Qos], jobs: &[Job]) {
+        let mut usage = QosUsage::new(all);
+        for job in jobs.iter().filter(|job| matches!(job.placement(), Placement::On(_))) {
+            // A running job lists the partition in which it runs first.
+            usage.add_running(job, self.qos_of(job.partition.split(',').take(1)).unwrap_or(""));
+        }
+        self.qos = usage;
+    }
+
+    /// Applies the limits to a pending job.
+    pub(super) fn apply(&self, job: &Job, work: &mut WaitingWork) {
         if work.not_for_machines.is_none() {
             work.not_for_machines = self.reservation(job).or_else(|| self.restrict(job, work));
         }
-        if work.not_for_machines.is_some() {
-            return None;
+        if work.not_for_machines.is_none() {
+            work.quotas = self.quotas(job, work);
+            let exhausted = work.quotas.iter().find(|quota| quota.free < quota.per_job);
+            work.not_for_machines = exhausted.map(|quota| quota.name.clone());
         }
-        let licensed = self.take_licenses(job, work.count);
-        let not_for_machines = Some("Licenses".to_owned());
-        let rest = WaitingWork { count: work.count - licensed, not_for_machines, ..work.clone() };
-        if licensed == 0 {
-            *work = rest;
-            return None;
-        }
-        work.count = licensed;
-        Some(rest).filter(|rest| rest.count > 0)
     }
 
     /// Returns the reservation to whose nodes the job is confined. Source: `Flags` in "Reservations",
@@ -148,18 +159,20 @@ impl Limits {
         None
     }
 
-    /// Returns how many of the job's `tasks` get their licenses.
-    fn take_licenses(&mut self, job: &Job, tasks: u32) -> u32 {
-        let free = |name: &str| self.licenses.iter().find(|one| one.name == name)?.free.0;
-        let times = resources::licenses(&job.licenses)
-            .filter_map(|(name, count)| free(name)?.checked_div(count));
-        let tasks = times.fold(u64::from(tasks), u64::min);
-        for (name, count) in resources::licenses(&job.licenses) {
-            for license in self.licenses.iter_mut().filter(|one| one.name == name) {
-                license.free.0 =
-                    license.free.0.map(|free| free.saturating_sub(count.saturating_mul(tasks)));
-            }
-        }
-        u32::try_from(tasks).unwrap_or(u32::MAX)
+    /// Returns the QOS of the partitions, which is empty if they have none, or `None` if they differ.
+    fn qos_of<'a>(&self, mut partitions: impl Iterator<Item = &'a str>) -> Option<&str> {
+        let qos = |name| self.partitions.iter().find(|one| one.name == name).map(|one| &one.qos);
+        let first = qos(partitions.next()?)?;
+        partitions.all(|name| qos(name) == Some(first)).then_some(&first.assigned)
+    }
+
+    fn quotas(&self, job: &Job, work: &WaitingWork) -> Vec<Quota> {
+        let license = |(name, per_job): (&str, u64)| {
+            let free = self.licenses.iter().find(|one| one.name == name)?.free.0?;
+            Some(Quota { name: format!("license {name}"), free, per_job })
+        };
+        let partition_qos = self.qos_of(work.partitions.iter().map(String::as_str));
+        let qos = partition_qos.map(|name| self.qos.quotas(job, name)).unwrap_or_default();
+        resources::licenses(&job.licenses).filter_map(license).chain(qos).collect()
     }
 }

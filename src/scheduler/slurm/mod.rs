@@ -7,6 +7,7 @@
 //! | `host_list` | expansion of host lists like `gpu[01-16]` |
 //! | `job` | running and pending jobs |
 //! | `limits` | partition limits, reservations and licenses |
+//! | `qos` | QOS limits |
 //! | `resources` | the notations for generic resources, features and licenses |
 //! | `node` | a node's machine IDs and drain state |
 //!
@@ -24,16 +25,19 @@ mod job;
 mod job_test;
 mod limits;
 mod node;
+mod qos;
+#[cfg(test)]
+mod qos_test;
 mod resources;
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use async_trait::async_trait;
-use navarch_host::{Clock, Environment};
+use navarch_host::{Clock, Environment, Instant};
 use reqwest::Method;
 use serde_json::json;
 
@@ -43,9 +47,13 @@ use self::{
     job::{Job, Placement},
     limits::Limits,
     node::{Node, RELEASED},
+    qos::Qos,
     resources::GPU,
 };
 use crate::{Eviction, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
+
+/// How often the QOS are read. They change rarely, and each read is a query of slurmdbd's database.
+const QOS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Options for connecting to a Slurm cluster.
 pub struct SlurmOptions {
@@ -68,6 +76,9 @@ pub struct Slurm {
     api: Api,
     /// The IDs of the jobs that were waiting for machines in the last snapshot. See [`Job::waits`].
     waited: Mutex<HashSet<u64>>,
+    clock: Clock,
+    /// When the QOS were last requested, and the last list that was received.
+    qos: Mutex<(Option<Instant>, Arc<[Qos]>)>,
 }
 
 impl Slurm {
@@ -77,7 +88,8 @@ impl Slurm {
     ///
     /// Returns an error if the options are invalid.
     pub fn new(options: SlurmOptions) -> Result<Self, SchedulerError> {
-        Ok(Self { api: Api::new(options)?, waited: Mutex::default() })
+        let clock = options.clock.clone();
+        Ok(Self { api: Api::new(options)?, waited: Mutex::default(), clock, qos: Mutex::default() })
     }
 
     async fn node(&self, name: &str) -> Result<Option<Node>, SchedulerError> {
@@ -106,14 +118,31 @@ impl Slurm {
         if pending().any(|job| !job.resv_name.is_empty()) {
             limits.reservations = self.api.list("reservations").await.unwrap_or_default();
         }
+        // Without accounting, jobs have no QOS.
+        if pending().any(|job| !job.qos.is_empty()) {
+            limits.set_qos(&self.qos().await, jobs);
+        }
         limits
+    }
+
+    /// Returns the QOS. slurmctld keeps enforcing them while slurmdbd is down, so a failed read
+    /// returns the last list.
+    async fn qos(&self) -> Arc<[Qos]> {
+        let (asked, known) = self.qos.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if asked.is_some_and(|at| self.clock.now().since(at) < QOS_INTERVAL) {
+            return known;
+        }
+        let listed = self.api.list_accounting("qos").await.map_or(known, Arc::from);
+        *self.qos.lock().unwrap_or_else(PoisonError::into_inner) =
+            (Some(self.clock.now()), Arc::clone(&listed));
+        listed
     }
 
     /// Adds each job to its nodes or to the pending work, and records which jobs wait for machines.
     fn add_jobs(
         &self,
         jobs: Vec<Job>,
-        mut limits: Limits,
+        limits: &Limits,
         snapshot: &mut Snapshot,
     ) -> Result<(), SchedulerError> {
         let names = snapshot.nodes.iter().enumerate();
@@ -139,12 +168,11 @@ impl Slurm {
                 }
                 Placement::Waits => {
                     let mut work = job.waits(&running, waited.contains(&job.job_id));
-                    let unlicensed = limits.apply(job, &mut work);
+                    limits.apply(job, &mut work);
                     if work.not_for_machines.is_none() {
                         waiting.insert(job.job_id);
                     }
                     snapshot.waiting.push(work);
-                    snapshot.waiting.extend(unlicensed);
                 }
             }
         }
@@ -166,7 +194,7 @@ impl Scheduler for Slurm {
         let nodes = nodes.into_iter().map(Node::describe).collect();
         let mut snapshot = Snapshot { nodes, waiting: Vec::new() };
         let limits = self.limits(&jobs).await;
-        self.add_jobs(jobs, limits, &mut snapshot)?;
+        self.add_jobs(jobs, &limits, &mut snapshot)?;
         // A cluster may allocate whole nodes without knowing their GPUs.
         let counts_gpus = snapshot.nodes.iter().any(|node| node.gpus.is_some())
             || snapshot

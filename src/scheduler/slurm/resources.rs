@@ -35,7 +35,7 @@ pub(super) fn generic(text: &str) -> Resources {
 }
 
 /// Parses a count, whose suffix is a power of 1,024.
-fn count(text: &str) -> Option<u64> {
+pub(super) fn count(text: &str) -> Option<u64> {
     let digits = text.trim_end_matches(|one: char| one.is_ascii_alphabetic());
     let suffixes = ["", "K", "M", "G", "T", "P"].into_iter().zip(0..);
     let (_, power) =
