@@ -95,6 +95,7 @@ mkdir "$work/context"
 mv "$work/rootfs.tar" "$work/context"
 version=$("$binary" version --output name 2>/dev/null) || version=unknown
 revision=$(git -C "$root" rev-parse HEAD 2>/dev/null) || revision=unknown
-docker build --quiet --file "$root/deploy/Dockerfile" --tag "$tag" --build-arg "BASE=$base" \
+# Cached steps would be shared with other builds, which fail if this image is removed while they use them.
+docker build --quiet --no-cache --file "$root/deploy/Dockerfile" --tag "$tag" --build-arg "BASE=$base" \
     --build-arg "VERSION=$version" --build-arg "REVISION=$revision" "$work/context"
 echo "image.sh: $tag is $(docker image inspect --format '{{.Size}}' "$tag") bytes"

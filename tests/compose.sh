@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts deploy/compose.yaml and injects faults, to test the image and the compose file. Uses the binary in NAVARCH, or
-# target/release/navarch. Finishes within three minutes and removes its containers, network, volumes and image.
+# target/release/navarch. Removes its containers, network, volumes and image.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -24,7 +24,6 @@ NAVARCH_AUTH_TOKEN=operator-$RANDOM$RANDOM NAVARCH_AGENT_TOKEN=agent-$RANDOM$RAN
 export NAVARCH_AUTH_TOKEN NAVARCH_AGENT_TOKEN
 compose+=(--project-name "$project" --file deploy/compose.yaml)
 replicas=(r1 r2 r3)
-deadline=$((SECONDS + 170))
 log=$(mktemp)
 written=0
 
@@ -38,15 +37,15 @@ trap 'exit 130' INT TERM
 
 progress() { printf 'compose: %3s s: %s\n' "$SECONDS" "$1"; }
 fail() {
-    progress "FAILED: $1"
     cat "$log"
     "${compose[@]}" ps || true
     "${compose[@]}" logs --tail 20 || true
+    progress "FAILED: $1"
     exit 1
 }
-# Retries a check until it succeeds or the overall deadline passes.
+# Retries a check until it succeeds, for at most a minute. The time that Docker takes for the other steps does not count.
 await() {
-    local what=$1
+    local what=$1 deadline=$((SECONDS + 60))
     shift
     until "$@" >/dev/null 2>>"$log"; do
         [ "$SECONDS" -lt "$deadline" ] || fail "timed out waiting for: $what"

@@ -7,6 +7,7 @@
 # Uses the binary in NAVARCH, or target/dist/navarch. `cargo` builds a separate binary from a clone of HEAD.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+. tests/cache.sh
 
 work=$(mktemp -d)
 log=$work/log
@@ -24,8 +25,8 @@ trap 'exit 130' INT TERM
 
 progress() { printf 'packages: %3s s: %s\n' "$SECONDS" "$1"; }
 fail() {
-    progress "FAILED: $1"
     [ ! -s "$log" ] || tail -n 50 "$log"
+    progress "FAILED: $1"
     exit 1
 }
 
@@ -91,7 +92,7 @@ repairs() {
 }
 
 debian() {
-    local package base=target/tools/debian.tar root=$work/root
+    local package base release root=$work/root
     if [ "$(id -u)" -ne 0 ] || ! command -v mmdebstrap >/dev/null; then
         progress "SKIPPED: the Debian package: requires root and mmdebstrap"
         return
@@ -105,12 +106,13 @@ debian() {
         lintian --allow-root --fail-on error,warning "$package" >"$log" 2>&1 || fail "lintian"
         progress "lintian finds nothing"
     fi
+    # shellcheck source=/dev/null
+    release=$(. /etc/os-release && echo "$VERSION_CODENAME")
+    base=$cache/debian/$release.tar
     if [ ! -e "$base" ]; then
         mkdir -p "${base%/*}"
-        # shellcheck source=/dev/null
-        mmdebstrap --quiet --variant=apt "$(. /etc/os-release && echo "$VERSION_CODENAME")" "${base%.tar}.new.tar" 2>"$log" ||
-            fail "mmdebstrap"
-        mv "${base%.tar}.new.tar" "$base"
+        mmdebstrap --quiet --variant=apt "$release" "${base%.tar}.$$.tar" 2>"$log" || fail "mmdebstrap"
+        mv "${base%.tar}.$$.tar" "$base"
     fi
     mkdir "$root"
     tar --extract --file "$base" --directory "$root"
