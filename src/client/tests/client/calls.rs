@@ -39,13 +39,13 @@ async fn request_and_response_metadata_are_propagated() {
     assert_eq!(state.calls[1].text("navarch-consistency"), "");
 }
 
-/// Building the response takes seconds on a busy machine. On a single thread, the replica could not
-/// answer the client's pings meanwhile, and the client would close the connection.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[tokio::test]
 async fn large_multi_frame_response_is_received_completely() {
     let script = Script::new();
     let mock = MockReplica::start(&script);
-    let client = client(&[&mock], options());
+    // The mock answers no pings while it encodes the response, so the client must not send any.
+    let keepalive = CallOptions::default().timeout;
+    let client = client(&[&mock], ClientOptions { keepalive, ..options() });
     let request = ListNodesRequest { page_size: 100_000, ..ListNodesRequest::default() };
     let answer = client.call::<ListNodes>(request, &CallOptions::default()).await.unwrap();
     assert_eq!(answer.message.nodes.len(), 100_000);
