@@ -97,8 +97,8 @@ methods! {
         TerminateInstance(TerminateInstanceRequest) -> TerminateInstanceResponse: true, false;
         TerminateOrphans(TerminateOrphansRequest) -> TerminateOrphansResponse: true, false;
         AdoptInstance(AdoptInstanceRequest) -> AdoptInstanceResponse: true, false;
-        ListInstanceTypes(ListInstanceTypesRequest) -> ListInstanceTypesResponse: false, false;
-        CheckProvider(CheckProviderRequest) -> CheckProviderResponse: false, false;
+        ListInstanceTypes(ListInstanceTypesRequest) -> ListInstanceTypesResponse: false, true;
+        CheckProvider(CheckProviderRequest) -> CheckProviderResponse: false, true;
         GetNodeMetrics(GetNodeMetricsRequest) -> GetNodeMetricsResponse: false, false;
         GetCosts(GetCostsRequest) -> GetCostsResponse: false, false;
         ResetNodeSecret(ResetNodeSecretRequest) -> ResetNodeSecretResponse: true, false;

@@ -114,7 +114,12 @@ fn http_date_ms(text: &str) -> Option<u64> {
 
 /// Truncates and sanitizes untrusted text for a log line.
 pub fn quote(text: &[u8]) -> String {
-    let text = String::from_utf8_lossy(&text[..text.len().min(QUOTE_LIMIT)]);
+    quote_up_to(text, QUOTE_LIMIT)
+}
+
+/// Like [`quote`], with a limit of `bytes`.
+pub fn quote_up_to(text: &[u8], bytes: usize) -> String {
+    let text = String::from_utf8_lossy(&text[..text.len().min(bytes)]);
     let shown: String = text.replace(crate::is_unprintable, " ");
     if shown.trim().is_empty() { "(empty)".to_owned() } else { shown }
 }

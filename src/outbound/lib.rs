@@ -9,7 +9,9 @@
 mod exchange;
 pub mod kubernetes;
 
-pub use self::exchange::{ANSWER_LIMIT, Reply, TransportError, exchange, exchange_up_to, quote};
+pub use self::exchange::{
+    ANSWER_LIMIT, Reply, TransportError, exchange, exchange_up_to, quote, quote_up_to,
+};
 
 use std::{error::Error, sync::Arc};
 

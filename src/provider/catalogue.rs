@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use navarch_config::ProviderType;
+use navarch_config::{InstanceTypeNames, ProviderType};
 
 /// A provider type in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,6 +80,7 @@ pub struct NotOffered {
 
 /// A cloud-independent instance type, with its name on each cloud.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct AbstractType {
     /// The type's name in a pool's configuration.
     pub name: &'static str,
@@ -87,42 +88,28 @@ pub struct AbstractType {
     pub gpu_count: u32,
     /// The GPU model.
     pub gpu_type: &'static str,
-    lambda: Option<&'static str>,
-    gcp: Option<&'static str>,
-    aws: Option<&'static str>,
 }
 
-const fn entry(
-    name: &'static str,
-    gpu_count: u32,
-    gpu_type: &'static str,
-    lambda: Option<&'static str>,
-    gcp: Option<&'static str>,
-    aws: Option<&'static str>,
-) -> AbstractType {
-    AbstractType { name, gpu_count, gpu_type, lambda, gcp, aws }
+const fn entry(index: usize) -> AbstractType {
+    let InstanceTypeNames { name, gpu_count, gpu_type, .. } = InstanceTypeNames::ALL[index];
+    AbstractType { name, gpu_count, gpu_type }
+}
+
+/// Returns `N` abstract types, from the index `first` on.
+const fn entries<const N: usize>(first: usize) -> [AbstractType; N] {
+    let (mut types, mut at) = ([entry(first); N], 1);
+    while at < N {
+        types[at] = entry(first + at);
+        at += 1;
+    }
+    types
 }
 
 /// The abstract types of the first release. Use [`abstract_types`] for the complete list.
-#[rustfmt::skip]
-pub const ABSTRACT_TYPES: [AbstractType; 7] = [
-    entry("h100-8x", 8, "h100", Some("gpu_8x_h100_sxm5"), Some("a3-highgpu-8g"), Some("p5.48xlarge")),
-    entry("h100-1x", 1, "h100", Some("gpu_1x_h100_pcie"), Some("a3-highgpu-1g"), Some("p5.4xlarge")),
-    entry("a100-8x", 8, "a100", Some("gpu_8x_a100"), Some("a2-highgpu-8g"), Some("p4d.24xlarge")),
-    entry("a100-4x", 4, "a100", Some("gpu_4x_a100"), Some("a2-highgpu-4g"), None),
-    entry("a100-1x", 1, "a100", Some("gpu_1x_a100"), Some("a2-highgpu-1g"), None),
-    entry("a10-1x", 1, "a10", Some("gpu_1x_a10"), Some("g2-standard-4"), Some("g5.xlarge")),
-    entry("l4-1x", 1, "l4", None, Some("g2-standard-4"), Some("g6.xlarge")),
-];
+pub const ABSTRACT_TYPES: [AbstractType; 7] = entries(0);
 
-/// Abstract types for newer GPUs. Source: each cloud's list of instance types.
-#[rustfmt::skip]
-const NEWER_TYPES: [AbstractType; 4] = [
-    entry("h200-8x", 8, "h200", None, Some("a3-ultragpu-8g"), Some("p5en.48xlarge")),
-    entry("b200-8x", 8, "b200", Some("gpu_8x_b200_sxm6"), Some("a4-highgpu-8g"), Some("p6-b200.48xlarge")),
-    entry("gb200-4x", 4, "gb200", None, Some("a4x-highgpu-4g"), Some("p6e-gb200.36xlarge")),
-    entry("gh200-1x", 1, "gh200", Some("gpu_1x_gh200"), None, None),
-];
+const NEWER_TYPES: [AbstractType; InstanceTypeNames::ALL.len() - ABSTRACT_TYPES.len()] =
+    entries(ABSTRACT_TYPES.len());
 
 /// Returns all abstract instance types.
 pub fn abstract_types() -> impl Iterator<Item = &'static AbstractType> {
@@ -145,15 +132,7 @@ pub fn other_gpu(kind: ProviderKind, instance_type: &str) -> Option<&'static str
 /// # Errors
 /// Returns [`NotOffered`] if the cloud has no equivalent of the abstract type.
 pub fn provider_type(kind: ProviderKind, instance_type: &str) -> Result<&str, NotOffered> {
-    let Some(known) = abstract_type(instance_type) else {
-        return Ok(instance_type);
-    };
-    let name = match kind {
-        ProviderKind::Fake | ProviderKind::Http | ProviderKind::Custom => Some(known.name),
-        ProviderKind::Lambda => known.lambda,
-        ProviderKind::Gcp => known.gcp,
-        ProviderKind::Aws => known.aws,
-    };
+    let name = kind.to_type().native_instance_type(instance_type);
     name.ok_or_else(|| NotOffered { kind, instance_type: instance_type.to_owned() })
 }
 

@@ -1,5 +1,5 @@
-use navarch_outbound::Reply;
-use quick_xml::{Reader, events::Event};
+use navarch_outbound::{Reply, quote_up_to};
+use quick_xml::{Reader, escape::unescape, events::Event};
 
 use crate::{
     ProviderError,
@@ -9,6 +9,9 @@ use crate::{
 /// The clock skew at which AWS rejects signatures, minus one minute. Source: "Troubleshoot
 /// Signature Version 4", IAM user guide.
 const CLOCK_LIMIT_MS: u64 = 4 * 60_000;
+
+/// The most bytes of an error that are kept. A capacity error ends with the zones that have capacity.
+const MESSAGE_LIMIT: usize = 900;
 
 /// EC2 error codes for an instance ID that is unknown or not visible yet.
 pub(super) const UNKNOWN_MACHINE: [&str; 2] =
@@ -22,15 +25,16 @@ pub(super) const ENDED: &str = "IdempotentInstanceTerminated";
 /// API".
 pub(super) fn refused(kind: Kind, reply: &Reply, now_ms: u64) -> ProviderError {
     let (code, message) = code_and_message(&reply.body);
-    let mut error_text = quote(format!("{code}: {message}").as_bytes());
+    let mut error_text = quote_up_to(format!("{code}: {message}").as_bytes(), MESSAGE_LIMIT);
     if code.is_empty() {
         error_text = format!("{}: {}", reply.status, quote(&reply.body));
     }
     match code.as_str() {
-        "InsufficientInstanceCapacity"
-        | "InsufficientHostCapacity"
-        | "InsufficientCapacity"
-        | "InsufficientFreeAddressesInSubnet"
+        // There is one such code for instances, hosts, reserved instances, volumes and more.
+        code if code.starts_with("Insufficient") && code.contains("Capacity") => {
+            ProviderError::Capacity(error_text)
+        }
+        "InsufficientFreeAddressesInSubnet"
         | "ReservationCapacityExceeded"
         | "UnfulfillableCapacity"
         | "SpotMaxPriceTooLow"
@@ -89,6 +93,10 @@ fn code_and_message(body: &[u8]) -> (String, String) {
                     _ => {}
                 }
             }
+            Ok(Event::GeneralRef(name)) if within == b"Message" => {
+                let reference = format!("&{};", name.decode().unwrap_or_default());
+                message.push_str(unescape(&reference).as_deref().unwrap_or(&reference));
+            }
             Ok(Event::Eof) | Err(_) => return (code, message),
             Ok(_) => {}
         }
@@ -120,6 +128,7 @@ mod tests {
     fn ec2_error_codes_map_to_provider_errors() {
         let table = [
             (500, "InsufficientInstanceCapacity", "no capacity"),
+            (500, "InsufficientReservedInstanceCapacity", "no capacity"),
             (400, "VcpuLimitExceeded", "quota exceeded"),
             (503, "RequestLimitExceeded", "rate limited"),
             (403, "UnauthorizedOperation", "refused"),
@@ -134,6 +143,24 @@ mod tests {
                 "{code}: {error_text}"
             );
         }
+    }
+
+    #[test]
+    fn ec2_error_message_keeps_its_entities_and_the_zones_at_its_end() {
+        let filler = "x".repeat(500);
+        let body = format!(
+            "<Error><Code>Unsupported</Code><Message>no &apos;p5&#39; &lt;here&gt; &own; {filler} us-east-1f</Message></Error>"
+        );
+        let status = StatusCode::BAD_REQUEST;
+        let reply = Reply {
+            status,
+            retry_after: None,
+            location: None,
+            date_ms: None,
+            body: body.into_bytes(),
+        };
+        let text = refused(Kind::Change, &reply, 0).to_string();
+        assert!(text.contains("no 'p5' <here> &own; x") && text.ends_with("us-east-1f"), "{text}");
     }
 
     #[test]

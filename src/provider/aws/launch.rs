@@ -5,10 +5,6 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use super::ec2::Parameters;
 use crate::{OrderTerms, ProviderError, cloud::CloudOptions};
 
-/// The default AMI: the latest Deep Learning base image with NVIDIA's driver, resolved through a
-/// public SSM parameter. Source: "Finding the ID of a DLAMI", Deep Learning AMIs guide.
-const IMAGE: &str = "resolve:ssm:/aws/service/deeplearning/ami/x86_64/base-oss-nvidia-driver-gpu-ubuntu-22.04/latest/ami-id";
-
 /// Maximum size of user data in bytes, before Base64 encoding. Source: "Run commands when you
 /// launch an EC2 instance", EC2 user guide.
 const USER_DATA_LIMIT: usize = 16 * 1_024;
@@ -55,7 +51,8 @@ impl LaunchOptions {
         parameters.put("MaxCount", "1");
         parameters.put("InstanceType", &order.instance_type);
         let image = terms.image_or(self.images.get(region).unwrap_or(&self.image));
-        parameters.put("ImageId", if image.is_empty() { IMAGE } else { image });
+        let default = default_image(&order.instance_type);
+        parameters.put("ImageId", if image.is_empty() { &default } else { image });
         parameters.put("Placement.AvailabilityZone", &order.zone);
         if let Some(key) = order.key_name() {
             parameters.put("KeyName", key);
@@ -107,6 +104,17 @@ impl LaunchOptions {
             ))),
         }
     }
+}
+
+/// Returns the latest Deep Learning base image with NVIDIA's driver, as a public SSM parameter.
+/// Source: "Finding the ID of a DLAMI", Deep Learning AMIs guide.
+fn default_image(instance_type: &str) -> String {
+    // These GPU types have Graviton or Grace processors.
+    let is_arm = instance_type.starts_with("g5g.") || instance_type.contains("-gb");
+    let architecture = if is_arm { "arm64" } else { "x86_64" };
+    format!(
+        "resolve:ssm:/aws/service/deeplearning/ami/{architecture}/base-oss-nvidia-driver-gpu-ubuntu-22.04/latest/ami-id"
+    )
 }
 
 /// Builds a parameter list, skipping empty values.
@@ -225,6 +233,21 @@ mod tests {
         let parameters: BTreeMap<_, _> = parameters.into_iter().collect();
         assert_eq!(parameters["ImageId"], "ami-2");
         assert_eq!(parameters["BlockDeviceMapping.1.Ebs.VolumeSize"], "500");
+    }
+
+    #[test]
+    fn default_image_has_the_architecture_of_the_instance_type() {
+        for (instance_type, architecture) in [
+            ("p6e-gb200.36xlarge", "/arm64/"),
+            ("g5g.xlarge", "/arm64/"),
+            ("p6-b200.48xlarge", "/x86_64/"),
+        ] {
+            let mut terms = order("");
+            terms.spec.instance_type = instance_type.into();
+            let parameters = options(&[]).parameters("i-1", "us-east-1", &terms).unwrap();
+            let parameters: BTreeMap<_, _> = parameters.into_iter().collect();
+            assert!(parameters["ImageId"].contains(architecture), "{instance_type}");
+        }
     }
 
     #[test]

@@ -34,8 +34,8 @@ const MAX_REQUEST_AGE: Duration = Duration::from_secs(20 * 3_600);
 /// How long a new instance may be invisible ("Eventual consistency in the Amazon EC2 API").
 const NOT_FOUND_GRACE: Duration = Duration::from_secs(300);
 
-/// Page sizes for listing instances and instance types. Both are EC2's maximum.
-const PAGE: &str = "1000";
+/// Page sizes. EC2's maximum of 1,000 instances, with 32 network cards each, may be too large.
+const PAGE: &str = "200";
 const TYPES_PAGE: &str = "100";
 /// Maximum number of pages per listing, as a guard against endless pagination.
 const PAGE_LIMIT: usize = 10_000;

@@ -51,6 +51,9 @@ pub(super) fn container(
     if defaults.has_gpus && count > 0 {
         host["DeviceRequests"] =
             json!([{ "Driver": "nvidia", "Count": count, "Capabilities": [["gpu"]] }]);
+        // NCCL needs more than Docker's 64 MB of shared memory. Source: "Troubleshooting", NCCL user
+        // guide.
+        host["ShmSize"] = json!(1 << 30);
     }
     let mut body = json!({
         "Image": terms.image_or(&defaults.image),

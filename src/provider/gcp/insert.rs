@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use crate::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
 
-/// The default image: Ubuntu with NVIDIA's driver, maintained by Google and Canonical for machines
-/// with accelerators.
-const IMAGE: &str = "projects/ubuntu-os-accelerator-images/global/images/family/ubuntu-accelerator-2404-amd64-with-nvidia-580";
+/// The size of a boot disk with the default image, which leaves no room for a job's container image.
+/// Another image could be larger than this, so it keeps its own size.
+const DEFAULT_DISK_GB: &str = "200";
 
 /// Maximum length of a label's key and of its value. Source: "Organize resources using labels",
 /// Compute Engine.
@@ -83,7 +83,8 @@ impl InsertOptions {
             ("", "") => disk_type(&terms.spec.instance_type),
             ("", named) | (named, _) => named,
         };
-        let image = terms.image_or(if self.image.is_empty() { IMAGE } else { &self.image });
+        let default = default_image(&terms.spec.instance_type);
+        let image = terms.image_or(if self.image.is_empty() { &default } else { &self.image });
         let mut made = json!({
             "sourceImage": image,
             "diskType": format!("zones/{zone}/diskTypes/{kind}"),
@@ -91,6 +92,8 @@ impl InsertOptions {
         let size = terms.disk_gb_or(&self.disk_gb);
         if !size.is_empty() {
             made["diskSizeGb"] = json!(size);
+        } else if image == default {
+            made["diskSizeGb"] = json!(DEFAULT_DISK_GB);
         }
         json!({ "boot": true, "autoDelete": true, "initializeParams": made })
     }
@@ -109,6 +112,15 @@ impl InsertOptions {
         }
         interface
     }
+}
+
+/// Returns Ubuntu with NVIDIA's driver, which Google and Canonical maintain for machines with
+/// accelerators. A4X machines have Arm processors.
+fn default_image(machine_type: &str) -> String {
+    let architecture = if machine_type.starts_with("a4x-") { "arm64" } else { "amd64" };
+    format!(
+        "projects/ubuntu-os-accelerator-images/global/images/family/ubuntu-accelerator-2404-{architecture}-with-nvidia-580"
+    )
 }
 
 /// Returns the default boot disk type. Newer machine families support only Hyperdisk. Source:
@@ -197,6 +209,20 @@ mod tests {
         let hashed = label_value("Big Team");
         assert!(hashed.len() == 33 && hashed.chars().all(is_allowed), "{hashed}");
         assert_ne!(hashed, label_value("big team"));
+    }
+
+    #[test]
+    fn default_image_has_the_architecture_of_the_machine_type_and_a_large_disk() {
+        let options = InsertOptions::new(CloudOptions(&ProviderSpec::default()));
+        let disk = |machine_type: &str, image: &str| {
+            let spec = OrderSpec { instance_type: machine_type.into(), ..OrderSpec::default() };
+            let terms = OrderTerms { spec, image: image.into(), ..OrderTerms::default() };
+            let disk = options.disk(&terms, "z")["initializeParams"].take();
+            (disk["sourceImage"].as_str().unwrap().contains("arm64"), disk["diskSizeGb"].clone())
+        };
+        assert_eq!(disk("a4x-highgpu-4g", ""), (true, json!("200")));
+        assert_eq!(disk("a4-highgpu-8g", ""), (false, json!("200")));
+        assert_eq!(disk("a4x-highgpu-4g", "mine"), (false, Value::Null));
     }
 
     #[test]

@@ -36,7 +36,7 @@ impl Scope {
         if resource == JOBS { name } else { format!("{name}={resource}") }
     }
 
-    /// Returns the words that tell this job's share of the limit from that of other jobs.
+    /// Returns the end of the quota's name, which says whose share of the limit the job uses.
     fn owner(self, job: &Job) -> String {
         match self {
             Self::Job | Self::Group => String::new(),
