@@ -93,6 +93,8 @@ pub struct Snapshot {
     pub nodes: Vec<SchedulerNode>,
     /// Pending work that has not been assigned a node.
     pub waiting: Vec<WaitingWork>,
+    /// Why the pending work may be described inexactly, if that is so.
+    pub warning: Option<String>,
 }
 
 /// A node as reported by the scheduler.

@@ -60,6 +60,10 @@ class Scenario:
         self.slurm.limit("partition", "GrpJobs=4", "MaxTRESPerUser=gres/gpu=64")
         self.slurm.limit("normal", "MaxJobsPerAccount=-1", "MaxTRESPerUser=gres/gpu=24")
         self.expect(4, "QOSGrpJobsLimit")
+        self.slurm.command("sh", "-c", "kill -STOP $(cat slurmdbd.pid)")
+        wait_for("the warning about the QOS", lambda: "cannot be read" in "".join(self.group.findings("demand")))
+        self.log("".join(self.group.findings("demand")))
+        self.expect(4, "QOSGrpJobsLimit")
 
 
 def main() -> None:

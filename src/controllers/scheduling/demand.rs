@@ -103,7 +103,8 @@ impl PoolMemories {
         let found = demands(&view.snapshot, &works).into_iter().zip(usages).zip(current);
         let found = found.map(|((waiting, usage), current)| {
             let nodes = Some(nodes(&waiting, &usage, !current.is_empty()));
-            let summary = summary(view.name, &waiting, &usage);
+            let mut summary = summary(view.name, &waiting, &usage);
+            summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));
             PoolDemand { nodes, summary, not_counted: waiting.not_counted, since_ms: 0 }
         });
         pools.iter().map(|pool| pool.name.clone()).zip(found).collect()

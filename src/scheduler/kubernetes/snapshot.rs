@@ -34,7 +34,7 @@ pub(super) fn build(
         }
     }
     let work = |(work, (count, reason))| WaitingWork { count, reason, ..work };
-    Snapshot { nodes, waiting: pending.into_iter().map(work).collect() }
+    Snapshot { nodes, waiting: pending.into_iter().map(work).collect(), warning: None }
 }
 
 fn add_pod(node: &mut SchedulerNode, pod: &Pod, now_ms: u64) {

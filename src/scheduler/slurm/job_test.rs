@@ -98,19 +98,25 @@ fn exclusive_job_is_recognized_in_every_api_version() {
 
 #[test]
 fn partition_limits_reservations_and_licenses_restrict_demand() {
-    let limits = Limits {
-        partitions: serde_json::from_value(json!([
+    fn list<T: serde::de::DeserializeOwned>(items: Value) -> std::sync::Arc<[T]> {
+        serde_json::from_value::<Vec<T>>(items).unwrap().into()
+    }
+    let mut limits = Limits {
+        partitions: list(json!([
             { "name": "train", "maximums": { "nodes": 2 }, "partition": { "state": ["UP"] } },
             { "name": "wide", "partition": { "state": ["UP"] } },
-        ]))
-        .unwrap(),
-        licenses: serde_json::from_value(json!([{ "LicenseName": "x", "Free": 3 }])).unwrap(),
-        reservations: serde_json::from_value(json!([
+        ])),
+        licenses: list(json!([{ "LicenseName": "x", "Free": 0, "Used": 4 }])),
+        reservations: list(json!([
             { "name": "fixed", "node_list": "n1" }, { "name": "flex", "node_list": "n1", "flags": ["FLEX"] },
-        ]))
-        .unwrap(),
+        ])),
         ..Limits::default()
     };
+    // Jobs with three more licenses have started since the jobs were listed.
+    limits.count_running(
+        &[],
+        &[job(json!({ "job_state": ["RUNNING"], "nodes": "n1", "licenses": "x" }))],
+    );
     let limited = |fields: Value| {
         let mut work = waits(fields.clone());
         limits.apply(&job(fields), &mut work);

@@ -1,6 +1,8 @@
 //! The limits that keep a pending job from starting however many machines there are. Sources:
 //! `partition_info`, `license` and `reservation_info` in Slurm's OpenAPI specification.
 
+use std::{collections::HashMap, sync::Arc};
+
 use serde::Deserialize;
 
 use super::{
@@ -60,6 +62,8 @@ pub(super) struct License {
     name: String,
     #[serde(rename = "Free")]
     free: Number,
+    #[serde(rename = "Used")]
+    used: Number,
 }
 
 #[derive(Default, Deserialize)]
@@ -73,10 +77,13 @@ pub(super) struct Reservation {
 /// A cluster's limits. What could not be read is empty.
 #[derive(Default)]
 pub(super) struct Limits {
-    pub(super) partitions: Vec<Partition>,
-    pub(super) licenses: Vec<License>,
-    pub(super) reservations: Vec<Reservation>,
+    pub(super) partitions: Arc<[Partition]>,
+    pub(super) licenses: Arc<[License]>,
+    pub(super) reservations: Arc<[Reservation]>,
     pub(super) qos: QosUsage,
+    /// The licenses of the running jobs, by name. A job can start between the requests for jobs and
+    /// for licenses, so Slurm's own count could include a job that is listed as pending.
+    pub(super) used_licenses: HashMap<String, u64>,
 }
 
 impl Partition {
@@ -103,10 +110,14 @@ impl Partition {
 }
 
 impl Limits {
-    /// Sets the QOS limits, and counts the running jobs towards them.
-    pub(super) fn set_qos(&mut self, all: &[Qos], jobs: &[Job]) {
+    /// Sets the QOS limits, and counts the running jobs towards them and towards the licenses.
+    pub(super) fn count_running(&mut self, all: &[Qos], jobs: &[Job]) {
         let mut usage = QosUsage::new(all);
         for job in jobs.iter().filter(|job| matches!(job.placement(), Placement::On(_))) {
+            for (name, count) in resources::licenses(&job.licenses) {
+                let used = self.used_licenses.entry(name.to_owned()).or_default();
+                *used = used.saturating_add(count);
+            }
             // A running job lists the partition in which it runs first.
             usage.add_running(job, self.qos_of(job.partition.split(',').take(1)).unwrap_or(""));
         }
@@ -168,7 +179,9 @@ impl Limits {
 
     fn quotas(&self, job: &Job, work: &WaitingWork) -> Vec<Quota> {
         let license = |(name, per_job): (&str, u64)| {
-            let free = self.licenses.iter().find(|one| one.name == name)?.free.0?;
+            let listed = self.licenses.iter().find(|one| one.name == name)?;
+            let total = listed.free.0?.saturating_add(listed.used.0.unwrap_or(0));
+            let free = total.saturating_sub(self.used_licenses.get(name).copied().unwrap_or(0));
             Some(Quota { name: format!("license {name}"), free, per_job })
         };
         let partition_qos = self.qos_of(work.partitions.iter().map(String::as_str));

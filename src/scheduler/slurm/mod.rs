@@ -7,6 +7,7 @@
 //! | `host_list` | expansion of host lists like `gpu[01-16]` |
 //! | `job` | running and pending jobs |
 //! | `limits` | partition limits, reservations and licenses |
+//! | `limit_reader` | when limits are read, and what happens if they cannot be |
 //! | `qos` | QOS limits |
 //! | `resources` | the notations for generic resources, features and licenses |
 //! | `node` | a node's machine IDs and drain state |
@@ -23,6 +24,7 @@ mod host_list;
 mod job;
 #[cfg(test)]
 mod job_test;
+mod limit_reader;
 mod limits;
 mod node;
 mod qos;
@@ -32,12 +34,12 @@ mod resources;
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use async_trait::async_trait;
-use navarch_host::{Clock, Environment, Instant};
+use navarch_host::{Clock, Environment};
 use reqwest::Method;
 use serde_json::json;
 
@@ -45,15 +47,12 @@ pub use self::credential::SlurmCredential;
 use self::{
     api::{Api, BUSY, NO_SUCH_NODE, NOT_DRAINED},
     job::{Job, Placement},
+    limit_reader::LimitReader,
     limits::Limits,
     node::{Node, RELEASED},
-    qos::Qos,
     resources::GPU,
 };
 use crate::{Eviction, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
-
-/// How often the QOS are read. They change rarely, and each read is a query of slurmdbd's database.
-const QOS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Options for connecting to a Slurm cluster.
 pub struct SlurmOptions {
@@ -77,8 +76,7 @@ pub struct Slurm {
     /// The IDs of the jobs that were waiting for machines in the last snapshot. See [`Job::waits`].
     waited: Mutex<HashSet<u64>>,
     clock: Clock,
-    /// When the QOS were last requested, and the last list that was received.
-    qos: Mutex<(Option<Instant>, Arc<[Qos]>)>,
+    limits: LimitReader,
 }
 
 impl Slurm {
@@ -89,7 +87,12 @@ impl Slurm {
     /// Returns an error if the options are invalid.
     pub fn new(options: SlurmOptions) -> Result<Self, SchedulerError> {
         let clock = options.clock.clone();
-        Ok(Self { api: Api::new(options)?, waited: Mutex::default(), clock, qos: Mutex::default() })
+        Ok(Self {
+            api: Api::new(options)?,
+            waited: Mutex::default(),
+            clock,
+            limits: LimitReader::default(),
+        })
     }
 
     async fn node(&self, name: &str) -> Result<Option<Node>, SchedulerError> {
@@ -102,40 +105,6 @@ impl Slurm {
         let body = json!({ "state": [state], "reason": reason });
         let done = [NO_SUCH_NODE, NOT_DRAINED];
         self.api.change(Method::POST, node, Some(&body), &done).await.map(drop)
-    }
-
-    /// Reads the limits that the pending jobs are subject to. A failure only makes the demand less
-    /// exact, which the check after a launch corrects.
-    async fn limits(&self, jobs: &[Job]) -> Limits {
-        let pending = || jobs.iter().filter(|job| matches!(job.placement(), Placement::Waits));
-        let mut limits = Limits::default();
-        if pending().next().is_some() {
-            limits.partitions = self.api.list("partitions").await.unwrap_or_default();
-        }
-        if pending().any(|job| !job.licenses.is_empty()) {
-            limits.licenses = self.api.list("licenses").await.unwrap_or_default();
-        }
-        if pending().any(|job| !job.resv_name.is_empty()) {
-            limits.reservations = self.api.list("reservations").await.unwrap_or_default();
-        }
-        // Without accounting, jobs have no QOS.
-        if pending().any(|job| !job.qos.is_empty()) {
-            limits.set_qos(&self.qos().await, jobs);
-        }
-        limits
-    }
-
-    /// Returns the QOS. slurmctld keeps enforcing them while slurmdbd is down, so a failed read
-    /// returns the last list.
-    async fn qos(&self) -> Arc<[Qos]> {
-        let (asked, known) = self.qos.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        if asked.is_some_and(|at| self.clock.now().since(at) < QOS_INTERVAL) {
-            return known;
-        }
-        let listed = self.api.list_accounting("qos").await.map_or(known, Arc::from);
-        *self.qos.lock().unwrap_or_else(PoisonError::into_inner) =
-            (Some(self.clock.now()), Arc::clone(&listed));
-        listed
     }
 
     /// Adds each job to its nodes or to the pending work, and records which jobs wait for machines.
@@ -192,8 +161,8 @@ impl Scheduler for Slurm {
         let jobs: Vec<Job> = self.api.list("jobs").await?;
         let busy: Vec<bool> = nodes.iter().map(Node::is_busy).collect();
         let nodes = nodes.into_iter().map(Node::describe).collect();
-        let mut snapshot = Snapshot { nodes, waiting: Vec::new() };
-        let limits = self.limits(&jobs).await;
+        let (limits, warning) = self.limits.read(&self.api, &self.clock, &jobs).await;
+        let mut snapshot = Snapshot { nodes, waiting: Vec::new(), warning };
         self.add_jobs(jobs, &limits, &mut snapshot)?;
         // A cluster may allocate whole nodes without knowing their GPUs.
         let counts_gpus = snapshot.nodes.iter().any(|node| node.gpus.is_some())

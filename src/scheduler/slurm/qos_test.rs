@@ -29,9 +29,11 @@ fn running(user: &str, gpus: u64) -> Job {
 fn limited(all: &[Qos], running: &[Job], partition: &str, qos: &str) -> WaitingWork {
     let partitions =
         json!([{ "name": "train" }, { "name": "small", "qos": { "assigned": "part" } }]);
-    let mut limits =
-        Limits { partitions: serde_json::from_value(partitions).unwrap(), ..Limits::default() };
-    limits.set_qos(all, running);
+    let mut limits = Limits {
+        partitions: serde_json::from_value::<Vec<_>>(partitions).unwrap().into(),
+        ..Limits::default()
+    };
+    limits.count_running(all, running);
     let job = job(json!({
         "partition": partition, "qos": qos, "user_name": "a", "account": "lab",
         "tres_req_str": "cpu=1,mem=1000M,node=1,gres/gpu:h100=3,gres/gpu=8",

@@ -96,7 +96,7 @@ impl Scheduler for SharedWorld {
             let listed = world.machines.iter().filter(|one| !one.is_removed_from_scheduler);
             let nodes = listed.filter(has_joined).map(|one| world.scheduler_node(one)).collect();
             let waiting = (0..world.pools.len()).flat_map(|pool| world.waiting_work(pool));
-            Snapshot { nodes, waiting: waiting.collect() }
+            Snapshot { nodes, waiting: waiting.collect(), warning: None }
         })
     }
 

@@ -199,9 +199,10 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
     }
     let mut findings = vec![finding("size", text)];
     let occupancy = counts.occupancy();
+    let machines_count = if occupancy == 1 { "machine counts" } else { "machines count" };
     let more = if occupancy >= spec.max_nodes { ", the pool's maximum" } else { "" };
     let text = format!(
-        "{occupancy} machines count toward max_nodes{more} (including {} terminating, and {} \
+        "{occupancy} {machines_count} toward max_nodes{more} (including {} terminating, and {} \
          failed but not yet terminated)",
         counts.terminating, counts.failed_with_machine
     );
