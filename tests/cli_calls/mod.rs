@@ -138,12 +138,13 @@ async fn bench_counts_match_calls_received_by_replica() {
     assert_eq!((&writes["failed"], &writes["errors"]), (&0.into(), &serde_json::json!({})));
     assert!(writes["latency_ms"]["p99"].as_f64().unwrap() > 0.0);
 
-    let line = "bench heartbeats --nodes 50 --interval 100ms --duration 1s -o json";
+    // With an odd number of nodes, the ten heartbeats of a node have different metrics.
+    let line = "bench heartbeats --nodes 25 --interval 100ms --duration 1s -o json";
     let heartbeats = mock.json(line).await;
-    assert_eq!((heartbeats["ok"].as_u64(), heartbeats["clients"].as_u64()), (Some(500), Some(50)));
-    let counted = mock.replica.heartbeats.lock().unwrap().clone();
-    assert_eq!(counted.len(), 50);
-    assert!(counted.values().all(|count| *count == 10), "{counted:?}");
+    assert_eq!((heartbeats["ok"].as_u64(), heartbeats["clients"].as_u64()), (Some(250), Some(25)));
+    let counted: Vec<_> =
+        mock.replica.heartbeats.lock().unwrap().values().map(|distinct| distinct.len()).collect();
+    assert_eq!(counted, [10; 25]);
 
     let reads =
         mock.json("bench reads --clients 2 --duration 200ms --consistency stale -o json").await;

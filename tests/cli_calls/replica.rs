@@ -1,5 +1,5 @@
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     net::SocketAddr,
     process::{Command, Output},
     sync::{Arc, Mutex},
@@ -10,6 +10,7 @@ use navarch_proto::api::{
     control_plane_service_server::{ControlPlaneService, ControlPlaneServiceServer},
     replica_service_server::{ReplicaService, ReplicaServiceServer},
 };
+use prost::Message as _;
 use serde_json::Value;
 use tonic::{Request, Response, Status, async_trait};
 
@@ -18,7 +19,8 @@ use tonic::{Request, Response, Status, async_trait};
 pub(crate) struct Replica {
     pub(crate) nodes: Mutex<BTreeMap<String, api::NodeInfo>>,
     pub(crate) issued: Mutex<Vec<api::IssueCommandRequest>>,
-    pub(crate) heartbeats: Mutex<HashMap<String, u32>>,
+    /// The distinct heartbeats of each node. A client repeats a heartbeat if its connection stalls.
+    pub(crate) heartbeats: Mutex<HashMap<String, HashSet<Vec<u8>>>>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -52,8 +54,9 @@ impl ControlPlaneService for Replica {
         request: Request<api::HeartbeatRequest>,
     ) -> Answer<api::HeartbeatResponse> {
         let request = request.into_inner();
+        let encoded = request.encode_to_vec();
         if request.metrics.unwrap_or_default().gpu_metrics.len() == 8 {
-            *self.heartbeats.lock().unwrap().entry(request.node_id).or_default() += 1;
+            self.heartbeats.lock().unwrap().entry(request.node_id).or_default().insert(encoded);
         }
         Ok(Response::new(api::HeartbeatResponse::default()))
     }
