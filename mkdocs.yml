@@ -34,8 +34,10 @@ nav:
       - Web UI: pages.md
       - Monitoring: monitoring.md
       - Clouds: clouds.md
+      - Cloud credentials: cloud-credentials.md
       - Scaling: scaling.md
       - Health policy: health-policy.md
+      - Checks of the whole machine: checks.md
       - Repairs and maintenance: repairs.md
       - Spares: spares.md
       - Mass failures: mass-failures.md

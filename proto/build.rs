@@ -51,6 +51,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         .btree_map(".navarch.fleet.v1")
         .btree_map(".navarch.NodeMetadata")
         .btree_map(".navarch.NodeCommand")
+        .btree_map(".navarch.MachineChecks")
+        .btree_map(".navarch.MachineExpectations")
+        .btree_map(".navarch.ReportHealthRequest.machine_facts")
+        .btree_map(".navarch.NodeInfo.machine_facts")
         // A request id is bound to the request's hash, so identical requests must encode
         // identically.
         .btree_map(".navarch.IssueCommandRequest")
@@ -62,6 +66,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".navarch.ApplyFleetRequest", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.ApplyFleetResponse", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.OperationInfo", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.fleet.v1.PoolProvider", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.NodeShape", "#[derive(Eq)]")
         .type_attribute(".navarch.fleet.v1.RolloutSpec", "#[derive(Eq)]")

@@ -87,15 +87,15 @@ pub use navarch_proto as proto;
 /// The agent that runs on each GPU machine.
 pub mod agent {
     pub use navarch_agent::{
-        Agent, AgentConfig, AgentError, BadDiagnostic, Diagnostic, NoticeSource, OutboxBounds,
-        client_options, machine_id,
+        Agent, AgentConfig, AgentError, BadDiagnostic, Diagnostic, MachineOptions, MachineReport,
+        NoticeSource, OutboxBounds, check_once, client_options, machine_id,
     };
 
     /// Access to the GPUs of a machine.
     pub mod gpu {
         pub use navarch_agent::gpu::{
-            DriverFault, DriverFaultKind, FakeGpus, GpuError, GpuEvents, GpuNews, GpuReading,
-            GpuSource, NoGpus, NvmlGpus, XidWatch, detect,
+            DriverFault, DriverFaultKind, Fabric, FakeGpus, GpuError, GpuEvents, GpuLinks, GpuNews,
+            GpuReading, GpuSource, NoGpus, NvmlGpus, XidWatch, detect,
         };
     }
 
@@ -146,8 +146,8 @@ pub mod client {
             AckCommand, AddReplica, AdoptInstance, ApplyFleet, CancelOperation, ChangeLevel,
             CheckProvider, ClearRuleVerdicts, CreateToken, EndAdoption, Explain, ForgetNode,
             ForgiveGpu, GetCommand, GetCosts, GetFleetStatus, GetGpuHistory, GetInstance, GetLevel,
-            GetNode, GetNodeCommands, GetNodeMetrics, GetOperation, GetPool, Heartbeat,
-            IssueCommand, ListBreakers, ListCommands, ListEvents, ListGivenUpGpus,
+            GetMachineChecks, GetNode, GetNodeCommands, GetNodeMetrics, GetOperation, GetPool,
+            Heartbeat, IssueCommand, ListBreakers, ListCommands, ListEvents, ListGivenUpGpus,
             ListInstanceTypes, ListInstances, ListNodes, ListOperations, ListPools, ListReplicas,
             ListTokens, OverrideBreaker, PausePool, PollCommands, PromoteReplica, RegisterNode,
             RemoveReplica, RenewNode, RepairNode, ReportHealth, ReportPoolMetrics, ResetBreaker,
@@ -270,8 +270,8 @@ pub mod notify {
 pub mod provider {
     pub use navarch_provider::{
         BuildOwn, CallRate, Conclusion, CustomProviderFactory, CustomProviders, HostFault,
-        InstanceType, Machine, MachineState, Order, OrderSpec, OwnProviders, Provider,
-        ProviderError, Restart, RetryAdvice, Termination,
+        InstanceType, Machine, MachineEnd, MachineState, Order, OrderCheck, OrderSpec,
+        OwnProviders, Provider, ProviderError, Reservation, Restart, RetryAdvice, Termination,
     };
 
     /// Instance types and their prices.

@@ -19,7 +19,7 @@ const MAX_CRATE_LINES: usize = 25_000;
 /// The crates that each crate may depend on, without the `navarch-` prefix. Every crate above
 /// `fleet` may also use [`BASE`]. `cli`, `chaos` and the `navarch` facade may use any crate.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("agent", &["client", "outbound", "reports"]),
+    ("agent", &["client", "nvml-fabric", "outbound", "reports"]),
     (
         "api",
         &[
@@ -28,7 +28,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("client", &[]),
-    ("config", &[]),
+    ("config", &["reports"]),
     ("connect", &[]),
     (
         "controllers",
@@ -101,6 +101,7 @@ const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("fleet-tests", &[]),
     ("fuzz", &["host"]),
     ("host", &[]),
+    ("nvml-fabric", &[]),
     ("outbound", &["host"]),
     ("proto", &[]),
     ("scheduler", &["host", "outbound", "proto"]),
@@ -114,7 +115,7 @@ const LIBRARY_USERS: &[(&str, &[&str])] = &[
     ("cel", &["health"]),
     ("kube", &["scheduler"]),
     ("k8s-openapi", &["scheduler"]),
-    ("nvml-wrapper", &["agent"]),
+    ("nvml-wrapper", &["agent", "nvml-fabric"]),
     ("reqwest", &["agent", "notify", "outbound", "provider", "scaling", "scheduler"]),
 ];
 

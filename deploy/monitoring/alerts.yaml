@@ -140,6 +140,14 @@ groups:
           summary: "Blocked operations{{ with $labels.pool }} in pool {{ . }}{{ end }}: {{ $value }}"
           runbook_url: docs/monitoring.md#a-blocked-operation
 
+      - alert: NodeHeld
+        expr: max by (job, pool) (navarch_node_conditions{class="hold"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Problems that hold nodes{{ with $labels.pool }} in pool {{ . }}{{ end }}, and that Navarch does not repair: {{ $value }}"
+          runbook_url: docs/checks.md#actions
+
       - alert: PolicyUnusable
         expr: min by (job) (navarch_health_policy_usable) == 0
         for: 10m

@@ -325,6 +325,22 @@ tests:
               summary: A replica cannot load the health policy, so GPU events only make nodes degraded
               runbook_url: docs/health-policy.md#shadow-rules-and-failing-rules
 
+  - name: a node is held
+    interval: 1m
+    input_series:
+      - {series: 'navarch_node_conditions{job="navarch",instance="r1",pool="a",class="hold"}', values: '2x100'}
+      - {series: 'navarch_node_conditions{job="navarch",instance="r1",pool="brief",class="hold"}', values: '1x14 0x86'}
+      - {series: 'navarch_node_conditions{job="navarch",instance="r1",pool="b",class="fault"}', values: '1x100'}
+    alert_rule_test:
+      - {alertname: NodeHeld, eval_time: 59m, exp_alerts: []}
+      - alertname: NodeHeld
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: navarch, pool: a}
+            exp_annotations:
+              summary: "Problems that hold nodes in pool a, and that Navarch does not repair: 2"
+              runbook_url: docs/checks.md#actions
+
   # The operation in `brief` continues after its first retry, and a waiting operation is not blocked.
   - name: operations are blocked
     interval: 1m

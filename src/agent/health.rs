@@ -161,10 +161,15 @@ async fn report_checks(shared: &Shared, repair: u64) {
     if shared.is_resetting_gpus() {
         return;
     }
-    let results = check_all(shared, &shared.settings()).await;
+    let mut results = check_all(shared, &shared.settings()).await;
+    let (of_machine, machine_facts) = match &shared.machine {
+        Some(machine) => machine.report(shared, repair).await,
+        None => Default::default(),
+    };
+    results.extend(of_machine);
     let notices = shared.notice_set();
     if !results.is_empty() || notices.is_some() {
-        let request = ReportHealthRequest { results, notices, ..Default::default() };
+        let request = ReportHealthRequest { results, notices, machine_facts, ..Default::default() };
         // Do not retry a failed report, because the next check results supersede it.
         shared.check_requests.send_unless_held(repair, report(shared, request, None)).await;
     }
@@ -182,6 +187,10 @@ async fn report(
     match &answer {
         Ok(answer) => {
             tracing::debug!(status = ?answer.message.node_status(), "health reported");
+            let digest = answer.message.machine_checks_digest;
+            if shared.machine.as_ref().is_some_and(|machine| machine.set_digest(digest)) {
+                shared.check_requests.request();
+            }
         }
         Err(error) if shared.is_unknown(error) => {
             shared.may_be_forgotten(registrations, error.retry_after());

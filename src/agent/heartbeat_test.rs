@@ -59,6 +59,7 @@ fn node_in(network: Arc<dyn Network>, clock: &Clock, stop: &CancellationToken) -
     let outbox = Outbox::open(None, OutboxBounds::default(), clock, &*spawner).unwrap();
     let source = Arc::new(NoGpus::default());
     let shared = Shared::new(Parts {
+        machine: None,
         config: AgentConfig::new("n1"),
         credential: Credential::open(Client::new(&replicas, options).unwrap(), "n", None).unwrap(),
         clock: clock.clone(),

@@ -16,6 +16,7 @@
 //! | `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
 //! | `repair` | GPU resets and reboots |
 //! | `dcgm/` | Polls DCGM's health watches |
+//! | [`MachineOptions`] (`machine/`) | Checks fabric ports, NVLink, PCIe, memory and disks, and runs custom checks |
 //! | `machine_id` | Detects the machine's instance ID |
 //! | `state_dir` | The directory that persists command history and health events |
 //! | `shared` | State shared between the loops |
@@ -41,6 +42,7 @@ pub mod gpu;
 mod health;
 pub mod heartbeat;
 mod kernel_log;
+mod machine;
 mod machine_id;
 mod node_agent;
 mod notice_dates;
@@ -60,6 +62,7 @@ mod system;
 pub use config::{AgentConfig, client_options};
 pub use diagnostic::{BadDiagnostic, Diagnostic};
 pub use error::AgentError;
+pub use machine::{MachineOptions, MachineReport, check_once};
 pub use machine_id::machine_id;
 pub use node_agent::Agent;
 pub use notices::NoticeSource;

@@ -13,6 +13,7 @@ use super::{
     gpu::{GpuMap, GpuProbe},
     health, heartbeat,
     kernel_log::{KernelLog, LogOptions},
+    machine::{self, MachineOptions, Monitor},
     notices,
     outbox::Outbox,
     registration, renewal,
@@ -28,6 +29,7 @@ pub struct Agent {
     spawner: Arc<dyn Spawner>,
     notices: Option<NoticeSource>,
     dcgm: Option<PathBuf>,
+    machine: Option<MachineOptions>,
 }
 
 impl Agent {
@@ -39,7 +41,7 @@ impl Agent {
         clock: Clock,
         spawner: Arc<dyn Spawner>,
     ) -> Self {
-        Self { config, client, clock, spawner, notices: None, dcgm: None }
+        Self { config, client, clock, spawner, notices: None, dcgm: None, machine: None }
     }
 
     /// Enables reporting of the cloud's interruption and maintenance notices.
@@ -52,6 +54,12 @@ impl Agent {
     #[must_use]
     pub fn with_dcgm(self, dcgmi: PathBuf) -> Self {
         Self { dcgm: Some(dcgmi), ..self }
+    }
+
+    /// Enables the checks of the whole machine.
+    #[must_use]
+    pub fn with_machine_checks(self, options: MachineOptions) -> Self {
+        Self { machine: Some(options), ..self }
     }
 
     /// Registers the node and runs until `stop` is canceled or a terminate command is acknowledged.
@@ -79,7 +87,8 @@ impl Agent {
             shared.stop.cancel();
             served
         };
-        let ((), served) = tokio::join!(collector::run(&shared), serving);
+        let ((), (), served) =
+            tokio::join!(collector::run(&shared), Box::pin(machine::run(&shared)), serving);
         served?;
         if let Some(error) = shared.take_failure() {
             return Err(error);
@@ -94,7 +103,9 @@ impl Agent {
         claim: Option<Arc<StateDir>>,
         stop: CancellationToken,
     ) -> Result<Shared, AgentError> {
-        let Self { config, client, clock, spawner, notices, dcgm } = self;
+        let Self { config, client, clock, spawner, notices, dcgm, machine } = self;
+        let origin = (clock.wall_ms(), clock.now());
+        let machine = machine.map(|options| Monitor::new(options, Arc::clone(&spawner), origin));
         let source = Arc::clone(&config.gpus);
         let probe =
             GpuProbe::start(source, clock.clone(), &*spawner).map_err(AgentError::Thread)?;
@@ -121,6 +132,7 @@ impl Agent {
             kernel_log,
             notices,
             dcgm,
+            machine,
             stop,
         };
         Ok(Shared::new(parts))

@@ -19,6 +19,10 @@ const GCP_MAINTENANCE_MS: u64 = 3_600_000;
 /// The kinds of notice, as reported in the metric `notice`. Each has its own endpoint.
 const RECLAIM: &str = "reclaim";
 const MAINTENANCE: &str = "maintenance";
+/// Google's endpoint for maintenance that is days away, and how it says that there is none yet.
+/// Source: "Monitor and plan for a host maintenance event", Compute Engine.
+const UPCOMING: &str = "upcoming-maintenance?alt=json";
+const NONE_YET: &str = "no notifications have been received";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cloud {
@@ -51,6 +55,8 @@ pub(super) struct NoticeReader {
     dates: NoticeDates,
     /// The notices of the reclaim and maintenance endpoints. `None` until the endpoint was read.
     known: [Option<Vec<Notice>>; 2],
+    /// Google's advance notice. Not every machine type has that endpoint.
+    upcoming: Option<Notice>,
 }
 
 /// The notices in one response, and the problems of its malformed entries.
@@ -76,7 +82,8 @@ impl NoticeReader {
     ) -> Result<Self, String> {
         let client = navarch_outbound::client("navarch-agent", Trust::Plaintext)?;
         let url = url.trim_end_matches('/').to_owned();
-        Ok(Self { client, clock, cloud, url, token: String::new(), dates, known: [None, None] })
+        let (token, known, upcoming) = Default::default();
+        Ok(Self { client, clock, cloud, url, token, dates, known, upcoming })
     }
 
     /// Returns the provider's ID for this machine.
@@ -106,11 +113,17 @@ impl NoticeReader {
                 Err(problem) => problems.push(problem),
             }
         }
+        if self.cloud == Cloud::Gcp {
+            match self.read(UPCOMING).await.and_then(|text| upcoming_notice(text.as_deref())) {
+                Ok(notice) => self.upcoming = notice,
+                Err(problem) => problems.push(problem),
+            }
+        }
         problems
     }
 
     pub(super) fn notices(&self) -> impl Iterator<Item = &Notice> {
-        self.known.iter().flatten().flatten()
+        self.known.iter().flatten().flatten().chain(&self.upcoming)
     }
 
     /// Returns whether every endpoint has been read at least once.
@@ -207,8 +220,10 @@ impl NoticeReader {
         let response = request.header(name, value).send().await.map_err(|error| causes(&error))?;
         let status = response.status();
         let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| causes(&error))?;
+        let text = String::from_utf8_lossy(&body.bytes).into_owned();
         match status {
-            StatusCode::OK => Ok(Some(String::from_utf8_lossy(&body.bytes).into_owned())),
+            _ if text.contains(NONE_YET) => Ok(None),
+            StatusCode::OK => Ok(Some(text)),
             StatusCode::NOT_FOUND => Ok(None),
             _ => Err(format!("{path}: {status}")),
         }
@@ -236,6 +251,21 @@ fn scheduled_notice(entry: &Value) -> Result<Option<Notice>, String> {
         until_ms: time("NotAfter").ok().filter(|_| is_reboot),
         id: field(entry, "EventId").to_owned(),
     }))
+}
+
+/// Converts Google's `UpcomingMaintenance`, which the metadata service spells in two ways.
+fn upcoming_notice(text: Option<&str>) -> Result<Option<Notice>, String> {
+    let text = text.unwrap_or_default().trim().trim_matches('"');
+    if ["", "NONE", "{}", "null"].contains(&text) {
+        return Ok(None);
+    }
+    let entry: Value = parse(text)?;
+    let mut starts =
+        ["windowStartTime", "window_start_time"].into_iter().map(|name| field(&entry, name));
+    let start = starts.find(|start| !start.is_empty()).unwrap_or_default();
+    let at = start.parse().map_err(|error| format!("windowStartTime of {entry}: {error}"))?;
+    let summary = "upcoming host maintenance".to_owned();
+    Ok(Some(Notice { kind: MAINTENANCE, at_ms: millis(at), summary, ..Notice::default() }))
 }
 
 fn field<'a>(entry: &'a Value, name: &str) -> &'a str {

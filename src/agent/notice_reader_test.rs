@@ -144,3 +144,18 @@ async fn date_of_gcp_notice_is_stable_across_polls_errors_and_agent_restarts() {
     assert_eq!(dates(&mut reader, "TRUE", "NONE", 9_000).await, [("reclaim", 39_000)]);
     assert_eq!(dates(&mut reader, "FALSE", planned, 9_000).await[0].1, 3_609_000);
 }
+
+#[test]
+fn googles_upcoming_maintenance_is_a_notice_at_the_start_of_its_window() {
+    let at = |text| upcoming_notice(text).map(|notice| notice.map(|one| one.at_ms));
+    for text in [
+        r#"{"windowStartTime": "1970-01-01T00:01:00Z", "maintenanceStatus": "PENDING"}"#,
+        r#"{"window_start_time": "1970-01-01T00:01:00+00:00"}"#,
+    ] {
+        assert_eq!(at(Some(text)), Ok(Some(60_000)), "{text}");
+    }
+    for text in [None, Some("NONE\n"), Some("\"NONE\"")] {
+        assert_eq!(at(text), Ok(None), "{text:?}");
+    }
+    assert!(at(Some(r#"{"windowStartTime": "soon"}"#)).is_err());
+}

@@ -9,6 +9,7 @@ use super::{
     Diagnostic,
     command_history::Outcome,
     gpu::DriverFaultKind,
+    machine::missing_links,
     shared::Shared,
     system::{boot_id, uptime},
 };
@@ -24,11 +25,20 @@ const LONGEST_SHUTDOWN: Duration = Duration::from_secs(900);
 /// Name of the built-in GPU check. A configured diagnostic with the same name overrides it.
 pub(super) const CHECK_GPUS: &str = "check-gpus";
 
-/// Checks that all expected GPUs respond.
+/// Checks that all expected GPUs respond, and that none has fewer NVLinks than the others.
 pub(super) async fn check_gpus(shared: &Shared, command: &NodeCommand) -> Outcome {
-    match wait_for_gpus(shared, command).await {
-        Ok(gpus) => Outcome::succeeded(gpus),
-        Err(why) => Outcome::failed(why),
+    let gpus = match wait_for_gpus(shared, command).await {
+        Ok(gpus) => gpus,
+        Err(why) => return Outcome::failed(why),
+    };
+    loop {
+        let links = shared.probe.links().await.unwrap_or_default();
+        let Some(why) = missing_links(&links) else { return Outcome::succeeded(gpus) };
+        // The links come up after the driver, once the fabric manager has started.
+        if uptime(&shared.config.proc_dir).is_none_or(|uptime| uptime >= DRIVER_GRACE) {
+            return Outcome::failed(why);
+        }
+        shared.clock.sleep(Duration::from_secs(5)).await;
     }
 }
 

@@ -20,6 +20,7 @@ use super::{
     credential::Credential,
     gpu::{GpuMap, GpuProbe},
     kernel_log::KernelLog,
+    machine::Monitor,
     outbox::Outbox,
 };
 
@@ -43,6 +44,8 @@ pub(super) struct Shared {
     pub(super) notices: Option<NoticeSource>,
     /// Path of `dcgmi`. `None` disables DCGM polling.
     pub(super) dcgm: Option<PathBuf>,
+    /// The checks of the whole machine. `None` disables them.
+    pub(super) machine: Option<Monitor>,
     /// Cancels all of the agent's loops.
     pub(super) stop: CancellationToken,
     /// Notified when the group confirms that the node is not registered.
@@ -74,6 +77,7 @@ pub(super) struct Parts {
     pub(super) kernel_log: KernelLog,
     pub(super) notices: Option<NoticeSource>,
     pub(super) dcgm: Option<PathBuf>,
+    pub(super) machine: Option<Monitor>,
     pub(super) stop: CancellationToken,
 }
 
@@ -108,6 +112,7 @@ impl Shared {
             kernel_log,
             notices,
             dcgm,
+            machine,
             stop,
         } = parts;
         let settings = Settings {
@@ -130,6 +135,7 @@ impl Shared {
             kernel_log,
             notices,
             dcgm,
+            machine,
             stop,
             forgotten: Notify::new(),
             registration_suspect: Notify::new(),
@@ -161,6 +167,9 @@ impl Shared {
         settings.registrations += 1;
         settings.gpus = gpus;
         settings.expected_gpus = config.expected_gpus as usize;
+        if let Some(machine) = &self.machine {
+            machine.set_digest(config.machine_checks_digest);
+        }
         self.check_requests.request();
     }
 

@@ -12,6 +12,7 @@ use navarch_proto::{
     api::{ControllerReport, NodeInfo},
     fleet::{ProviderSpec, RequestKey, proposal::Kind},
 };
+use navarch_provider::launch::AgentDelivery;
 use navarch_provider::{CallCounts, Provider};
 use navarch_scaling::Autoscalers;
 use navarch_store::{
@@ -24,6 +25,7 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 use uuid::Builder;
 
 use super::{
+    agent::{clock_skew::ClockSkews, machine_checks::Majorities},
     auth::{
         principal::Principal,
         state::AuthState,
@@ -52,9 +54,12 @@ pub struct Api {
     replica: Replica,
     pub(super) liveness: Arc<Liveness>,
     pub(super) health_evaluator: navarch_health::HealthEvaluator,
+    pub(super) majorities: Majorities,
+    pub(super) clock_skews: ClockSkews,
     pub(super) reports: ControllerReports,
     pub(super) autoscalers: Autoscalers,
     pub(super) providers: OnceLock<ProviderSource>,
+    pub(super) delivery: OnceLock<AgentDelivery>,
     pub(super) spawner: Arc<dyn Spawner>,
     /// Canceled when this replica closes its API port, so that long polls return early.
     pub(super) closing: CancellationToken,
@@ -91,9 +96,12 @@ impl Api {
             replica: parts.replica,
             liveness: parts.liveness,
             health_evaluator: navarch_health::HealthEvaluator::default(),
+            majorities: Majorities::default(),
+            clock_skews: ClockSkews::default(),
             reports: parts.reports,
             autoscalers: parts.autoscalers,
             providers: OnceLock::new(),
+            delivery: OnceLock::new(),
             spawner: parts.spawner,
             closing: parts.closing,
             auth: AuthState::default(),
@@ -137,6 +145,12 @@ impl Api {
     #[doc(hidden)]
     pub fn set_providers(&self, providers: ProviderSource) {
         let _ = self.providers.set(providers);
+    }
+
+    /// Sets what the agents of new machines are given. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_delivery(&self, delivery: AgentDelivery) {
+        let _ = self.delivery.set(delivery);
     }
 
     /// Runs the API's background tasks until `stop` is canceled: waking command polls, recording

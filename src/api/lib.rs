@@ -31,6 +31,7 @@ mod paging;
 #[doc(hidden)]
 pub mod redundancy;
 mod ui;
+mod unpriced;
 
 #[doc(hidden)]
 pub use self::{auth::principal::is_node_secret, call::ProviderSource};

@@ -1,40 +1,37 @@
 use std::{env, path::PathBuf, sync::Arc, time::Duration};
 
-use clap::{Args, ValueEnum};
-use navarch_agent::{
-    Agent, AgentConfig, AgentError, Diagnostic, NoticeSource, OutboxBounds,
-    gpu::{self, FakeGpus, GpuSource},
-};
+use clap::{Args, Subcommand, ValueEnum};
+use navarch_agent::{Agent, AgentConfig, AgentError, Diagnostic, NoticeSource, OutboxBounds};
 use navarch_client::ClientOptions;
 use secrecy::SecretString;
 
 use super::{
+    agent_check::CheckArguments,
     choices::parse_pair,
     duration,
     failure::{Failure, FailureKind},
     invocation::Invocation,
+    machine_arguments::MachineArguments,
     signals,
 };
 
 /// Environment variable for the agent token, which only needs permission for node RPCs.
 const AGENT_TOKEN_VARIABLE: &str = "NAVARCH_AGENT_TOKEN";
 
-const KERNEL_LOG: &str = "/dev/kmsg";
-
 /// Minimum and maximum of `--event-queue-events`. `BYTES` is the range of `--event-queue-bytes`.
 const EVENTS: (usize, usize) = (1_000, 1_000_000);
 const BYTES: (usize, usize) = (256 << 10, 1 << 30);
 
-/// Maximum value of `--fake-gpus`.
-const MAX_FAKE_GPUS: i64 = 64;
-
 /// `navarch agent`
 #[derive(Clone, Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct AgentArguments {
+    #[command(subcommand)]
+    command: Option<AgentCommand>,
     /// The provider's instance ID, which links this node to its instance record; `auto` queries the
     /// cloud set by --notices, or else cloud-init
-    #[arg(long, value_name = "ID")]
-    node_id: String,
+    #[arg(long, value_name = "ID", required = true)]
+    node_id: Option<String>,
     /// Pool that this node belongs to
     #[arg(long)]
     pool: Option<String>,
@@ -56,12 +53,8 @@ pub(crate) struct AgentArguments {
     /// External IP address of this node
     #[arg(long, value_name = "IP")]
     external_ip: Option<String>,
-    /// Simulate N GPUs instead of querying NVML
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=MAX_FAKE_GPUS))]
-    fake_gpus: Option<u8>,
-    /// Expected number of GPUs; the boot check fails if the node has fewer
-    #[arg(long, value_name = "N")]
-    expected_gpus: Option<usize>,
+    #[command(flatten)]
+    machine: MachineArguments,
     /// Program or socket that run-diagnostic commands may invoke by this name; may be repeated. The
     /// names `reset-gpu` and `reboot` enable those repairs
     #[arg(long = "diagnostic", value_name = "NAME=/PROGRAM ARG...", value_parser = Diagnostic::parse)]
@@ -80,10 +73,6 @@ pub(crate) struct AgentArguments {
     /// Maximum size of the health events to queue while reports fail
     #[arg(long, value_name = "BYTES", default_value_t = OutboxBounds::default().bytes, value_parser = parse_bytes)]
     event_queue_bytes: usize,
-    /// Kernel log to scan for XIDs: a device, a file in the same format, or `none` [default:
-    /// /dev/kmsg, or none with --fake-gpus]
-    #[arg(long, value_name = "PATH")]
-    kmsg: Option<PathBuf>,
     /// Path to dcgmi; enables reporting of DCGM health results [suggested: /usr/bin/dcgmi]
     #[arg(long, value_name = "DCGMI")]
     dcgm: Option<PathBuf>,
@@ -93,9 +82,14 @@ pub(crate) struct AgentArguments {
     /// URL of the metadata service, if it differs from the cloud's standard address
     #[arg(long, value_name = "URL", requires = "notices")]
     metadata_url: Option<String>,
-    /// Path to the host's /proc, for an agent that runs in a container
-    #[arg(long, value_name = "DIR", default_value = "/proc")]
-    proc_dir: PathBuf,
+}
+
+/// `navarch agent COMMAND`
+#[derive(Clone, Debug, Subcommand)]
+enum AgentCommand {
+    /// Check this machine once, without a group; exits with 0 (OK), 1 (warning), 2 (critical) or 3
+    /// (unknown)
+    Check(CheckArguments),
 }
 
 /// Clouds whose interruption notices are supported.
@@ -108,17 +102,26 @@ enum NoticeCloud {
 }
 
 impl AgentArguments {
+    /// Returns whether this runs the agent, rather than a single check.
+    pub(crate) fn serves(&self) -> bool {
+        self.command.is_none()
+    }
+
     pub(crate) async fn run(mut self, invocation: &mut Invocation) -> Result<(), Failure> {
+        if let Some(AgentCommand::Check(check)) = self.command.take() {
+            return check.run(invocation).await;
+        }
+        let options = self.machine.options().map_err(Failure::usage)?;
         let stop = signals::stop_on_signal(&invocation.spawner)?;
         let client = invocation.client_with(client_options(invocation))?;
         let (notices, dcgm) = (self.notice_source(), self.dcgm.clone());
-        if self.node_id == "auto" {
+        if self.node_id.as_deref() == Some("auto") {
             let id = navarch_agent::machine_id(notices.as_ref(), &invocation.clock).await;
-            self.node_id = id.map_err(Failure::refused)?;
+            self.node_id = Some(id.map_err(Failure::refused)?);
         }
         let config = self.into_config(invocation);
         let (clock, spawner) = (invocation.clock.clone(), Arc::clone(&invocation.spawner));
-        let mut agent = Agent::new(config, client, clock, spawner);
+        let mut agent = Agent::new(config, client, clock, spawner).with_machine_checks(options);
         if let Some(source) = notices {
             agent = agent.with_notices(source);
         }
@@ -140,14 +143,7 @@ impl AgentArguments {
     }
 
     fn into_config(self, invocation: &Invocation) -> AgentConfig {
-        let gpus: Arc<dyn GpuSource> = match self.fake_gpus {
-            Some(count) => Arc::new(FakeGpus::new(&self.node_id, usize::from(count))),
-            None => gpu::detect(&invocation.clock, &*invocation.spawner),
-        };
-        let kernel_log = match self.kmsg {
-            Some(path) => Some(path).filter(|path| path.as_os_str() != "none"),
-            None => self.fake_gpus.is_none().then(|| PathBuf::from(KERNEL_LOG)),
-        };
+        let base = self.machine.config(self.node_id.unwrap_or_default(), invocation);
         AgentConfig {
             provider: self.provider,
             region: self.region,
@@ -156,15 +152,11 @@ impl AgentArguments {
             pool: self.pool,
             labels: self.labels.into_iter().collect(),
             external_ip: self.external_ip,
-            gpus,
-            expected_gpus: self.expected_gpus,
             diagnostics: self.diagnostics.into_iter().collect(),
             diagnostic_timeout: self.diagnostic_timeout,
             state_dir: self.state_dir,
             outbox: OutboxBounds { events: self.event_queue_events, bytes: self.event_queue_bytes },
-            kernel_log,
-            proc_dir: self.proc_dir,
-            ..AgentConfig::new(self.node_id)
+            ..base
         }
     }
 }

@@ -4,11 +4,12 @@ use super::{
     agent::AgentArguments, apply::ApplyArguments, audit::AuditArguments, bench::BenchCommand,
     breaker::BreakerCommand, completion::CompletionArguments, config::ConfigCommand,
     context::ContextCommand, cordon::CordonArguments, cost::CostArguments, dev::DevArguments,
-    drain::DrainArguments, events::EventsArguments, explain::ExplainArguments, failure::Failure,
-    fake_cloud::FakeCloudArguments, get::GetArguments, gpu::GpuCommand, instance::InstanceCommand,
-    invocation::Invocation, list::ListArguments, man_pages::ManPagesArguments, node::NodeCommand,
-    node_command::CommandSubcommand, operation::OperationCommand, policy::PolicyCommand,
-    pool::PoolCommand, provider::ProviderCommand, replica::ReplicaCommand, rollout::RolloutCommand,
+    drain::DrainArguments, drift::DriftArguments, events::EventsArguments,
+    explain::ExplainArguments, failure::Failure, fake_cloud::FakeCloudArguments, get::GetArguments,
+    gpu::GpuCommand, instance::InstanceCommand, invocation::Invocation, list::ListArguments,
+    man_pages::ManPagesArguments, node::NodeCommand, node_command::CommandSubcommand,
+    operation::OperationCommand, policy::PolicyCommand, pool::PoolCommand,
+    provider::ProviderCommand, replica::ReplicaCommand, rollout::RolloutCommand,
     server::ServerArguments, settings::GlobalArguments, sim::SimCommand, snapshot::SnapshotCommand,
     status::StatusArguments, tls::TlsCommand, token::TokenCommand, top::TopArguments,
     uncordon::UncordonArguments, version::VersionArguments,
@@ -68,6 +69,8 @@ pub(crate) enum Command {
     Pool(PoolCommand),
     /// Watch pools, their costs and unhealthy nodes
     Top(TopArguments),
+    /// Compare the driver, kernel and firmware versions of each pool's nodes
+    Drift(DriftArguments),
     /// Show instance costs
     Cost(CostArguments),
     /// List and override the breakers that pause node loss detection and replacement
@@ -143,6 +146,7 @@ impl Command {
             Self::Gpu(command) => command.run(invocation).await,
             Self::Pool(command) => command.run(invocation).await,
             Self::Top(arguments) => arguments.run(invocation).await,
+            Self::Drift(arguments) => arguments.run(invocation).await,
             Self::Cost(arguments) => arguments.run(invocation).await,
             Self::Breaker(command) => command.run(invocation).await,
             Self::Provider(command) => command.run(invocation).await,
@@ -169,7 +173,10 @@ impl Command {
     /// Returns whether the command is a long-running service. Services log by default and use a
     /// multi-threaded runtime.
     pub(crate) fn serves(&self) -> bool {
-        matches!(self, Self::Server(_) | Self::Agent(_) | Self::FakeCloud(_))
+        match self {
+            Self::Agent(arguments) => arguments.serves(),
+            other => matches!(other, Self::Server(_) | Self::FakeCloud(_)),
+        }
     }
 
     /// Returns whether the command ignores the context file, and so works even if that file is
@@ -188,6 +195,7 @@ impl Command {
             || matches!(
                 self,
                 Self::Dev(_)
+                    | Self::Agent(_)
                     | Self::Config(_)
                     | Self::Policy(_)
                     | Self::Tls(_)
@@ -232,6 +240,9 @@ mod tests {
         "navarch dev --config FILE --replicas 3 --port 50051 --data-dir DIR --exit-after 10s --restart-after 0",
         "navarch dev --nodes 16",
         "navarch agent --server A,B,C --node-id ID --pool P --provider X --fake-gpus 8",
+        "navarch -s A agent --node-id ID --sys-dir DIR --check a=/bin/true",
+        "navarch agent check --sys-dir DIR --expect ports=8 -o json",
+        "navarch drift --pool P",
         "navarch fake-cloud --listen 127.0.0.1:0 --ledger FILE --agents-to A,B,C",
         "navarch -s A,B list --provider P --region R --status active --pool P --label k=v --label a=b",
         "navarch list --status UNHEALTHY -o wide",

@@ -240,6 +240,7 @@ fn is_transient(kind: FailureKind) -> bool {
     match kind {
         FailureKind::Unreachable | FailureKind::TimedOut => true,
         FailureKind::OutputClosed
+        | FailureKind::Reported(_)
         | FailureKind::Refused
         | FailureKind::Usage
         | FailureKind::NotFound

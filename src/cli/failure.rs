@@ -32,6 +32,8 @@ pub(crate) enum FailureKind {
     TimedOut,
     /// The token is missing, invalid, or lacks the required permission.
     NotAllowed,
+    /// The command has printed its result, and only exits with this code.
+    Reported(u8),
 }
 
 impl FailureKind {
@@ -45,6 +47,7 @@ impl FailureKind {
             Self::Unreachable => 4,
             Self::TimedOut => 5,
             Self::NotAllowed => 6,
+            Self::Reported(code) => code,
         }
     }
 }
@@ -141,7 +144,7 @@ impl Failure {
     /// Prints the failure to stderr and returns its exit code.
     pub(crate) fn report(self) -> ExitCode {
         let code = ExitCode::from(self.kind.exit_code());
-        if self.kind != FailureKind::OutputClosed {
+        if !matches!(self.kind, FailureKind::OutputClosed | FailureKind::Reported(_)) {
             set_error_style(io::stderr().is_terminal());
             output::message(&format!("{:?}", miette::Report::new(self)));
         }
@@ -213,7 +216,10 @@ fn next_step(kind: FailureKind) -> Option<&'static str> {
             "pass a token with --token-file, or set NAVARCH_AUTH_TOKEN to the token that the \
              replicas were started with",
         ),
-        FailureKind::OutputClosed | FailureKind::Refused | FailureKind::Usage => None,
+        FailureKind::OutputClosed
+        | FailureKind::Reported(_)
+        | FailureKind::Refused
+        | FailureKind::Usage => None,
     }
 }
 

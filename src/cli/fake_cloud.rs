@@ -47,7 +47,8 @@ pub(crate) struct FakeCloudArguments {
     /// Time from a termination request until the machine is terminated
     #[arg(long, default_value = "1s", value_parser = duration::parse, value_name = "DURATION")]
     shutdown_delay: Duration,
-    /// Maximum number of machines of an instance type; may be repeated
+    /// Maximum number of machines of an instance type, a zone:NAME or a reservation:ID; may be
+    /// repeated
     #[arg(long = "capacity", value_name = "TYPE=N", value_parser = capacity)]
     capacities: Vec<(String, u32)>,
     /// SSH address to report for every machine [default: port 22 of a fictitious address]

@@ -24,6 +24,7 @@
 //! | `context`, `version`, `completion`, `man_pages` | client settings and documentation |
 
 mod agent;
+mod agent_check;
 mod apply;
 mod arguments;
 mod audit;
@@ -40,6 +41,7 @@ mod cordon;
 mod cost;
 mod dev;
 mod drain;
+mod drift;
 mod duration;
 mod events;
 mod explain;
@@ -54,6 +56,7 @@ mod issue;
 mod level;
 mod list;
 mod log_filter;
+mod machine_arguments;
 mod maintenance;
 mod man_pages;
 mod node;
@@ -116,6 +119,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 }
 
 fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
+    // To a monitoring system, the exit code of a usage error would mean that the machine is broken.
+    let is_plugin = arguments.windows(2).any(|words| words == ["agent", "check"]);
     let Arguments { global, command } = match Arguments::try_parse_from(arguments) {
         Ok(arguments) => arguments,
         Err(error) => {
@@ -127,7 +132,8 @@ fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
                     "\ntip: to specify several replicas, separate them with commas in one value",
                 );
             }
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(1));
+            let code = if is_plugin && error.use_stderr() { 3 } else { error.exit_code() };
+            return ExitCode::from(u8::try_from(code).unwrap_or(1));
         }
     };
     let result = prepare(&global, &command).and_then(|(settings, runtime)| {

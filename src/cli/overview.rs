@@ -98,6 +98,9 @@ impl Overview {
         if fleet.single_replica_nodes > 0 && self.group.replicas.len() > 1 {
             pairs.push(("Agents", single_replica(fleet)));
         }
+        for warning in &fleet.cost_warnings {
+            pairs.push(("Costs", Cell::styled(warning.clone(), CellStyle::Warning)));
+        }
         if !fleet.weaknesses.is_empty() {
             pairs.push(("Security", Cell::styled(fleet.weaknesses.join("; "), CellStyle::Warning)));
         }

@@ -55,8 +55,15 @@ fn held(config: &Config, pool: &PoolSpec, context: &BuildContext) -> Option<Stri
         // ignored too.
         let in_pod =
             kind == Some(ProviderType::Kubernetes) && !spec.options.contains_key("kubeconfig");
+        // Google's default credentials are a file of the replica.
+        let has_default_file = kind == Some(ProviderType::Gcp)
+            && !["credentials", "credentials_file"]
+                .iter()
+                .any(|key| spec.options.contains_key(*key));
         match build(spec, context) {
-            Err(error) if !is_custom && !alone && !in_pod => reasons.push(error.to_string()),
+            Err(error) if !(is_custom || alone || in_pod || has_default_file) => {
+                reasons.push(error.to_string())
+            }
             Ok(_) | Err(_) => return None,
         }
     }

@@ -26,6 +26,9 @@ pub struct FilterError {
     reason: String,
 }
 
+/// The AWS SDK logs each read of its files and repeats the errors that Navarch reports.
+const QUIET: &str = "aws_config=error,aws_runtime=error";
+
 /// Starts logging to stderr for the rest of the process. `level` is a level or a filter in
 /// `RUST_LOG` syntax. Later calls have no effect.
 ///
@@ -33,7 +36,7 @@ pub struct FilterError {
 ///
 /// Fails if `level` is not a valid filter.
 pub fn start(level: &str, format: LogFormat) -> Result<(), FilterError> {
-    let filter = EnvFilter::try_new(crate::log_filter::translate(level))
+    let filter = EnvFilter::try_new(format!("{QUIET},{}", crate::log_filter::translate(level)))
         .map_err(|error| FilterError { given: level.to_owned(), reason: error.to_string() })?;
     let color = io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());

@@ -53,6 +53,7 @@ methods! {
         PollCommands(PollCommandsRequest) -> PollCommandsResponse: false, true;
         AckCommand(AckCommandRequest) -> AckCommandResponse: true, false;
         RenewNode(RenewNodeRequest) -> RenewNodeResponse: true, false;
+        GetMachineChecks(GetMachineChecksRequest) -> GetMachineChecksResponse: false, false;
         ListNodes(ListNodesRequest) -> ListNodesResponse: false, false;
         GetNode(GetNodeRequest) -> GetNodeResponse: false, false;
         IssueCommand(IssueCommandRequest) -> IssueCommandResponse: true, false;

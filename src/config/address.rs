@@ -46,6 +46,30 @@ impl Address {
     }
 }
 
+/// From where an address can be reached, from the narrowest to the widest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    /// Only from the same machine.
+    Loopback,
+    /// Only from the same private network.
+    Private,
+    /// From anywhere, as far as the address shows.
+    Public,
+}
+
+/// Returns the reach of a URL or a `HOST:PORT` address.
+pub fn reach(address: &str) -> Reach {
+    let uri = address.parse::<http::Uri>().unwrap_or_default();
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    match host.parse::<IpAddr>() {
+        Ok(ip) if ip.is_loopback() || ip.is_unspecified() => Reach::Loopback,
+        Ok(IpAddr::V4(ip)) if ip.is_private() || ip.is_link_local() => Reach::Private,
+        Ok(IpAddr::V6(ip)) if ip.is_unique_local() || ip.is_unicast_link_local() => Reach::Private,
+        Err(_) if host.eq_ignore_ascii_case("localhost") => Reach::Loopback,
+        _ => Reach::Public,
+    }
+}
+
 /// Checks that `text` is an `http://` or `https://` URL.
 pub(crate) fn check_url(text: &str) -> Result<(), String> {
     let uri =
@@ -60,6 +84,23 @@ pub(crate) fn check_url(text: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reach_of_an_address_follows_from_its_host() {
+        for (address, expected) in [
+            ("127.0.0.1:50051", Reach::Loopback),
+            ("https://[::1]:2", Reach::Loopback),
+            ("http://localhost", Reach::Loopback),
+            ("0.0.0.0:1", Reach::Loopback),
+            ("10.0.0.1:1", Reach::Private),
+            ("https://[fd00::1]:1", Reach::Private),
+            ("192.0.2.1:1", Reach::Public),
+            ("https://navarch.example", Reach::Public),
+            ("", Reach::Public),
+        ] {
+            assert_eq!(reach(address), expected, "{address}");
+        }
+    }
 
     #[test]
     fn address_parser_accepts_host_port_and_rejects_malformed_input() {

@@ -1,8 +1,10 @@
 //! Warnings for pool settings that a cloud provider would reject or ignore at launch time.
 
+use navarch_fleet::launch_options;
 use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
 
 use super::{
+    prices::{market_of, price},
     provider_type::{Location, ProviderType, SshKeys},
     section::Section,
 };
@@ -21,19 +23,41 @@ const NOT_ON_DEMAND: [&str; 6] = [
     "a4x-highgpu-4g",
 ];
 
+/// Prefixes of the types whose GPUs have a network of their own. Sources: "Maximize network
+/// bandwidth on Amazon EC2 instances with multiple network cards"; "GPU network bandwidth", Compute
+/// Engine.
+const WITH_FABRIC: [&str; 11] = [
+    "p4d",
+    "p5.48",
+    "p5e",
+    "p6",
+    "p7",
+    "a3-highgpu-8g",
+    "a3-edgegpu",
+    "a3-megagpu",
+    "a3-ultragpu",
+    "a4-",
+    "a4x-",
+];
+
 /// Warns if one of the pool's providers would reject its launch requests or ignore part of them.
 pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[ProviderSpec]) {
+    let mut seen = Vec::new();
     for entry in &pool.providers {
         let Some(spec) = providers.iter().find(|spec| spec.name == entry.name) else { continue };
         for (key, message) in [
             ("ssh_keys", ssh_key_warning(pool, spec)),
             ("region", region_warning(pool, entry, spec)),
+            ("zones", zone_warning(pool, entry, spec)),
+            ("providers", unknown_market_warning(entry, spec)),
             ("providers", reservation_warning(entry, spec)),
             ("instance_type", market_warning(pool, entry, spec)),
+            ("instance_type", fabric_warning(pool, entry, spec)),
             ("labels", label_warning(pool, spec)),
             ("budget", price_warning(pool, entry, spec)),
         ] {
-            if let Some(message) = message {
+            if let Some(message) = message.filter(|message| !seen.contains(message)) {
+                seen.push(message.clone());
                 section.warning(key, message);
             }
         }
@@ -111,17 +135,60 @@ fn label_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
     })
 }
 
-fn price_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
-    let native = native_type(pool, entry, spec)?;
-    let lacks_price = ProviderType::of(spec)?.properties().keys.contains(&"prices")
-        && !spec.options.contains_key(&format!("prices.{native}"));
-    (pool.budget.is_some() && lacks_price).then(|| {
+fn fabric_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
+    let (native, name) = (native_type(pool, entry, spec)?, &spec.name);
+    let options = launch_options(pool, entry, spec);
+    let (template, cards, on, off) = match ProviderType::of(spec)? {
+        ProviderType::Aws => ("launch_template", "efa", "efa: true", "efa: false"),
+        ProviderType::Gcp => ("instance_template", "extra_nics", "extra_nics", "extra_nics: []"),
+        _ => return None,
+    };
+    if options.contains_key(template) {
+        return None;
+    }
+    let has_subnets = spec.options.keys().any(|key| key.starts_with("subnets."));
+    if options.get("efa").is_some_and(|efa| efa == "true") && !has_subnets {
+        return Some(format!(
+            "provider `{name}` has no `subnets`, but each EFA card needs a subnet; add one for \
+             each zone"
+        ));
+    }
+    let has_fabric = WITH_FABRIC.iter().any(|prefix| native.starts_with(prefix));
+    (has_fabric && !options.contains_key(cards)).then(|| {
         format!(
-            "provider `{}` has no price for {native}, so its machines do not count towards the \
-             cost budget; add {native} to the provider's `prices`",
-            spec.name
+            "provider `{name}` launches {native} without its fast GPU network (fabric), so jobs \
+             that span machines are slow; set `{on}` or `{template}`, or `{off}` if no job does"
         )
     })
+}
+
+fn price_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
+    let (native, name) = (native_type(pool, entry, spec)?, &spec.name);
+    pool.budget.as_ref()?;
+    let (what, remedy) = match ProviderType::of(spec)? {
+        ProviderType::Static => {
+            let mut hosts = spec.hosts.iter().filter(|host| host.instance_type == native);
+            let host = hosts.find(|host| host.price_per_hour <= 0.0)?;
+            (format!("host {}", host.address), "set `price_per_hour` for every host".to_owned())
+        }
+        ProviderType::Docker => (native.to_owned(), "remove the cost budget".to_owned()),
+        kind if kind.properties().keys.contains(&"prices") => {
+            let own = market_of(&entry.market, &entry.reservation);
+            let mut markets = [own].into_iter().chain((entry.on_demand_base > 0).then_some(""));
+            match markets.find(|market| price(spec, native, market).is_none())? {
+                "" => (native.to_owned(), format!("add {native} to the provider's `prices`")),
+                market => (
+                    format!("{native} on the {market} market"),
+                    format!("add `{native}: {{{market}: PRICE}}` to the provider's `prices`"),
+                ),
+            }
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "provider `{name}` has no price for {what}, so its machines do not count towards the cost \
+         budget; {remedy}"
+    ))
 }
 
 fn ssh_key_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
@@ -160,84 +227,46 @@ fn region_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) ->
     })
 }
 
-#[cfg(test)]
-mod tests {
-    use crate::parse;
-
-    fn warnings(provider: &str, pool: &str) -> Vec<String> {
-        let text = format!(
-            "providers:\n  c: {{{provider}}}\npools:\n  p: {{provider: c, instance_type: t, min_nodes: 1, max_nodes: 2{pool}}}\n"
-        );
-        parse(&text, "navarch.yaml").unwrap().warnings
+fn unknown_market_warning(entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
+    let (name, market) = (&spec.name, entry.market.as_str());
+    let markets: &[&str] = match ProviderType::of(spec)? {
+        ProviderType::Aws => &["on-demand", "spot", "reserved", "capacity-block"],
+        ProviderType::Gcp => &["on-demand", "spot", "reserved", "reservation-bound", "flex"],
+        _ => return None,
+    };
+    if !market.is_empty() && !markets.contains(&market) {
+        let markets = markets.join(", ");
+        return Some(format!("provider `{name}` has no market `{market}`; use one of {markets}"));
     }
-
-    #[test]
-    fn config_warns_if_a_setting_required_by_the_cloud_provider_is_missing() {
-        let table = [
-            ("type: lambda, api_key_env: K, region: eu", ", ssh_keys: [a]", None),
-            ("type: lambda, api_key_env: K, region: eu", "", Some("without an SSH key")),
-            ("type: lambda, api_key_env: K", ", ssh_keys: [a]", Some("without a region")),
-            ("type: lambda, api_key_env: K, region: eu", ", ssh_keys: [a, b]", Some("only `a`")),
-            ("type: gcp, project: p", ", ssh_keys: [a, b]", Some("without a region")),
-            ("type: gcp, project: p", ", region: us-east1", None),
-            ("type: gcp, project: p, zone: us-east1-b", "", None),
-            ("type: aws", ", region: us-east-1", None),
-            ("type: aws", ", region: us-east-1, ssh_keys: [a, b]", Some("only `a`")),
-        ];
-        for (provider, pool, wanted) in table {
-            let actual = warnings(provider, pool);
-            assert_eq!(actual.len(), usize::from(wanted.is_some()), "{provider}{pool}: {actual:?}");
-            assert!(wanted.is_none_or(|text| actual[0].contains(text)), "{actual:?}");
-        }
-    }
-
-    /// Checks that a pool with one entry in `providers` gets the expected warning, and no other.
-    fn check(provider: &str, entry: &str, pool: &str, expected: Option<&str>) {
-        let text = format!(
-            "providers:\n  c: {{region: r, {provider}}}\npools:\n  p: {{providers: [{{name: c, {entry}}}], min_nodes: 1, max_nodes: 2, {pool}}}\n"
-        );
-        let actual = parse(&text, "navarch.yaml").unwrap().warnings;
-        assert_eq!(actual.len(), usize::from(expected.is_some()), "{text}: {actual:?}");
-        assert!(expected.is_none_or(|text| actual[0].contains(text)), "{actual:?}");
-    }
-
-    #[test]
-    fn config_warns_about_a_cost_budget_over_machines_without_a_price() {
-        let pool = "instance_type: h100-8x, budget: {dollars_a_month: 5}";
-        let priced = "type: aws, prices: {p5.48xlarge: 55}";
-        check("type: aws", "", pool, Some("no price for p5.48xlarge"));
-        check("type: aws", "", "instance_type: h100-8x", None);
-        check(priced, "", pool, None);
-        check(priced, "instance_type: h200-8x", pool, Some("no price for p5en.48xlarge"));
-        check("type: gcp, prices: {h100-8x: 88}", "", pool, Some("no price for a3-highgpu-8g"));
-        check("type: fake", "", pool, None);
-    }
-
-    #[test]
-    fn config_warns_about_a_market_that_cannot_supply_the_machines() {
-        let pool = "instance_type: b200-8x";
-        check("type: aws", "market: reserved", pool, Some("launched on demand"));
-        check("type: aws", "market: capacity-block", pool, Some("rejects"));
-        check("type: aws", "market: reserved, reservation: cr-1", pool, None);
-        check("type: aws", "", pool, None);
-        check("type: gcp", "", pool, Some("does not offer a4-highgpu-8g on demand"));
-        check("type: gcp", "market: spot, on_demand_base: 1", pool, Some("does not offer"));
-        check("type: gcp", "market: spot", pool, None);
-        check("type: gcp", "reservation: mine", pool, None);
-    }
-
-    #[test]
-    fn config_warns_about_labels_that_exceed_the_limits_of_the_cloud() {
-        let labels = |count: usize, length: usize| {
-            let all = (0..count).map(|number| format!("k{number}: {}", "v".repeat(length)));
-            format!(
-                "instance_type: t, ssh_keys: [a], labels: {{{}}}",
-                all.collect::<Vec<_>>().join(", ")
-            )
-        };
-        check("type: aws", "", &labels(44, 256), None);
-        check("type: aws", "", &labels(45, 1), Some("room for 44 labels"));
-        check("type: gcp", "", &labels(60, 1), Some("room for 59 labels"));
-        check("type: lambda", "", &labels(1, 129), Some("shorten the value of `k0`"));
-    }
+    (["spot", "flex"].contains(&market) && !entry.reservation.is_empty()).then(|| {
+        format!(
+            "provider `{name}`: {market} machines cannot use a reservation; give the reservation \
+             its own item in `providers`"
+        )
+    })
 }
+
+fn zone_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
+    let (kind, name) = (ProviderType::of(spec).filter(|_| !pool.zones.is_empty())?, &spec.name);
+    let default = if pool.region.is_empty() { &spec.region } else { &pool.region };
+    let regions =
+        if entry.regions.is_empty() { std::slice::from_ref(default) } else { &entry.regions };
+    let is_usable = |zone: &&String| regions.iter().any(|region| kind.is_zone_of(region, zone));
+    let mut zones = pool.zones.iter().filter(is_usable).peekable();
+    if zones.peek().is_none() {
+        return Some(format!(
+            "provider `{name}` launches in {}, which has none of the pool's zones; correct \
+             `zones` or the region",
+            regions.join(", ")
+        ));
+    }
+    let needs_subnet = spec.options.keys().any(|key| key.starts_with("subnets."))
+        && !launch_options(pool, entry, spec).contains_key("launch_template");
+    let zone = zones
+        .find(|zone| needs_subnet && !spec.options.contains_key(&format!("subnets.{zone}")))?;
+    Some(format!("provider `{name}` has no subnet for zone {zone}; add one to its `subnets`"))
+}
+
+#[cfg(test)]
+#[path = "cloud_needs_test.rs"]
+mod tests;

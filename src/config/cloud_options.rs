@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{address::check_url, section::Section, values::Zero};
+use super::{address::check_url, launch_options, prices, section::Section, values::Zero};
 
 /// The value type of a provider option.
 #[derive(Clone, Copy)]
@@ -22,10 +22,15 @@ enum Shape {
     Map,
     /// A map from names to prices in US dollars per hour.
     Prices,
+    Flag,
+    /// The URL of an HTTP proxy, without credentials.
+    Proxy,
+    /// A value that the function reads.
+    Custom(fn(&Section<'_>, &str) -> Option<String>),
 }
 
 /// Every type-specific provider option, with its value type.
-const SHAPES: [(&str, Shape); 31] = [
+const SHAPES: [(&str, Shape); 42] = [
     ("regions", Shape::List),
     ("image", Shape::Text),
     ("images", Shape::Map),
@@ -57,6 +62,17 @@ const SHAPES: [(&str, Shape); 31] = [
     ("kind", Shape::Choice(&["pod"])),
     ("node_selectors", Shape::Map),
     ("schedule_timeout", Shape::Duration),
+    ("proxy", Shape::Proxy),
+    ("ssh_address", Shape::Choice(&["public", "private"])),
+    ("launch_template", Shape::Custom(launch_options::template)),
+    ("efa", Shape::Flag),
+    ("placement_group", Shape::Text),
+    ("instance_template", Shape::Text),
+    ("extra_nics", Shape::Custom(|section, key| Some(launch_options::nics(section, key)))),
+    ("placement_policy", Shape::Text),
+    ("tags", Shape::List),
+    ("external_ip", Shape::Flag),
+    ("max_run_duration", Shape::Custom(launch_options::run_duration)),
 ];
 
 /// Allowed disk sizes, in gigabytes.
@@ -82,11 +98,16 @@ pub(super) fn read(section: &Section<'_>, keys: &[&str]) -> BTreeMap<String, Str
             Shape::Rate => section.whole(key, RATES).map(|rate| rate.to_string()),
             Shape::Duration => section.duration_ms(key, Zero::Refused).map(|ms| ms.to_string()),
             Shape::List => section.texts(key).map(|items| list(section, key, &items)),
-            Shape::Map | Shape::Prices => {
-                for (name, value) in section.text_map(key) {
-                    check_entry(section, key, shape, &name, &value);
-                    options.insert(format!("{key}.{name}"), value);
-                }
+            Shape::Flag => section.flag(key).map(|flag| flag.to_string()),
+            Shape::Proxy => section.text(key).filter(|url| is_proxy(section, key, url)),
+            Shape::Custom(read) => read(section, key),
+            Shape::Map => {
+                let entries = section.text_map(key).into_iter();
+                options.extend(entries.map(|(name, value)| (format!("{key}.{name}"), value)));
+                None
+            }
+            Shape::Prices => {
+                options.extend(prices::read(section));
                 None
             }
         };
@@ -103,13 +124,13 @@ fn list(section: &Section<'_>, key: &str, items: &[String]) -> String {
     items.join(",")
 }
 
-fn check_entry(section: &Section<'_>, key: &str, shape: Shape, name: &str, value: &str) {
-    let is_price =
-        |text: &str| text.parse().is_ok_and(|price: f64| price.is_finite() && price > 0.0);
-    if matches!(shape, Shape::Prices) && !is_price(value) {
-        section
-            .problem(key, format!("`{name}: {value}`: expected US dollars per hour, such as 12.5"));
-    }
+fn is_proxy(section: &Section<'_>, key: &str, url: &str) -> bool {
+    // The configuration is stored in the log, so it must not hold a password.
+    let checked = match url.contains('@') {
+        true => Err("remove the user and password; proxies with a login are not supported".into()),
+        false => check_url(url),
+    };
+    checked.map_err(|message| section.problem(key, message)).is_ok()
 }
 
 #[cfg(test)]
@@ -134,6 +155,9 @@ mod tests {
             ("prices: {p5.48xlarge: cheap}", "US dollars"),
             ("security_groups: ['sg-1,sg-2']", "separate list item"),
             ("credentials: mine", "instance"),
+            ("prices: {p5.48xlarge: {sopt: 1}}", "did you mean `spot`"),
+            ("proxy: 'proxy.example:3128'", "is not a URL"),
+            ("proxy: 'http://me:word@proxy.example'", "remove the user and password"),
         ] {
             let text = refusal(&format!("providers: {{a: {{type: aws, region: r, {wrong}}}}}"));
             assert!(text.contains(expected), "{text}");

@@ -1,8 +1,9 @@
 use navarch_fleet::RepairAction;
+use navarch_proto::api::MachineChecks;
 
-use super::{section::Section, values::Zero};
+use super::{machine_checks, section::Section, values::Zero};
 
-pub(super) const KEYS: [&str; 7] = [
+pub(super) const KEYS: [&str; 11] = [
     "unhealthy_after",
     "auto_replace",
     "repair",
@@ -10,9 +11,13 @@ pub(super) const KEYS: [&str; 7] = [
     "preflight",
     "replace_at_once_percent",
     "replace_per_hour_percent",
+    "expect",
+    "checks",
+    "custom_checks",
+    "release_after",
 ];
 /// A pool's `health` block, which controls when unhealthy nodes are repaired or replaced.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct PoolHealth {
     /// Number of consecutive unhealthy reports after which the pool acts on a node.
     pub(crate) unhealthy_after: u32,
@@ -27,6 +32,7 @@ pub(crate) struct PoolHealth {
     pub(crate) replace_at_once_percent: u32,
     /// Limit on replacements per hour, as a percentage of the target. Zero selects the default.
     pub(crate) replace_per_hour_percent: u32,
+    pub(crate) machine_checks: Option<MachineChecks>,
 }
 
 impl PoolHealth {
@@ -39,6 +45,7 @@ impl PoolHealth {
         preflight: String::new(),
         replace_at_once_percent: 0,
         replace_per_hour_percent: 0,
+        machine_checks: None,
     };
 
     /// Reads a `health` block. If the block is present, `auto_replace` defaults to off.
@@ -58,7 +65,14 @@ impl PoolHealth {
                  disables replacement unless it sets `auto_replace: true` or `repair`";
             block.warning("preflight", message);
         }
+        let machine_checks = machine_checks::read(&block);
+        if machine_checks.is_some() && auto_replace.is_none() && replaces.is_none() {
+            let message = "unhealthy machines are neither repaired nor replaced, because this block \
+                 does not set `auto_replace` or `repair`; set one of them";
+            section.warning("health", message);
+        }
         Some(Self {
+            machine_checks,
             unhealthy_after: block.whole("unhealthy_after", 1..=1_000).unwrap_or(2),
             auto_replace: replaces.or(auto_replace).unwrap_or(false),
             repair: repair.unwrap_or_default(),

@@ -269,11 +269,15 @@ fn pool_leaves(path: &str, spec: &PoolSpec) -> Leaves {
     }
     block_leaves(&mut leaves, path, spec);
     super::drift::add_leaves(&mut leaves, path, spec);
+    super::launch_options::add_leaves(&mut leaves, path, spec);
     leaves
 }
 
 /// Adds the values of a pool's optional blocks.
 fn block_leaves(leaves: &mut Leaves, path: &str, spec: &PoolSpec) {
+    if let Some(checks) = &spec.machine_checks {
+        super::machine_checks::add_leaves(leaves, &format!("{path}.health"), checks);
+    }
     if let Some(spec) = &spec.budget {
         budget::add_leaves(leaves, &format!("{path}.budget"), spec);
     }

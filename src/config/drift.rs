@@ -102,18 +102,9 @@ pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[Provide
     for entry in &pool.providers {
         let spec = providers.iter().find(|spec| spec.name == entry.name);
         let Some(kind) = spec.and_then(ProviderType::of) else { continue };
-        // These receive the settings in the launch request.
-        if matches!(kind, ProviderType::Fake | ProviderType::Http | ProviderType::Custom) {
-            continue;
-        }
         let keys = [&pool.boot_disk, &entry.boot_disk].into_iter().flatten().flat_map(values);
-        for (key, _) in keys.filter(|(key, _)| !kind.properties().keys.contains(key)) {
-            let message = format!(
-                "provider `{}` of type {} does not support `{key}`; remove the key, or move it to \
-                 the items of `providers` that support it",
-                entry.name,
-                kind.name()
-            );
+        for (key, _) in keys.filter(|(key, _)| !kind.supports(key)) {
+            let message = super::launch_options::unsupported(entry, kind, key);
             section.problem(if section.has(key) { key } else { "providers" }, message);
         }
     }

@@ -47,7 +47,7 @@ cluster: {replica: r1, snapshot_every: 500}
 instance_manager: {boot_timeout: 1h, registration_timeout: 20m, stale_check_interval: 30s, retain_terminated: 48h, launch_timeout: 2m, orphan_sweep_interval: 3m, orphan_min_age: 6m, orphans: report, min_ready_time: 3m, launch_backoff: 1m}
 providers:
   zeta: {type: lambda, api_key_env: LAMBDA_API_KEY}
-  alpha: {type: gcp, project: 12345, zone: us-central1-a, prices: {a3-highgpu-8g: 88}}
+  alpha: {type: gcp, project: 12345, zone: us-central1-a, prices: {a3-highgpu-8g: 88}, extra_nics: []}
   mid: {type: aws, region: us-east-1}
   own: {type: http, url: "https://cloud.example", token_env: CLOUD_TOKEN, ca_file: ca.pem, max_calls_per_second: 5, max_concurrent_calls: 2}
 pools:
@@ -257,7 +257,10 @@ fn reference_config_is_valid_and_mentions_every_key() {
     const REFERENCE: &str = include_str!("../../deploy/examples/reference.yaml");
     let config = parse(REFERENCE, "reference.yaml").unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(config.warnings, Vec::<String>::new());
-    let lists: [&[&str]; 27] = [
+    let lists: [&[&str]; 30] = [
+        &crate::machine_checks::EXPECT_KEYS,
+        &crate::machine_checks::CHECK_KEYS,
+        &crate::machine_checks::CUSTOM_KEYS,
         &notifier::KEYS,
         &schedulers::SLURM_KEYS,
         &schedulers::KUBERNETES_KEYS,

@@ -153,13 +153,17 @@ mod drift;
 mod duration;
 mod error;
 mod instance_types;
+mod launch_options;
 mod leaves;
 mod load;
+mod machine_checks;
 mod metrics;
 mod nearest;
 mod notifications;
 mod notifier;
+mod pool_keys;
 mod pools;
+mod prices;
 mod problem;
 mod provider_type;
 mod providers;
@@ -204,6 +208,8 @@ pub use replica::{CertificateFiles, InitialReplica, ReplicaConfig, Timings, TlsF
 #[doc(hidden)]
 pub use access::MetricsAccess;
 #[doc(hidden)]
+pub use address::{Reach, reach};
+#[doc(hidden)]
 pub use alert_template::AlertTemplate;
 #[doc(hidden)]
 pub use document::{Node as DocumentNode, Value as DocumentValue, parse as parse_document};
@@ -215,6 +221,8 @@ pub use instance_types::InstanceTypeNames;
 pub use load::{ExtraConfig, load_whole, parse_fleet_with, read_block, read_policy};
 #[doc(hidden)]
 pub use nearest::nearest;
+#[doc(hidden)]
+pub use prices::{market_of, price};
 #[doc(hidden)]
 pub use problem::Report;
 #[doc(hidden)]

@@ -2,12 +2,13 @@ use navarch_proto::fleet::{
     Autoscaling, Bootstrap, PoolMetricsSpec, PoolProvider, PoolSpec, autoscaling::Strategy,
 };
 
+pub(super) use super::pool_keys::{KEYS, PROVIDER_KEYS};
 use super::{
     address::check_url,
     autoscaling::{self, Limits},
     budget, cloud_needs,
     defaults::{Defaults, PoolHealth},
-    drift, metrics,
+    drift, launch_options, metrics,
     nearest::nearest,
     notifier,
     providers::{Providers, check_name},
@@ -18,59 +19,7 @@ use super::{
     windows,
 };
 
-pub(super) const KEYS: [&str; 37] = [
-    "provider",
-    "providers",
-    "strategy",
-    "instance_type",
-    "region",
-    "zones",
-    "ssh_keys",
-    "labels",
-    "min_nodes",
-    "max_nodes",
-    "max_repurchases_per_hour",
-    "budget",
-    "cooldown",
-    "scale_up_cooldown",
-    "scale_down_cooldown",
-    "autoscaling",
-    "metrics",
-    "health",
-    "setup_commands",
-    "ssh_user",
-    "ssh_private_key_path",
-    "ip_wait_timeout",
-    "ssh_timeout",
-    "ssh_connect_timeout",
-    "command_timeout",
-    "user_data",
-    "user_data_file",
-    "agent_package",
-    "notifier",
-    "workload",
-    "spares",
-    "spares_from",
-    "image",
-    "disk_gb",
-    "disk_type",
-    "maintenance_windows",
-    "drift",
-];
-pub(super) const PROVIDER_KEYS: [&str; 11] = [
-    "name",
-    "priority",
-    "weight",
-    "regions",
-    "instance_type",
-    "market",
-    "reservation",
-    "on_demand_base",
-    "image",
-    "disk_gb",
-    "disk_type",
-];
-const MARKETS: [&str; 6] =
+pub(super) const MARKETS: [&str; 6] =
     ["on-demand", "spot", "reserved", "reservation-bound", "capacity-block", "flex"];
 const STRATEGIES: [&str; 4] = ["priority", "cost", "availability", "round-robin"];
 
@@ -141,7 +90,7 @@ fn read_one(
     }
     let health = PoolHealth::read(section).unwrap_or_else(|| defaults.health.clone());
     let ssh_keys = section.texts("ssh_keys").filter(|keys| !keys.is_empty());
-    let pool = PoolSpec {
+    let mut pool = PoolSpec {
         name: name.to_owned(),
         providers: choices(section, providers),
         strategy: section.choice("strategy", &STRATEGIES).unwrap_or_else(|| "priority".to_owned()),
@@ -161,6 +110,7 @@ fn read_one(
         repair: health.repair,
         host_repair_timeout_ms: health.host_repair_timeout_ms,
         preflight: health.preflight,
+        machine_checks: health.machine_checks,
         replace_at_once_percent: health.replace_at_once_percent,
         replace_per_hour_percent: health.replace_per_hour_percent,
         bootstrap: bootstrap(section, defaults),
@@ -180,9 +130,13 @@ fn read_one(
         boot_disk: drift::read_boot_disk(section),
         maintenance_windows: windows::read(section),
         drift: drift::read(section),
+        launch_options: launch_options::read(section),
+        single_zone: false,
     };
-    cloud_needs::check(section, &pool, &providers.specs);
-    drift::check(section, &pool, &providers.specs);
+    pool.single_zone = launch_options::single_zone(section, &pool, &providers.specs);
+    for check in [cloud_needs::check, drift::check, launch_options::check] {
+        check(section, &pool, &providers.specs);
+    }
     pool
 }
 
@@ -264,6 +218,7 @@ fn choices(section: &Section<'_>, known: &Providers) -> Vec<PoolProvider> {
         let same = |other: &PoolProvider| {
             (&other.name, &other.regions, &other.instance_type, &other.market)
                 == (&choice.name, &choice.regions, &choice.instance_type, &choice.market)
+                && other.reservation == choice.reservation
         };
         if choices.iter().any(same) {
             entry.problem(
@@ -299,6 +254,7 @@ fn choice(entry: &Section<'_>, known: &Providers) -> PoolProvider {
         reservation: entry.text("reservation").unwrap_or_default(),
         on_demand_base: entry.whole("on_demand_base", 1..=MAX_NODES).unwrap_or(0),
         boot_disk: drift::read_boot_disk(entry),
+        launch_options: launch_options::read(entry),
     }
 }
 

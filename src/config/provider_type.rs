@@ -96,14 +96,14 @@ const FAKE: Properties = Properties {
 
 const HTTP: Properties = Properties {
     name: "http",
-    keys: &["url", "token_env", "ca_file", "region", "zone"],
+    keys: &["url", "token_env", "ca_file", "proxy", "region", "zone"],
     required: Some(RequiredKey::Url),
     ..DEFAULTS
 };
 
 const LAMBDA: Properties = Properties {
     name: "lambda",
-    keys: &["api_key_env", "region", "url", "ca_file", "image", "file_systems"],
+    keys: &["api_key_env", "region", "url", "ca_file", "proxy", "image", "file_systems"],
     secret: Secret::ApiKey { default_variable: "LAMBDA_API_KEY", default_url: LAMBDA_URL },
     ssh_keys: SshKeys::ExactlyOne,
     location: Location::Region,
@@ -128,6 +128,14 @@ const GCP: Properties = Properties {
         "network",
         "subnetwork",
         "service_account",
+        "proxy",
+        "ssh_address",
+        "instance_template",
+        "extra_nics",
+        "placement_policy",
+        "tags",
+        "external_ip",
+        "max_run_duration",
         "prices",
     ],
     secret: Secret::Fixed("GOOGLE_APPLICATION_CREDENTIALS"),
@@ -153,6 +161,12 @@ const AWS: Properties = Properties {
         "instance_profile",
         "credentials",
         "profile",
+        "proxy",
+        "ssh_address",
+        "launch_template",
+        "efa",
+        "placement_group",
+        "external_ip",
         "metadata_url",
         "prices",
     ],
@@ -280,6 +294,18 @@ impl ProviderType {
             }
             _ => &spec.url,
         }
+    }
+
+    /// Returns whether launches honor a key that a pool sets. Adapters and custom providers receive
+    /// all such keys in the launch request.
+    pub(crate) fn supports(self, key: &str) -> bool {
+        matches!(self, Self::Fake | Self::Http | Self::Custom)
+            || self.properties().keys.contains(&key)
+    }
+
+    /// Returns whether this is a public cloud whose API Navarch calls itself.
+    pub fn is_cloud(self) -> bool {
+        matches!(self, Self::Lambda | Self::Gcp | Self::Aws)
     }
 
     /// Returns whether `zone` can belong to `region`.

@@ -9,7 +9,7 @@ use super::{
     static_hosts,
 };
 
-pub(super) const KEYS: [&str; 43] = [
+pub(super) const KEYS: [&str; 54] = [
     "type",
     "api_key_env",
     "token_env",
@@ -53,6 +53,17 @@ pub(super) const KEYS: [&str; 43] = [
     "kind",
     "node_selectors",
     "schedule_timeout",
+    "proxy",
+    "ssh_address",
+    "launch_template",
+    "efa",
+    "placement_group",
+    "instance_template",
+    "extra_nics",
+    "placement_policy",
+    "tags",
+    "external_ip",
+    "max_run_duration",
 ];
 
 /// Keys that apply to every provider type.

@@ -101,6 +101,10 @@ impl SecretRules {
             None => (spec.token_env.as_str(), spec.url.as_str()),
         };
         self.check(variable, url)?;
+        // A proxy can read what is sent without TLS, or to a server that `ca_file` vouches for.
+        let is_exposed = spec.url.starts_with("http://") || !spec.ca_file.is_empty();
+        let proxy = spec.options.get("proxy").filter(|_| is_exposed);
+        proxy.map_or(Ok(()), |proxy| self.check(variable, proxy))?;
         spec.hosts.iter().try_for_each(|host| self.check(&host.bmc_password_env, &host.bmc_url))
     }
 

@@ -38,7 +38,10 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     let providers = |pool: &PoolSpec| {
         pool.providers
             .iter()
-            .map(|one| (one.name.clone(), one.instance_type.clone(), one.boot_disk.clone()))
+            .map(|one| {
+                let machine = (one.boot_disk.clone(), one.launch_options.clone());
+                (one.name.clone(), one.instance_type.clone(), machine)
+            })
             .collect::<Vec<_>>()
     };
     let workload = |pool: &PoolSpec| {
@@ -59,7 +62,16 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
         ("notifier", notifier(fleet, pool) == notifier(fleet, lender)),
         ("workload", workload(pool) == workload(lender)),
     ];
-    match same.iter().find(|(_, is_same)| !is_same) {
+    let options = navarch_fleet::LAUNCH_OPTIONS
+        .map(|key| (key, pool.launch_options.get(key) == lender.launch_options.get(key)));
+    // Each pool chooses its own zone, and a spare in another zone is of no use.
+    if pool.single_zone && pool.zones.len() != 1 {
+        return Err(format!(
+            "this pool stays in one zone, but pool {name} may use another; set `zones` to the \
+             same single zone in both pools"
+        ));
+    }
+    match same.iter().chain(&options).find(|(_, is_same)| !is_same) {
         Some((key, _)) => Err(format!(
             "pool {name} has a different `{key}`, so its machines cannot serve as spares for \
              this pool; use the same value in both pools, or set `spares` in this pool"

@@ -6,7 +6,7 @@ use navarch_proto::fleet::StaticHost;
 
 use super::{address::Address, address::check_url, providers::variable, section::Section};
 
-pub(super) const KEYS: [&str; 10] = [
+pub(super) const KEYS: [&str; 11] = [
     "address",
     "ssh_port",
     "instance_type",
@@ -16,6 +16,7 @@ pub(super) const KEYS: [&str; 10] = [
     "bmc_url",
     "bmc_user",
     "bmc_password_env",
+    "bmc_fingerprint",
     "out_of_service",
 ];
 
@@ -57,6 +58,7 @@ fn read_one(section: &Section<'_>, max_gpus: u32) -> Option<StaticHost> {
         bmc_url: section.text("bmc_url").unwrap_or_default(),
         bmc_user: section.text("bmc_user").unwrap_or_default(),
         bmc_password_env: variable(section, "bmc_password_env"),
+        bmc_fingerprint: fingerprint(section),
         out_of_service: section.flag("out_of_service").unwrap_or_default(),
     };
     if !host.bmc_url.is_empty()
@@ -64,12 +66,31 @@ fn read_one(section: &Section<'_>, max_gpus: u32) -> Option<StaticHost> {
     {
         section.problem("bmc_url", message);
     }
+    if section.has("bmc_fingerprint") && !host.bmc_url.starts_with("https://") {
+        section.problem("bmc_fingerprint", "requires a `bmc_url` that starts with https://");
+    }
     for (key, needed) in [("bmc_user", "bmc_url"), ("bmc_password_env", "bmc_user")] {
         if section.has(key) && !section.has(needed) {
             section.problem(key, format!("requires `{needed}` to be set as well"));
         }
     }
     Some(host)
+}
+
+/// Reads a SHA-256 fingerprint, with or without colons, into lowercase hexadecimal digits.
+fn fingerprint(section: &Section<'_>) -> String {
+    let Some(text) = section.text("bmc_fingerprint") else { return String::new() };
+    let digits = text.to_ascii_lowercase();
+    let digits = digits.trim_start_matches("sha256").trim_start_matches(" fingerprint=");
+    let digits = digits.replace(':', "");
+    if digits.len() != 64 || !digits.chars().all(|one| one.is_ascii_hexdigit()) {
+        let message = format!(
+            "`{text}` is not a SHA-256 fingerprint; use the output of `openssl x509 -noout \
+             -fingerprint -sha256`"
+        );
+        section.problem("bmc_fingerprint", message);
+    }
+    digits
 }
 
 fn ssh_address(host: &StaticHost) -> String {
@@ -90,6 +111,7 @@ pub(super) fn diff_entries(hosts: &[StaticHost]) -> Vec<(String, String)> {
             ("bmc_url", &host.bmc_url),
             ("bmc_user", &host.bmc_user),
             ("bmc_password_env", &host.bmc_password_env),
+            ("bmc_fingerprint", &host.bmc_fingerprint),
             ("out_of_service", if host.out_of_service { "true" } else { "" }),
         ] {
             if !text.is_empty() {

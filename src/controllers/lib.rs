@@ -71,7 +71,7 @@ pub use self::{
     notify::notifiers::{NotifierFactory, Notifiers},
 };
 #[doc(hidden)]
-pub use cloud::providers::AgentDelivery;
+pub use navarch_provider::launch::AgentDelivery;
 
 /// The old name of [`ProviderFactory`].
 #[deprecated(since = "0.3.0", note = "renamed to `ProviderFactory`")]
@@ -144,6 +144,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .aware_of(missing_instances.clone())
                 .with_schedulers(schedulers.clone()),
         ),
+        Box::new(operations::machine_ends::MachineEnds::new(Arc::clone(providers))),
         Box::new(operations::rollouts::Rollouts(Arc::clone(liveness))),
         Box::new(operations::controller::Operations {
             providers: Arc::clone(providers),

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use navarch_proto::fleet::{FailureKind, PoolSpec};
+use navarch_proto::fleet::PoolSpec;
 
 use crate::{
     limits::LEAST_REPURCHASES,
-    model::{BackoffKey, Instance, InstanceState, LaunchFailures, LaunchPlace, Pool},
+    model::{Instance, InstanceState, LaunchFailures, LaunchPlace, Pool},
     state::FleetState,
     time::LogTime,
     wording::wording,
@@ -96,31 +96,6 @@ impl FleetState {
         };
         let used = u32::try_from(pool.repurchases(now)).unwrap_or(u32::MAX);
         repurchases_per_hour(spec, pool).saturating_sub(used)
-    }
-
-    /// Returns the provider's message for the last rejected launch under `key`, while that record
-    /// is retained.
-    pub fn last_refusal(&self, key: &BackoffKey) -> Option<&str> {
-        let refused = self.last_refused(key).map(|one| &*one.status_message);
-        refused.filter(|words| !words.is_empty())
-    }
-
-    /// Returns whether launches under `key` are in backoff for lack of capacity or quota.
-    pub fn is_sold_out(&self, key: &BackoffKey, now: LogTime) -> bool {
-        let waits = self.backoff(key).is_some_and(|backoff| backoff.until > now);
-        let refused = || self.last_refused(key).map(|one| one.failure);
-        waits && matches!(refused(), Some(FailureKind::Capacity | FailureKind::Quota))
-    }
-
-    fn last_refused(&self, key: &BackoffKey) -> Option<&Arc<Instance>> {
-        let is_refused = |one: &&Arc<Instance>| {
-            one.provider_ref.is_none()
-                && one.provider == key.provider
-                && one.instance_type == key.instance_type
-                && one.region == key.region
-        };
-        let refused = self.instances_in_state(InstanceState::Failed).filter(is_refused);
-        refused.max_by_key(|one| one.state_since)
     }
 
     /// Returns whether the instance is running and its node is not lost, has no active unhealthy

@@ -7,9 +7,11 @@
 //! everything new in that release.
 
 use navarch_proto::fleet::{
-    ApplyFleetSpec, Autoscaling, FailureKind, PoolProvider, PoolSpec, RecordVerdict, RegisterNode,
-    autoscaling::Strategy, proposal::Kind,
+    ApplyFleetSpec, Autoscaling, FailureKind, PoolProvider, PoolSpec, ProviderSpec, RecordVerdict,
+    RegisterNode, autoscaling::Strategy, proposal::Kind,
 };
+
+use crate::machine_settings::LAUNCH_OPTIONS;
 
 use crate::state::FleetState;
 
@@ -29,10 +31,13 @@ pub fn required_level(kind: &Kind) -> u32 {
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
         Kind::RecordOrphan(orphan) if !orphan.node_id.is_empty() => 2,
         Kind::RequestInstance(request) if request.spec_revision > 0 => 2,
+        Kind::RequestInstance(one) if !one.market.is_empty() || !one.reservation.is_empty() => 2,
         Kind::CordonNode(cordon) if cordon.until_ms > 0 => 2,
         Kind::AcknowledgeCommand(answer) if answer.could_not_run => 2,
         Kind::RecordVerdict(verdict)
-            if verdict.lists_notices || !verdict.observations.is_empty() =>
+            if verdict.lists_notices
+                || !verdict.observations.is_empty()
+                || verdict.machine_facts.is_some() =>
         {
             2
         }
@@ -41,7 +46,11 @@ pub fn required_level(kind: &Kind) -> u32 {
         {
             2
         }
-        Kind::FailInstance(fail) if fail.kind() == FailureKind::NotJoined => 2,
+        Kind::FailInstance(fail)
+            if fail.kind() == FailureKind::NotJoined || fail.lacked_capacity =>
+        {
+            2
+        }
         // The proposal that raises the feature level is applied while the group is still one level
         // lower. Replica support for the new level is checked separately.
         Kind::SetLevel(raise) => raise.level.saturating_sub(1),
@@ -108,6 +117,7 @@ pub fn required_level(kind: &Kind) -> u32 {
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_) => 1,
         Kind::RecordBoot(_)
+        | Kind::RecordMachineEnd(_)
         | Kind::RecordPoolDemand(_)
         | Kind::CreateOperation(_)
         | Kind::AdvanceOperation(_)
@@ -144,11 +154,26 @@ fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
     let of_pool = |pool: &PoolSpec| {
         pool.boot_disk.is_some()
             || pool.providers.iter().any(|entry| entry.boot_disk.is_some())
+            || pool.providers.iter().any(|entry| !entry.launch_options.is_empty())
+            || !pool.launch_options.is_empty()
+            || pool.single_zone
+            || pool.machine_checks.is_some()
             || !pool.maintenance_windows.is_empty()
             || pool.drift.is_some()
             || pool.workload.as_ref().is_some_and(|one| one.join_timeout_ms > 0)
     };
+    // A leader of an earlier release would keep these options, but ignore them.
+    let is_new_option = |key: &String| {
+        LAUNCH_OPTIONS.contains(&key.as_str())
+            || ["proxy", "ssh_address"].contains(&key.as_str())
+            || (key.starts_with("prices.") && key.contains(':'))
+    };
+    let of_provider = |provider: &ProviderSpec| {
+        provider.options.keys().any(is_new_option)
+            || provider.hosts.iter().any(|host| !host.bmc_fingerprint.is_empty())
+    };
     apply.spec.iter().flat_map(|spec| &spec.pools).any(of_pool)
+        || apply.spec.iter().flat_map(|spec| &spec.providers).any(of_provider)
         || settings.is_some_and(|one| {
             one.boot_timeout_ms > 0
                 || one.interruption_lead_ms > 0

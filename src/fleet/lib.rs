@@ -13,6 +13,7 @@
 //! | `lifecycle/` | conditions, holds, operations, rollouts and the gate |
 //! | `machine_settings` | the image, disk and user data that a configuration gives a machine |
 //! | `repairs`, `restarts` | repair actions, and the progress of repairs below feature level 2 |
+//! | `backoffs` | which offerings a provider's refusals have closed |
 //! | `forecast` | predicted effects of ending adopt mode |
 //! | `wire` | conversion of records to API messages |
 //! | `model/` | nodes, instances, pools, node commands, with their transition tables |
@@ -31,6 +32,7 @@
 //! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
 
 mod audit;
+mod backoffs;
 mod breakers;
 mod codec;
 mod configuration;
@@ -47,6 +49,7 @@ mod launches;
 mod level;
 mod lifecycle;
 pub mod limits;
+mod machine_facts;
 mod machine_settings;
 mod model;
 mod outcome;
@@ -82,17 +85,17 @@ pub use lifecycle::{
     Operation, OperationId, OperationState, OperatorHold, PROGRAMS_LABEL, Permit, Readiness,
     Rollout, RolloutId, RolloutLoad, RolloutState, Step, StepResult,
 };
-pub use machine_settings::{boot_disk, machine_settings};
+pub use machine_settings::{LAUNCH_OPTIONS, boot_disk, entry_of, launch_options, machine_settings};
 #[allow(deprecated, reason = "the old names stay available")]
 pub use model::{Administrative, GivenUpGpu};
 pub use model::{
     Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride,
     BreakerScope, BreakerTrip, CommandState, Cooldown, Drain, GpuIncident, GpuRecord, Health,
     HealthFinding, INSTANCE_LABEL, Instance, InstanceState, JoinTerms, LastSeen, LaunchFailures,
-    LaunchPlace, Liveness, Loss, Node, NodeCommand, NodeHistory, OldSecret, OrderedLocation,
-    POOL_LABEL, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RememberedEvent, ReportedValue,
-    RuleNotice, RuleNoticeKey, SchedulerStatus, SchedulingState, SpendingKey, Token, Zone,
-    role_word,
+    LaunchPlace, Liveness, Loss, Node, NodeCommand, NodeHistory, Offering, OldSecret,
+    OrderedLocation, POOL_LABEL, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RememberedEvent,
+    ReportedValue, RuleNotice, RuleNoticeKey, SchedulerStatus, SchedulingState, SpendingKey, Token,
+    Zone, role_word,
 };
 pub use outcome::{Applied, ApplyFault};
 pub use readiness::scales_by_demand;

@@ -1,11 +1,57 @@
-//! The image, disk and user data that a configuration gives a machine.
+//! The image, disk, network and user data that a configuration gives a machine.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use navarch_proto::fleet::{BootDisk, FleetSpec, MachineSettings, PoolProvider, PoolSpec};
+use navarch_proto::fleet::{
+    BootDisk, FleetSpec, MachineSettings, PoolProvider, PoolSpec, ProviderSpec,
+};
 
 use crate::{model::Instance, state::FleetState};
+
+/// The options that a provider, a pool and a pool's entry for a provider can all set.
+pub const LAUNCH_OPTIONS: [&str; 9] = [
+    "launch_template",
+    "efa",
+    "placement_group",
+    "instance_template",
+    "extra_nics",
+    "placement_policy",
+    "tags",
+    "external_ip",
+    "max_run_duration",
+];
+
+/// Returns the launch options of a pool's entry, which override the pool's, and those the provider's.
+pub fn launch_options(
+    pool: &PoolSpec,
+    entry: &PoolProvider,
+    provider: &ProviderSpec,
+) -> BTreeMap<String, String> {
+    let all = provider.options.iter().chain(&pool.launch_options).chain(&entry.launch_options);
+    let known = all.filter(|(key, _)| LAUNCH_OPTIONS.contains(&key.as_str()));
+    known.map(|(key, value)| (key.clone(), value.clone())).collect()
+}
+
+/// Returns the entry of a pool's `providers` that would launch a machine like the instance's: the
+/// first of those that fit it best.
+pub fn entry_of<'a>(pool: &'a PoolSpec, instance: &Instance) -> Option<&'a PoolProvider> {
+    let region = instance.launch_place().region;
+    let (name, marker) =
+        instance.instance_type.split_once(':').unwrap_or((&instance.instance_type, ""));
+    let fit = |entry: &&PoolProvider| {
+        (
+            !entry.reservation.is_empty() && entry.reservation == *instance.reservation,
+            entry.regions.is_empty() || entry.regions.iter().any(|one| *one == *region),
+            entry.instance_type == name,
+            entry.instance_type.is_empty(),
+            (entry.market == "spot") == (marker == "spot"),
+            entry.market == *instance.market && entry.reservation == *instance.reservation,
+        )
+    };
+    let entries = pool.providers.iter().filter(|entry| entry.name == instance.provider.as_str());
+    entries.rev().max_by_key(fit)
+}
 
 /// Returns the boot disk settings that a pool, or its entry for a provider, overrides.
 pub fn boot_disk(pool: &PoolSpec, entry: &PoolProvider) -> BootDisk {
@@ -34,21 +80,12 @@ pub fn machine_settings(spec: &FleetSpec, instance: &Instance) -> Option<Machine
         size_gb: option("disk_gb").and_then(|size| size.parse().ok()).unwrap_or(0),
         r#type: option("disk_type").unwrap_or_default(),
     };
-    // An instance does not record its entry, so the first one that fits it best is taken.
-    let fit = |entry: &&PoolProvider| {
-        let (name, market) =
-            instance.instance_type.split_once(':').unwrap_or((&instance.instance_type, ""));
-        (
-            entry.regions.is_empty() || entry.regions.iter().any(|one| *one == *region),
-            entry.instance_type == name,
-            entry.instance_type.is_empty(),
-            (entry.market == "spot") == (market == "spot"),
-        )
-    };
-    let entries = pool.providers.iter().filter(|entry| entry.name == provider.name);
-    let entry = entries.rev().max_by_key(fit)?;
+    let entry = entry_of(pool, instance)?;
+    let mut launch_options = launch_options(pool, entry, provider);
+    // It limits a machine's life, but does not make the machine different.
+    launch_options.remove("max_run_duration");
     let boot_disk = Some(or(boot_disk(pool, entry), of_provider));
-    Some(MachineSettings { boot_disk, setup_digest: setup_digest(pool) })
+    Some(MachineSettings { boot_disk, setup_digest: setup_digest(pool), launch_options })
 }
 
 fn setup_digest(pool: &PoolSpec) -> Bytes {

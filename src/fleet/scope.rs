@@ -9,8 +9,8 @@ use crate::{
     ids::PoolName,
     lifecycle::{Operation, Rollout},
     model::{
-        Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope,
-        BreakerTrip, NodeHistory,
+        Backoff, Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, BreakerTrip,
+        NodeHistory, Offering,
     },
     state::FleetState,
 };
@@ -164,14 +164,10 @@ impl FleetState {
     }
 
     /// Returns the backoffs that launches in `within` caused, counting only their failures.
-    fn backoffs_caused_by(&self, within: &Self) -> OrdMap<BackoffKey, Backoff> {
+    fn backoffs_caused_by(&self, within: &Self) -> OrdMap<Offering, Backoff> {
         let mut met = OrdMap::new();
         for refused in within.instances.iter().filter(|one| is_refusal(one.failure)) {
-            let key = BackoffKey {
-                provider: refused.provider.clone(),
-                region: Arc::clone(&refused.region),
-                instance_type: Arc::clone(&refused.instance_type),
-            };
+            let key = self.closed_by(refused, refused.failure);
             let Some(pause) = self.backoffs.get(&key) else { continue };
             let known = met.entry(key).or_insert(Backoff { failures: 0, ..*pause });
             known.failures = pause.failures.min(known.failures + 1);

@@ -87,8 +87,9 @@ impl FleetState {
             let replaced = one.replaces.as_ref().and_then(|id| self.instance(id.as_str()));
             !one.is_being_replaced() && replaced.is_none_or(|old| !old.is_being_replaced())
         };
-        let failed =
-            self.inactive_in(name).filter(|(node, _)| node.health.latched || node.is_lost());
+        let failed = self
+            .inactive_in(name)
+            .filter(|(node, _)| (node.health.latched && !node.is_only_held()) || node.is_lost());
         let booting = self
             .instances_in_state(InstanceState::PendingRegistration)
             .filter(|one| one.pool == pool.name);

@@ -16,7 +16,7 @@ use crate::{
     journal::Journal,
     lifecycle::{Operation, OperationId, Rollout, RolloutId},
     model::{
-        Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerKey, Pool, PoolMetrics, Quarantine,
+        Adoption, Alert, Backoff, Breaker, BreakerKey, Offering, Pool, PoolMetrics, Quarantine,
         RuleNotice, RuleNoticeKey, SpendingKey, Token,
     },
     outcome::{Applied, ApplyFault, Refusal},
@@ -71,7 +71,7 @@ pub struct FleetState {
     /// Pushed metrics, for configured pools only.
     pub(crate) pool_metrics: OrdMap<PoolName, PoolMetrics>,
     pub(crate) commands: CommandTable,
-    pub(crate) backoffs: OrdMap<BackoffKey, Backoff>,
+    pub(crate) backoffs: OrdMap<Offering, Backoff>,
     /// Quarantined GPUs, by UUID.
     pub(crate) given_up_gpus: OrdMap<Arc<str>, Quarantine>,
     /// GPU incident history. Empty at level 0.

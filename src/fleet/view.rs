@@ -12,9 +12,8 @@ use crate::{
     ids::{NodeId, NodeNumber},
     limits::RETAIN_RULE_REMARKS_MS,
     model::{
-        Adoption, Backoff, BackoffKey, GpuRecord, Instance, InstanceState, LastSeen, Node,
-        NodeCommand, NodeHistory, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RuleNotice,
-        RuleNoticeKey,
+        Adoption, GpuRecord, Instance, InstanceState, LastSeen, Node, NodeCommand, NodeHistory,
+        Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RuleNotice, RuleNoticeKey,
     },
     state::{FleetState, Session},
     time::LogTime,
@@ -256,20 +255,6 @@ impl FleetState {
         self.instances.occupying(provider)
     }
 
-    /// Returns the launch backoff for a provider, region and instance type, which may have expired.
-    /// If `key` has no region, backoffs caused by quarantined GPUs in any region apply.
-    pub fn backoff(&self, key: &BackoffKey) -> Option<Backoff> {
-        let exact = self.backoffs.get(key).copied();
-        if !key.region.is_empty() {
-            return exact;
-        }
-        let alike = |other: &BackoffKey| {
-            other.provider == key.provider && other.instance_type == key.instance_type
-        };
-        let bad = self.backoffs.iter().filter(|(other, backoff)| backoff.bad_gpu && alike(other));
-        bad.map(|(_, backoff)| *backoff).chain(exact).max_by_key(|backoff| backoff.until)
-    }
-
     /// Returns the currently quarantined GPUs, sorted by UUID.
     pub fn given_up_gpus(&self) -> impl Iterator<Item = (&str, &QuarantinedGpu)> {
         let known = self.given_up_gpus.iter().map(|(uuid, known)| (&**uuid, &known.gpu));
@@ -286,11 +271,6 @@ impl FleetState {
     /// node id.
     pub fn gpu_record(&self, gpu: &str) -> Option<&Arc<GpuRecord>> {
         self.gpu_records.get(gpu)
-    }
-
-    /// Returns all capacity backoffs, including expired ones.
-    pub fn backoffs(&self) -> impl Iterator<Item = (&BackoffKey, Backoff)> {
-        self.backoffs.iter().map(|(key, backoff)| (key, *backoff))
     }
 }
 

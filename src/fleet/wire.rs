@@ -23,6 +23,10 @@ impl Node {
         let inventory = self.inventory();
         let scheduler = self.scheduler.as_deref().cloned().unwrap_or_default();
         api::NodeInfo {
+            machine_facts: self
+                .machine_facts()
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect(),
             spare: self.spare_since.is_some(),
             cordoned_in_scheduler: scheduler.cordoned_by_others.to_string(),
             waits_for: scheduler.waits_for.to_string(),

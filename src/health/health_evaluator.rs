@@ -65,6 +65,9 @@ impl HealthEvaluator {
             proposal.lists_notices = report.notices.is_some() && !events.has_dropped_notice;
             proposal.observations = Observations::of_checks(&report.results).into_vec();
             proposal.observations.extend(events.into_vec());
+            if !report.results.is_empty() {
+                proposal.machine_facts = node.changed_machine_facts(&report.machine_facts);
+            }
         }
         Ok((verdict, proposal))
     }

@@ -4,8 +4,13 @@ use navarch_proto::{
     api::{HealthCheckResult, HealthEvent, HealthStatus},
     fleet::Observation,
 };
+use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR};
 
-use super::{deciding_rule::DecidingRule, verdict::severity, xid};
+use super::{
+    deciding_rule::DecidingRule,
+    verdict::{one_line, severity},
+    xid,
+};
 
 /// Maximum number of observations of events, and of checks, in one proposal.
 const MAX_OBSERVATIONS: usize = 32;
@@ -23,7 +28,13 @@ impl Observations {
     pub(super) fn of_checks(results: &[HealthCheckResult]) -> Self {
         let mut checks = Self::default();
         for result in results.iter().filter(|result| result.status() != HealthStatus::Healthy) {
-            checks.add(observation(DecidingRule::of_check(result)));
+            let detail = |key| one_line(result.details.get(key).map_or("", String::as_str));
+            checks.add(Observation {
+                component: detail(COMPONENT),
+                repair: detail(REPAIR),
+                only_holds: detail(HOLD) == "true",
+                ..observation(DecidingRule::of_check(result))
+            });
         }
         checks
     }
@@ -77,13 +88,16 @@ fn is_same(one: &Observation, other: &Observation) -> bool {
         }
         (one, other) => one.is_none() && other.is_none(),
     };
-    is_same_event && one.rule == other.rule && one.is_reboot == other.is_reboot
+    is_same_event
+        && (&one.rule, &one.component) == (&other.rule, &other.component)
+        && one.is_reboot == other.is_reboot
 }
 
 /// Orders observations by severity, then by date (earlier is more urgent), then by repair.
 fn urgency(observation: &Observation) -> impl Ord + use<> {
     let repair = observation.event.as_ref().and_then(|event| xid::repair_rank(&event.action));
-    (severity(observation.status()), date(observation).map(Reverse), !observation.is_reboot, repair)
+    let severity = (severity(observation.status()), !observation.only_holds);
+    (severity, date(observation).map(Reverse), !observation.is_reboot, repair)
 }
 
 /// Returns the date of a cloud notice, in Unix seconds.

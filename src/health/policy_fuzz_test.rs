@@ -54,6 +54,7 @@ fn report() -> ReportHealthRequest {
         event_id: "e1".to_owned(),
     };
     ReportHealthRequest {
+        machine_facts: Default::default(),
         node_id: "m0".to_owned(),
         events: vec![
             event(HealthEventType::Xid, &[("xid_code", "79")]),

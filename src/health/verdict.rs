@@ -76,6 +76,7 @@ impl Verdict {
             also_found: self.also,
             observations: Vec::new(),
             lists_notices: false,
+            machine_facts: None,
         }
     }
 

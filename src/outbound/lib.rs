@@ -2,12 +2,13 @@
 //!
 //! | item | purpose |
 //! |---|---|
-//! | [`client`], [`client_on_socket`], [`Trust`] | a client without redirects or retries |
+//! | [`client`], [`client_through`], [`client_on_socket`], [`Trust`] | a client without redirects or retries |
 //! | [`exchange`], [`exchange_up_to`] | one bounded call; [`Reply`], [`TransportError`] |
 //! | [`kubernetes`] | a Kubernetes cluster's address and credentials |
 
 mod exchange;
 pub mod kubernetes;
+mod pinned;
 
 pub use self::exchange::{
     ANSWER_LIMIT, Reply, TransportError, exchange, exchange_up_to, quote, quote_up_to,
@@ -15,7 +16,7 @@ pub use self::exchange::{
 
 use std::{error::Error, sync::Arc};
 
-use reqwest::{Client, ClientBuilder, Response, redirect};
+use reqwest::{Client, ClientBuilder, Proxy, Response, redirect};
 use rustls::{
     ClientConfig, RootCertStore,
     crypto::ring,
@@ -32,6 +33,8 @@ pub enum Trust {
     Only(RootCertStore),
     /// Trusts only these CAs, and presents a client certificate.
     Mutual(RootCertStore, Identity),
+    /// Trusts only the server certificate with this SHA-256 fingerprint, in lowercase hexadecimal.
+    Pinned(String),
 }
 
 /// A client certificate chain, leaf first, and its private key.
@@ -56,8 +59,21 @@ pub fn client_on_socket(caller: &str, socket: &str) -> Result<Client, String> {
 ///
 /// Returns a message if TLS cannot be set up.
 pub fn client(caller: &str, trust: Trust) -> Result<Client, String> {
-    let builder = builder(caller);
+    client_through(caller, trust, "")
+}
+
+/// Like [`client`], but connects through the HTTP proxy at the URL `proxy`, unless that is empty.
+///
+/// # Errors
+///
+/// Returns a message if the URL is invalid or TLS cannot be set up.
+pub fn client_through(caller: &str, trust: Trust, proxy: &str) -> Result<Client, String> {
+    let builder = match proxy {
+        "" => builder(caller),
+        proxy => builder(caller).proxy(Proxy::all(proxy).map_err(|error| causes(&error))?),
+    };
     let builder = match trust {
+        Trust::Pinned(fingerprint) => builder.tls_backend_preconfigured(pinned::tls(fingerprint)?),
         Trust::Plaintext => builder.tls_backend_preconfigured(tls(RootCertStore::empty(), None)?),
         Trust::Only(ca_roots) => builder.tls_backend_preconfigured(tls(ca_roots, None)?),
         Trust::Mutual(ca_roots, identity) => {

@@ -37,6 +37,8 @@ pub(super) struct CloudApi {
     client: Client,
     base: Url,
     user_agent: String,
+    /// The configured proxy, if any.
+    proxy: String,
     pub(super) clock: Clock,
 }
 
@@ -48,13 +50,22 @@ impl CloudApi {
         default_url: &str,
         caller: Caller<'_>,
     ) -> Result<Self, HttpOptionsError> {
-        let url = if spec.url.is_empty() { default_url } else { &spec.url };
+        Self::at(spec, if spec.url.is_empty() { default_url } else { &spec.url }, caller)
+    }
+
+    /// Creates a client for `url`, with the provider's proxy and CA file.
+    pub(super) fn at(
+        spec: &ProviderSpec,
+        url: &str,
+        caller: Caller<'_>,
+    ) -> Result<Self, HttpOptionsError> {
         let mut options = HttpOptions::new(url, caller.clock.clone());
         caller.user_agent.clone_into(&mut options.caller);
         options.ca_file = (!spec.ca_file.is_empty()).then(|| PathBuf::from(&spec.ca_file));
         let base = options.base()?;
-        let client = options.client(&base)?;
-        Ok(Self { client, base, user_agent: options.caller, clock: caller.clock.clone() })
+        let proxy = CloudOptions(spec).text("proxy").to_owned();
+        let client = options.client(&base, &proxy)?;
+        Ok(Self { client, base, user_agent: options.caller, proxy, clock: caller.clock.clone() })
     }
 
     /// Creates a client for an API on a Unix socket.
@@ -76,6 +87,7 @@ impl CloudApi {
             client,
             base,
             user_agent: caller.user_agent.to_owned(),
+            proxy: String::new(),
             clock: caller.clock.clone(),
         })
     }
@@ -110,7 +122,47 @@ impl CloudApi {
         request: RequestBuilder,
         kind: Kind,
     ) -> Result<Reply, ProviderError> {
-        exchange(request, &self.clock, DEFAULT_TIMEOUT).await.map_err(|loss| kind.lost(loss))
+        let reply = exchange(request, &self.clock, DEFAULT_TIMEOUT).await;
+        reply.map_err(|loss| match kind.lost(loss) {
+            ProviderError::Unreachable(text) if !self.proxy.is_empty() => {
+                ProviderError::Unreachable(format!("{text} (through proxy {})", self.proxy))
+            }
+            other => other,
+        })
+    }
+}
+
+/// Reaches the services beside a cloud's main API, such as those that issue credentials.
+#[derive(Clone)]
+pub(super) struct Services {
+    pub(super) spec: ProviderSpec,
+    user_agent: String,
+    pub(super) clock: Clock,
+}
+
+impl Services {
+    pub(super) fn new(spec: &ProviderSpec, caller: Caller<'_>) -> Self {
+        let (user_agent, clock) = (caller.user_agent.to_owned(), caller.clock.clone());
+        Self { spec: spec.clone(), user_agent, clock }
+    }
+
+    /// Returns access without the proxy, which cannot reach the services of this machine.
+    pub(super) fn local(&self) -> Self {
+        let mut local = self.clone();
+        local.spec.options.remove("proxy");
+        local
+    }
+
+    /// Returns a client for one service. These calls are rare, so no connection is kept.
+    pub(super) fn api(&self, url: &str) -> Result<CloudApi, ProviderError> {
+        let caller = Caller { user_agent: &self.user_agent, clock: &self.clock };
+        let api = CloudApi::at(&self.spec, url, caller);
+        api.map_err(|error| ProviderError::Unreachable(error.to_string()))
+    }
+
+    /// Returns the provider's `url`, which stands in for every service, or else `default_url`.
+    pub(super) fn url_or<'a>(&'a self, default_url: &'a str) -> &'a str {
+        if self.spec.url.is_empty() { default_url } else { &self.spec.url }
     }
 }
 
@@ -150,6 +202,17 @@ impl<'a> CloudOptions<'a> {
         Url::parse(url).map(Some).map_err(|error| format!("metadata_url {url:?}: {error}"))
     }
 
+    /// Returns an instance type's price on a market in US dollars per hour, or 0 if it is unknown.
+    pub(super) fn price(self, instance_type: &str, market: &str) -> f64 {
+        navarch_config::price(self.0, instance_type, market).unwrap_or_default()
+    }
+
+    /// Returns the address for setup over SSH: the public one, unless `ssh_address` is `private`.
+    pub(super) fn address(self, public: Option<String>, private: Option<String>) -> Option<String> {
+        let public = public.filter(|_| self.text("ssh_address") != "private");
+        [public, private].into_iter().flatten().find(|ip| !ip.is_empty())
+    }
+
     /// Returns the `prices` option: US dollars per hour, by instance type.
     pub(super) fn prices(self) -> BTreeMap<String, f64> {
         let prices = self.map("prices").into_iter();
@@ -174,6 +237,51 @@ pub(super) fn requested_at_ms(instance_id: &str) -> Option<u64> {
 pub(super) fn is_older(instance_id: &str, limit: Duration, clock: &Clock) -> bool {
     let made = requested_at_ms(instance_id);
     made.is_some_and(|at| clock.wall_ms().saturating_sub(at) > millis(limit))
+}
+
+/// Converts the error of a call to the metadata service.
+pub(super) fn of_metadata(error: ProviderError) -> ProviderError {
+    let (ProviderError::Unreachable(text) | ProviderError::Unanswered(text)) = error else {
+        return error;
+    };
+    ProviderError::Unreachable(format!("no credentials from the metadata service: {text}"))
+}
+
+/// Converts the error of a read that precedes a launch request, which has not been sent yet.
+pub(super) fn before_launch(error: ProviderError) -> ProviderError {
+    match error {
+        ProviderError::Unanswered(message) => ProviderError::Unreachable(message),
+        other => other,
+    }
+}
+
+/// Remembers what a cloud said about templates, images and types, so that a burst of launches asks
+/// once.
+pub(super) struct Recent<T>(tokio::sync::Mutex<BTreeMap<String, (Instant, T)>>);
+
+impl<T> Default for Recent<T> {
+    fn default() -> Self {
+        Self(tokio::sync::Mutex::default())
+    }
+}
+
+impl<T: Clone> Recent<T> {
+    /// Returns the value for `key`, and awaits `read` if it is missing or older than 30 seconds.
+    pub(super) async fn get(
+        &self,
+        key: String,
+        clock: &Clock,
+        read: impl Future<Output = Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        let mut known = self.0.lock().await;
+        known.retain(|_, (at, _)| clock.now().since(*at) < Duration::from_secs(30));
+        if let Some((_, value)) = known.get(&key) {
+            return Ok(value.clone());
+        }
+        let value = read.await.map_err(before_launch)?;
+        known.insert(key, (clock.now(), value.clone()));
+        Ok(value)
+    }
 }
 
 /// Returns the machines that have exactly this label, deduplicated and sorted by ID. Cloud-side

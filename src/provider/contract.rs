@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{InstanceType, Machine, Order, ProviderError};
+use super::{InstanceType, Machine, MachineEnd, Order, ProviderError, Reservation};
 
 /// A cloud or other backend that launches and terminates machines.
 ///
@@ -97,6 +97,38 @@ pub trait Provider: Send + Sync {
         None
     }
 
+    /// Tests a launch request without launching a machine. Returns `None` if the provider has no
+    /// such test.
+    async fn check_order(&self, order: &Order) -> Option<Result<OrderCheck, ProviderError>> {
+        let _ = order;
+        None
+    }
+
+    /// Describes the account and the identity that calls are made as, if the provider has them.
+    async fn identity(&self) -> Option<Result<String, ProviderError>> {
+        None
+    }
+
+    /// Returns the reservations with this ID, of which there is at most one in each zone. The list
+    /// is empty if the provider cannot read such reservations.
+    async fn reservations(&self, id: &str) -> Result<Vec<Reservation>, ProviderError> {
+        let _ = id;
+        Ok(Vec::new())
+    }
+
+    /// Returns the ends of the machines with the label `(name, value)`. A machine whose end is
+    /// unknown is left out.
+    async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
+        let _ = label;
+        Ok(Vec::new())
+    }
+
+    /// Returns why the provider itself gave up or terminated a machine, if it names a reason.
+    async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {
+        let _ = provider_ref;
+        None
+    }
+
     /// Adds or updates labels on a running machine and keeps its other labels. Adopting a machine
     /// requires this method.
     ///
@@ -114,6 +146,16 @@ pub trait Provider: Send + Sync {
 
     /// Returns the instance types that the provider currently offers, with prices.
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError>;
+}
+
+/// The result of a test of a launch request that found no error.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OrderCheck {
+    /// What the test has shown.
+    pub shown: String,
+    /// Likely problems, and the parts of the test that could not run.
+    pub warnings: Vec<String>,
 }
 
 /// A provider's API rate limit, expressed as a token bucket.

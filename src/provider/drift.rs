@@ -106,20 +106,24 @@ impl<'a> Drift<'a> {
         machines.filter(|one| one.is_live() && self.difference(one).is_some()).collect()
     }
 
-    /// Names the first setting in which a machine differs from the configuration, if any.
-    pub fn difference(&self, instance: &Instance) -> Option<&'static str> {
+    /// Returns whether the configuration has the machine's provider, type and location.
+    pub fn is_placed(&self, instance: &Instance) -> bool {
         // An empty name lets the provider choose, so it matches any location.
         let allows = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
         };
         let place = instance.launch_place();
-        let is_placed = self.entries.iter().any(|(provider, types, regions)| {
+        self.entries.iter().any(|(provider, types, regions)| {
             place.provider.as_str() == *provider
                 && types.iter().any(|one| *place.instance_type == **one)
                 && allows(regions, &place.region)
                 && allows(&self.pool.zones, &place.zone)
-        });
-        if !is_placed {
+        })
+    }
+
+    /// Names the first setting in which a machine differs from the configuration, if any.
+    pub fn difference(&self, instance: &Instance) -> Option<&'static str> {
+        if !self.is_placed(instance) {
             return Some("provider, type or location");
         }
         let is_current = self.fleet.spec().is_some_and(|spec| std::ptr::eq(&**spec, self.spec));
@@ -132,6 +136,7 @@ impl<'a> Drift<'a> {
         let differences = [
             ("image", disk.image != wanted_disk.image),
             ("boot disk", disk != wanted_disk),
+            ("template, network or placement", has.launch_options != wanted.launch_options),
             ("user data or setup", has.setup_digest != wanted.setup_digest),
         ];
         differences.into_iter().find_map(|(name, differs)| differs.then_some(name))

@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use navarch_host::{Clock, guarded};
 
 use super::{
-    CallRate, HostFault, InstanceType, Machine, Order, Provider, ProviderError, Restart,
-    Termination,
+    CallRate, HostFault, InstanceType, Machine, MachineEnd, Order, OrderCheck, Provider,
+    ProviderError, Reservation, Restart, Termination,
 };
 
 /// Timeout for one call to a custom provider.
@@ -57,6 +57,31 @@ impl Provider for Guarded {
     async fn may_order(&self) -> Option<Result<(), ProviderError>> {
         let call = async { self.provider.may_order().await.transpose() };
         self.call(call, ProviderError::Unanswered).await.transpose()
+    }
+
+    async fn check_order(&self, order: &Order) -> Option<Result<OrderCheck, ProviderError>> {
+        let call = async { self.provider.check_order(order).await.transpose() };
+        self.call(call, ProviderError::Unanswered).await.transpose()
+    }
+
+    async fn identity(&self) -> Option<Result<String, ProviderError>> {
+        let call = async { self.provider.identity().await.transpose() };
+        self.call(call, ProviderError::Unanswered).await.transpose()
+    }
+
+    async fn reservations(&self, id: &str) -> Result<Vec<Reservation>, ProviderError> {
+        let call = async { self.provider.reservations(id).await };
+        self.call(call, ProviderError::Unanswered).await
+    }
+
+    async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
+        let call = async { self.provider.machine_ends(label).await };
+        self.call(call, ProviderError::Unanswered).await
+    }
+
+    async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {
+        let call = async { Ok(self.provider.end_reason(provider_ref).await) };
+        self.call(call, ProviderError::Unanswered).await.ok()?
     }
 
     async fn set_labels(

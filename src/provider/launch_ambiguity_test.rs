@@ -149,6 +149,29 @@ async fn failed_gcp_operation_counts_as_a_failed_launch_only_if_no_instance_exis
 }
 
 #[tokio::test]
+async fn gcp_launch_stays_open_until_its_operation_ends_and_a_late_stockout_is_read() {
+    let stockout = || failed_operation("ZONE_RESOURCE_POOL_EXHAUSTED");
+    let url = serve(vec![
+        json(200, &json!({ "access_token": "t", "expires_in": 3_600 })),
+        json(200, &json!({ "name": "op", "status": "RUNNING" })),
+        json(200, &json!({ "name": "m", "status": "STAGING" })),
+        stockout(),
+        google_error(404, "notFound"),
+        stockout(),
+    ])
+    .await;
+    let spec = spec(&url, &[("credentials", "instance"), ("metadata_url", &url)]);
+    let caller = Caller { user_agent: "test", clock: &Clock::system() };
+    let mut provider = GcpProvider::new(&spec, &environment(), caller).unwrap();
+    provider.operation_timeout = std::time::Duration::ZERO;
+    let first = launch(&provider, "", "us-central1-a").await.unwrap_err();
+    assert_eq!(first.conclusion(), RetryAdvice::Ambiguous, "{first}");
+    let second = launch(&provider, "", "us-central1-a").await;
+    assert!(matches!(second, Err(ProviderError::Capacity(_))), "{second:?}");
+    assert!(matches!(provider.end_reason("m").await, Some(ProviderError::Capacity(_))));
+}
+
+#[tokio::test]
 async fn http_408_and_499_leave_launch_outcome_unknown_on_aws_lambda_and_kubernetes() {
     let clock = Clock::system();
     let caller = Caller { user_agent: "test", clock: &clock };

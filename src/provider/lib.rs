@@ -6,9 +6,11 @@
 //! | [`Order`], [`OrderSpec`] (`order.rs`) | A launch request and its exact serialized form |
 //! | [`Machine`] (`machine.rs`), [`InstanceType`] (`instance_type.rs`) | Response types |
 //! | [`ProviderError`], [`RetryAdvice`] (`error.rs`) | Errors and whether to retry them |
+//! | [`Reservation`], [`MachineEnd`] (`capacity.rs`) | Capacity that is reserved or limited in time |
 //! | [`labels`] | The tags on every machine |
 //! | [`catalogue`] | Abstract instance types and their names on each cloud |
 //! | [`selection`] | The order in which a pool's providers are tried |
+//! | `launch` | The zones, reservations and contents of a pool's launch requests |
 //! | `drift` | Finds machines that no longer match their pool's configuration |
 //! | [`registry`] | Builds providers from their configuration |
 //! | [`http`] | Any cloud that implements the HTTP provider protocol |
@@ -16,7 +18,7 @@
 //! | `static_hosts` | Existing hosts, managed over SSH |
 //! | `docker`, `kubernetes` | Containers and Pods, with shared code in `container.rs` |
 //! | `kind.rs` | Maps the configured provider types to the catalogue |
-//! | `cloud.rs`, `call_kind.rs` | The shared HTTP client: bounded time and size, no redirects, no proxies |
+//! | `cloud.rs`, `call_kind.rs` | The shared HTTP client: bounded time and size, no redirects |
 //! | `user_data` | The script that new machines run on first boot |
 //! | `join_key` | The credential with which a new machine registers |
 //! | `call_counts`, `timestamp` | Counts of provider calls, and the time formats of cloud APIs |
@@ -35,12 +37,15 @@ pub mod http;
 #[doc(hidden)]
 pub mod join_key;
 pub mod labels;
+#[doc(hidden)]
+pub mod launch;
 pub mod registry;
 pub mod selection;
 
 mod aws;
 mod call_counts;
 mod call_kind;
+mod capacity;
 mod cloud;
 mod container;
 mod contract;
@@ -71,9 +76,10 @@ pub mod user_data;
 pub use self::call_counts::CallCounts;
 #[doc(hidden)]
 pub use aws::signed_by;
+pub use capacity::{MachineEnd, Reservation};
 #[doc(hidden)]
 pub use cloud::{LISTING_LAG, observes};
-pub use contract::{CallRate, HostFault, Provider, Restart, Termination};
+pub use contract::{CallRate, HostFault, OrderCheck, Provider, Restart, Termination};
 #[allow(deprecated, reason = "released name")]
 pub use custom::{BuildOwn, OwnProviders};
 pub use custom::{CustomProviderFactory, CustomProviders};

@@ -82,12 +82,25 @@ pub struct OrderTerms {
     /// The type of the pool's boot disks. Empty means the provider's.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub disk_type: String,
+    /// The template, network and placement options, by their configuration keys.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub options: BTreeMap<String, String>,
 }
 
 impl OrderTerms {
     /// Serializes the launch request, like [`OrderSpec::request_body`].
     pub fn request_body(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
+    }
+
+    /// Returns a launch option, or an empty string if it is not set.
+    pub(crate) fn option(&self, key: &str) -> &str {
+        self.options.get(key).map_or("", String::as_str)
+    }
+
+    /// Returns the market that bills the machine. Empty means on demand.
+    pub(crate) fn billed_market(&self) -> &str {
+        navarch_config::market_of(&self.market, &self.reservation)
     }
 
     /// Returns the pool's image, or else the provider's.

@@ -187,7 +187,7 @@ fn build_http(
         })?;
         options.token = Some(SecretString::from(token));
     }
-    let provider = HttpProvider::new(options)
+    let provider = HttpProvider::through(options, super::cloud::CloudOptions(spec).text("proxy"))
         .map_err(|source| BuildError::Http { provider: spec.name.clone(), source })?;
     Ok(Arc::new(provider))
 }

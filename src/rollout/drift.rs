@@ -97,6 +97,7 @@ fn digest(spec: &FleetSpec, pool: &PoolSpec) -> Vec<u8> {
         region: pool.region.clone(),
         zones: pool.zones.clone(),
         boot_disk: pool.boot_disk.clone(),
+        launch_options: pool.launch_options.clone(),
         user_data: pool.user_data.clone(),
         agent_package: pool.agent_package.clone(),
         bootstrap: pool.bootstrap.clone(),
@@ -108,8 +109,12 @@ fn digest(spec: &FleetSpec, pool: &PoolSpec) -> Vec<u8> {
     let is_used = |name: &str| pool.providers.iter().any(|entry| entry.name == name);
     for provider in spec.providers.iter().filter(|one| is_used(&one.name)) {
         let options = provider.options.iter();
-        let disk = options.filter(|(key, _)| key.starts_with("image") || key.starts_with("disk"));
-        for text in disk.flat_map(|(key, value)| [key, value]).chain([&provider.region]) {
+        let options = options.filter(|(key, _)| {
+            key.starts_with("image")
+                || key.starts_with("disk")
+                || navarch_fleet::LAUNCH_OPTIONS.contains(&key.as_str())
+        });
+        for text in options.flat_map(|(key, value)| [key, value]).chain([&provider.region]) {
             hasher.update(text.as_bytes()).update(&[0]);
         }
     }

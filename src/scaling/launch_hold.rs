@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use navarch_fleet::{BackoffKey, LaunchPlace};
+use navarch_fleet::{LaunchPlace, Offering};
 
 /// The start of the text of [`LaunchHold::CostBudgetSpent`].
 const COST_BUDGET: &str = "the monthly cost budget";
@@ -35,13 +35,15 @@ pub enum LaunchHold {
     NoJoinKey,
     /// The pool or a provider is configured incorrectly. Contains the error message.
     Misconfigured(String),
+    /// A reservation, or the zone that the pool stays in, rules out a provider. Contains the reason.
+    Excluded(String),
     /// None of the pool's locations is usable. Contains the reason for each location, and is empty
     /// if the pool has no provider.
     NoLocation(Vec<LaunchHold>),
     /// A provider rejected a recent launch request, so launches of this type are backing off.
     ProviderBackoff {
-        /// The provider, region and instance type.
-        key: BackoffKey,
+        /// The offering that was refused.
+        offering: Box<Offering>,
         /// The provider's last error, if it is still recorded.
         error: Option<String>,
     },
@@ -84,6 +86,13 @@ pub enum LaunchHold {
     },
 }
 
+fn joined(holds: &[LaunchHold]) -> String {
+    match holds {
+        [] => "the pool has no provider configured".to_owned(),
+        _ => holds.iter().map(LaunchHold::to_string).collect::<Vec<_>>().join("; "),
+    }
+}
+
 impl fmt::Display for LaunchHold {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -110,15 +119,12 @@ impl fmt::Display for LaunchHold {
                  create the file with `navarch tls init` and use the same file on all replicas (or \
                  set user_data: none, and let the image start the agent)",
             ),
-            Self::Misconfigured(text) | Self::LaunchBackoff(text) => out.write_str(text),
-            Self::NoLocation(holds) if holds.is_empty() => {
-                out.write_str("the pool has no provider configured")
+            Self::Misconfigured(text) | Self::Excluded(text) | Self::LaunchBackoff(text) => {
+                out.write_str(text)
             }
-            Self::NoLocation(holds) => {
-                out.write_str(&holds.iter().map(Self::to_string).collect::<Vec<_>>().join("; "))
-            }
-            Self::ProviderBackoff { key, error } => {
-                write!(out, "{} cannot launch {key} now", key.provider)?;
+            Self::NoLocation(holds) => out.write_str(&joined(holds)),
+            Self::ProviderBackoff { offering, error } => {
+                write!(out, "{} cannot launch {offering} now", offering.key.provider)?;
                 error.iter().try_for_each(|error| write!(out, ": {error}"))
             }
             Self::TrialLaunch(location) => {

@@ -4,8 +4,12 @@ use super::*;
 
 fn backoff(error: Option<&str>) -> LaunchHold {
     let provider = ProviderName::new("cloud").unwrap();
-    let key = BackoffKey { provider, region: "eu".into(), instance_type: "h100-8x".into() };
-    LaunchHold::ProviderBackoff { key, error: error.map(str::to_owned) }
+    let key = navarch_fleet::BackoffKey {
+        provider,
+        region: "eu".into(),
+        instance_type: "h100-8x".into(),
+    };
+    LaunchHold::ProviderBackoff { offering: Box::new(key.into()), error: error.map(str::to_owned) }
 }
 
 fn label(hold: &LaunchHold) -> &'static str {

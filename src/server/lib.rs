@@ -242,6 +242,7 @@ impl Assembly {
             spawner: Arc::clone(&host.spawner),
         });
         api.set_providers(providers::for_operators(options, &host));
+        api.set_delivery(delivery::delivery(options, &replica));
         let (services, keep_health) = navarch_api::services(&api, stopping.clone())?;
         relayed.connect(Arc::clone(&api));
         let dispatcher = Dispatcher::new(Arc::clone(&api), services, &host.spawner);

@@ -8,7 +8,7 @@ use crate::{
         Action, CloudError, Command, Defect, Event, Fault, Maintenance, NoticeKind, PlannedWork,
         Remedy, RolloutOrder, Scenario,
     },
-    setup::{Autoscaling, PoolSetup, Preflight, Setup, Workloads},
+    setup::{Autoscaling, PoolSetup, Preflight, Setup, Site, Workloads},
 };
 
 const MINUTE: u32 = 60;
@@ -19,6 +19,8 @@ const WARM_UP: u32 = 10 * MINUTE;
 const LONG_RUN_EVERY: u64 = 100;
 /// In one in this many seeds with a scheduler, the pools scale by its queue.
 const QUEUE_EVERY: u64 = 7;
+/// One seed in this many has a cloud with zones and slow boots.
+const SITE_EVERY: u64 = 4;
 
 const FAULTS: &[fn(&Dice) -> Fault] = &[
     xid,
@@ -121,6 +123,9 @@ impl Scenario {
             }
             events.extend(queue_events(&dice, &setup, duration - calm));
         }
+        if level > 1 && !is_upgrade && seed % SITE_EVERY == 1 {
+            setup.site = Some(site(&dice, &setup));
+        }
         events.sort_by_key(|event| event.at);
         Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
     }
@@ -142,6 +147,19 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         old_agents_percent: dice.pick(&[0, 0, 50, 100]),
         job_gap: dice.pick(&[60, 600, 3_600]),
         pools: (0..pools).map(|_| pool(dice, dice.between(sizes.0, sizes.1))).collect(),
+        site: None,
+    }
+}
+
+/// Draws zones of which the first are full or nearly so. Machines with eight GPUs boot for about 5
+/// minutes at AWS, 16 at Google and 25 at Lambda (the timeouts of dstack, and its issue 2342).
+fn site(dice: &Dice, setup: &Setup) -> Site {
+    let needed: u32 = setup.pools.iter().map(|pool| pool.nodes + pool.spares).sum();
+    let zones = [dice.pick(&[0, 0, 2]), needed / 2, dice.pick(&[needed.div_ceil(2), 3 * needed])];
+    Site {
+        boot_minutes: dice.pick(&[5, 16, 25]),
+        zones: zones.map(|machines| machines as usize).into(),
+        falls_back: dice.chance(50),
     }
 }
 

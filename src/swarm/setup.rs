@@ -20,6 +20,26 @@ pub(crate) struct Setup {
     /// The longest time that a machine in service waits for its next job, in seconds.
     pub(crate) job_gap: u64,
     pub(crate) pools: Vec<PoolSetup>,
+    /// Without this, the cloud has no zones, and its machines boot in two minutes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) site: Option<Site>,
+}
+
+/// A cloud that is as slow and as short of machines as a real one.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Site {
+    pub(crate) boot_minutes: u64,
+    /// How many machines each zone has on demand. Reservations are in the last zone.
+    pub(crate) zones: Vec<usize>,
+    /// Whether a pool launches on demand once its reservation is full.
+    pub(crate) falls_back: bool,
+}
+
+impl Site {
+    pub(crate) fn zone_names(&self) -> Vec<String> {
+        (0..self.zones.len()).map(|index| format!("eu-{index}")).collect()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,7 +128,7 @@ impl Setup {
         text += "pools:\n";
         for (index, pool) in self.pools.iter().enumerate() {
             text += &format!("  {}:\n", pool_name(index));
-            for line in pool.lines(&self.provider_of(index)) {
+            for line in pool.lines(&self.provider_of(index), self.site.as_ref().zip(Some(index))) {
                 text += &format!("    {line}\n");
             }
         }
@@ -125,13 +145,27 @@ impl PoolSetup {
         self.autoscaling == Some(Autoscaling::Demand)
     }
 
-    fn lines(&self, provider: &str) -> Vec<String> {
+    /// Returns the keys that say where the pool launches. `site` comes with the pool's number.
+    fn places(&self, provider: &str, site: Option<(&Site, usize)>) -> Vec<String> {
+        let reservation = site.map_or(1, |(_, pool)| pool);
+        let mut entries = Vec::new();
+        if self.reserved {
+            entries.push(format!(
+                "{{name: {provider}, market: reserved, reservation: r-{reservation}}}"
+            ));
+        }
+        if !self.reserved || site.is_some_and(|(site, _)| site.falls_back) {
+            entries.push(format!("{{name: {provider}}}"));
+        }
+        let zones = site.map(|(site, _)| format!("zones: [{}]", site.zone_names().join(", ")));
+        [format!("providers: [{}]", entries.join(", "))].into_iter().chain(zones).collect()
+    }
+
+    fn lines(&self, provider: &str, site: Option<(&Site, usize)>) -> Vec<String> {
         let Self { min_nodes, nodes, max_nodes, spares, auto_replace, .. } = self;
-        let market = if self.reserved { ", market: reserved, reservation: r-1" } else { "" };
         let mut repairs: Vec<_> = self.repairs.iter().map(|repair| repair.name()).collect();
         repairs.extend(auto_replace.then_some(Remedy::Replace.name()));
         let mut lines = vec![
-            format!("providers: [{{name: {provider}{market}}}]"),
             format!("instance_type: {INSTANCE_TYPE}"),
             "user_data: none".to_owned(),
             format!("min_nodes: {min_nodes}"),
@@ -156,6 +190,7 @@ impl PoolSetup {
                  {min_nodes}, max_nodes: {nodes}}}]}}"
             ),
         }));
+        lines.extend(self.places(provider, site));
         if self.has_cost_budget {
             lines.push(format!("budget: {{dollars_a_month: {}, then: hold}}", nodes * 3));
         }

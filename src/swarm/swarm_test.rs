@@ -24,23 +24,36 @@ const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[
     (50, Invariant::JobsSurvive, "a job is evicted long before the maintenance"),
 ];
 
-fn violations(seeds: impl IntoIterator<Item = u64>) -> Vec<String> {
+/// Draws a scenario in a cloud without zones, for which the seeds in this file were found.
+fn without_site(seed: u64) -> Scenario {
+    let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
+    scenario.setup.site = None;
+    scenario
+}
+
+fn violations(scenarios: impl Iterator<Item = Scenario>) -> Vec<String> {
     let swarm = Swarm::default();
-    let failed = seeds.into_iter().filter_map(|seed| {
-        let violation = swarm.run(&Scenario::generate(seed, HIGHEST_LEVEL)).unwrap().violation?;
-        Some(format!("`navarch sim swarm --first {seed} --seeds 1`: {violation}"))
+    let failed = scenarios.filter_map(|scenario| {
+        let violation = swarm.run(&scenario).unwrap().violation?;
+        Some(format!(
+            "{violation}; save this for `navarch sim swarm --replay`:\n{}",
+            scenario.to_yaml()
+        ))
     });
     failed.collect()
 }
 
 #[test]
 fn seeds_that_once_failed_violate_no_invariant() {
-    assert_eq!(violations(REGRESSIONS.iter().copied()), [""; 0]);
+    assert_eq!(violations(REGRESSIONS.iter().copied().map(without_site)), [""; 0]);
 }
 
 #[test]
 fn first_seeds_violate_no_invariant() {
-    assert_eq!(violations(0..FIRST_SEEDS), [""; 0]);
+    assert_eq!(
+        violations((0..FIRST_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
+        [""; 0]
+    );
 }
 
 #[test]
@@ -63,7 +76,7 @@ fn removing_any_rule_of_the_gate_violates_an_invariant() {
             GateRule::NotDrained => (18, Invariant::JobsSurvive),
             GateRule::Witness => (8, Invariant::JobsSurvive),
         };
-        let (swarm, scenario) = (Swarm::default(), Scenario::generate(seed, HIGHEST_LEVEL));
+        let (swarm, scenario) = (Swarm::default(), without_site(seed));
         let violation = rule.while_removed(|| swarm.run(&scenario).unwrap().violation);
         assert_eq!(violation.map(|one| one.invariant), Some(invariant), "{rule}, seed {seed}");
     }

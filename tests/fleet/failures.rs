@@ -111,6 +111,50 @@ fn capacity_failure_starts_backoff_and_successful_launch_clears_it() {
     fleet.accept(launch_request("i5", "a"));
 }
 
+#[test]
+fn refusal_closes_only_its_zone_market_and_reservation_from_level_2() {
+    let offerings = [("a", "", ""), ("b", "", ""), ("a", "flex", ""), ("a", "reserved", "r")];
+    let request = |id: &str, (zone, market, reservation): (&str, &str, &str)| {
+        let Kind::RequestInstance(request) = launch_request(id, "a") else { unreachable!() };
+        let (zone, market, reservation) = (zone.into(), market.into(), reservation.into());
+        Kind::RequestInstance(RequestInstance { zone, market, reservation, ..request })
+    };
+    for (refused, kind, closed) in [
+        (0, FailureKind::Capacity, [true, false, false, false]),
+        (0, FailureKind::Quota, [true, true, false, false]),
+        (3, FailureKind::Capacity, [false, false, false, true]),
+    ] {
+        for (offering, is_closed) in offerings.into_iter().zip(closed) {
+            let mut fleet = Fleet::configured();
+            for level in [1, 2] {
+                fleet.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));
+            }
+            fleet.accept(request("i1", offerings[refused]));
+            fleet.accept(fail("i1", kind));
+            match is_closed {
+                true => {
+                    assert_eq!(fleet.reject(request("i2", offering)), RejectionCode::Precondition)
+                }
+                false => drop(fleet.accept(request("i2", offering))),
+            }
+        }
+    }
+}
+
+#[test]
+fn invalid_request_closes_its_offering_only_for_its_own_pool_from_level_2() {
+    let mut fleet = Fleet::configured();
+    for level in [1, 2] {
+        fleet.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));
+    }
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(fail("i1", FailureKind::Invalid));
+    fleet.accept(launch_request("i2", "b"));
+    assert_eq!(fleet.reject(launch_request("i3", "a")), RejectionCode::Precondition);
+    fleet.accept(fail("i2", FailureKind::Capacity));
+    assert_eq!(fleet.state.offering_backoffs().filter(|(one, _)| one.pool.is_empty()).count(), 1);
+}
+
 /// If each failure in a burst doubled the backoff, one burst would block a location for half an
 /// hour.
 #[test]

@@ -20,6 +20,7 @@ pub(super) fn fail(id: &str, kind: FailureKind) -> Kind {
         kind: kind.into(),
         reason: "because".to_owned(),
         instance_revision: 0,
+        lacked_capacity: false,
     })
 }
 

@@ -18,6 +18,11 @@ pub(super) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
     if (one ^ two ^ three) == 7 {
         return scheduler_kind([one, two, three], node_id);
     }
+    if (one ^ two ^ three) == 5 && one % 2 == 0 {
+        let at_ms = if two == 0 { 0 } else { fleet.now_ms + u64::from(two) * 1_800_000 };
+        let end = navarch_proto::fleet::RecordMachineEnd { node_id, at_ms, reason: String::new() };
+        return Kind::RecordMachineEnd(end);
+    }
     let operations: Vec<_> = fleet.state.operations().map(|(_, operation)| operation).collect();
     let chosen = operations.get(usize::from(one) % operations.len().max(1));
     let Some(operation) = chosen.filter(|_| three > 0) else {

@@ -280,6 +280,7 @@ impl Step {
                 kind: i32::from(self.three),
                 reason,
                 instance_revision,
+                lacked_capacity: false,
             }),
             31 => Kind::TerminateInstance(TerminateInstance {
                 instance_id,

@@ -24,6 +24,7 @@ pub(super) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
         text: "would".to_owned(),
     };
     RecordVerdict {
+        machine_facts: Default::default(),
         verdict: i32::from(two),
         checks: i32::from(three % 4),
         events: i32::from(two % 4),

@@ -13,18 +13,13 @@ import json
 import pathlib
 import sys
 import tempfile
-import threading
-import urllib.error
-import urllib.request
-from collections.abc import Callable, Mapping
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 import boto3
 import botocore.exceptions
 import googleapiclient.discovery
-import googleapiclient.discovery_cache
 import lambda_ai_cloud_api_client as lambda_cloud
+from cloud_mock import Mock, Request, check_google
 from google.auth.credentials import AnonymousCredentials
 from lambda_ai_cloud_api_client.api.instances import (
     launch_instance,
@@ -93,72 +88,13 @@ def googles_client_understands_the_fake(programs: Programs) -> None:
     cloud.instances().delete(**zone, instance="i-1").execute()
 
 
-class ValidatingProxy:
-    """A proxy in front of a fake cloud that records schema violations in requests."""
-
-    def __init__(self, target: str, check: Callable[[str, dict[str, Any]], list[str]]) -> None:
-        self.violations: list[str] = []
-        self.validated = 0
-        proxy = self
-
-        class Handler(BaseHTTPRequestHandler):
-            def forward(self) -> None:
-                body = self.rfile.read(int(self.headers.get("content-length") or 0))
-                if body:
-                    proxy.validated += 1
-                    proxy.violations += check(self.path, json.loads(body))
-                headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
-                request = urllib.request.Request(target + self.path, body or None, headers, method=self.command)
-                try:
-                    answer = urllib.request.urlopen(request)
-                except urllib.error.HTTPError as error:
-                    answer = error
-                text = answer.read()
-                self.send_response(answer.status)
-                self.send_header("content-type", answer.headers.get("content-type", "application/json"))
-                self.send_header("content-length", str(len(text)))
-                self.end_headers()
-                self.wfile.write(text)
-
-            do_GET = do_POST = do_DELETE = forward
-
-            def log_message(self, *_: object) -> None:
-                pass
-
-        self.server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+def check_lambda(request: Request) -> None:
+    if request.path.endswith("/launch"):
+        assert not InstanceLaunchRequest.from_dict(json.loads(request.body)).additional_properties, request.body
 
 
-def validate_lambda(path: str, body: dict[str, Any]) -> list[str]:
-    if not path.endswith("/launch"):
-        return []
-    unknown = InstanceLaunchRequest.from_dict(body).additional_properties
-    return [f"{path}: {name}" for name in unknown]
-
-
-def validate_google(path: str, body: dict[str, Any]) -> list[str]:
-    folder = pathlib.Path(googleapiclient.discovery_cache.__file__).parent / "documents"
-    schemas: Mapping[str, Any] = json.loads((folder / "compute.v1.json").read_text())["schemas"]
-
-    def unknown(field: str, value: Any, schema: Mapping[str, Any]) -> list[str]:
-        schema = schemas[schema["$ref"]] if "$ref" in schema else schema
-        if isinstance(value, list):
-            return [found for item in value for found in unknown(f"{field}[]", item, schema["items"])]
-        if not isinstance(value, dict):
-            kinds = {"string": str, "boolean": bool, "integer": int, "number": (int, float)}
-            return [] if isinstance(value, kinds[schema["type"]]) else [f"{field}: {value!r} is not of type {schema['type']}"]
-        known = schema.get("properties", {})
-        further = schema.get("additionalProperties")
-        found = []
-        for name, item in value.items():
-            if name in known or further:
-                found += unknown(f"{field}.{name}", item, known.get(name, further))
-            else:
-                found.append(f"{field}.{name} is not in the schema")
-        return found
-
-    return unknown("Instance", body, {"$ref": "Instance"}) if path.split("?")[0].endswith("/instances") else []
+def recording(url: str) -> Mock:
+    return Mock(lambda request: request.forward(url))
 
 
 class Fleet(Replica):
@@ -213,11 +149,11 @@ def providers_send_valid_requests(programs: Programs) -> None:
     image = cloud.describe_images()["Images"][0]["ImageId"]
     port = free_port()
     agents = ("--agents-to", f"127.0.0.1:{port}")
-    google = ValidatingProxy(programs.fake_cloud("gcp", *agents), validate_google)
-    lambdas = ValidatingProxy(programs.fake_cloud("lambda", *agents), validate_lambda)
+    metadata = programs.fake_cloud("gcp", *agents)
+    google, lambdas = recording(metadata), recording(programs.fake_cloud("lambda", *agents))
     sections = f"""providers:
   aws: {{type: aws, region: {REGION}, url: 'http://127.0.0.1:{moto}', image: {image}, launches_per_minute: 600}}
-  google: {{type: gcp, project: p, zone: us-central1-a, url: '{google.url}', credentials: instance, metadata_url: '{google.url}'}}
+  google: {{type: gcp, project: p, zone: us-central1-a, url: '{google.url}', credentials: instance, metadata_url: '{metadata}'}}
   lambda: {{type: lambda, region: us-east-1, url: '{lambdas.url}'}}
 pools:
   moto: {{provider: aws, instance_type: h100-8x, max_nodes: 8}}
@@ -228,9 +164,11 @@ pools:
     replica.scale("google", 1)
     replica.scale("lambda", 1)
     aws_provider_works_with_moto(replica, cloud)
-    for pool, proxy in (("google", google), ("lambda", lambdas)):
+    for pool, proxy, check in (("google", google, check_google), ("lambda", lambdas, check_lambda)):
         wait_for(f"a machine of {pool}", lambda pool=pool: replica.machines(pool, "running"))
-        assert proxy.validated and not proxy.violations, proxy.violations
+        assert any(request.body for request in proxy.requests)
+        for request in proxy.requests:
+            check(request)
 
 
 def main() -> None:

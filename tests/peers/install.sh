@@ -42,6 +42,16 @@ if [ ! -x "$home/prometheus/usr/bin/prometheus" ]; then
     rm -rf "$download"
 fi
 
+if [ ! -x "$home/plugins/usr/lib/nagios/plugins/check_disk" ]; then
+    download=$(mktemp -d)
+    if (cd "$download" && apt-get download monitoring-plugins-basic && dpkg-deb -x ./*.deb "$home/plugins") >"$download/log" 2>&1; then
+        echo "installed in $home/plugins: monitoring plugins"
+    else
+        echo "no monitoring plugins: $(tail -n 1 "$download/log"); their test will be skipped" >&2
+    fi
+    rm -rf "$download"
+fi
+
 # sshd is unpacked too, with the one library that it needs.
 if [ ! -x /usr/sbin/sshd ] && [ ! -x "$home/openssh/usr/sbin/sshd" ]; then
     download=$(mktemp -d)

@@ -80,12 +80,12 @@ def wait_for(what: str, condition: Callable[[], Any], why: Callable[[], str] = s
 class Replica:
     """A single-replica group with the given providers and pools."""
 
-    def __init__(self, programs: Programs, sections: str, port: int, host: str = "127.0.0.1") -> None:
+    def __init__(self, programs: Programs, sections: str, port: int, host: str = "127.0.0.1", more: str = "") -> None:
         self.programs, self.address = programs, f"{host}:{port}"
         self.agents: dict[str, subprocess.Popen[bytes]] = {}
         file = programs.folder / "replica.yaml"
         file.write_text(
-            f"server: {{address: '{self.address}', heartbeat_interval: 1s, autoscale_interval: 1s}}\n"
+            f"server: {{address: '{self.address}', heartbeat_interval: 1s, autoscale_interval: 1s, {more}}}\n"
             f"cluster: {{replica: r1, peer_address: '127.0.0.1:{free_port()}', data_dir: data}}\n"
             f"instance_manager: {{stale_check_interval: 1s}}\n{sections}"
         )

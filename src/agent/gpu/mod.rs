@@ -7,6 +7,7 @@
 //! | `nvml_library` | Loads NVML, closes it during GPU resets, and reloads it after a failure |
 //! | `nvml_readings` | Metrics and processes of one GPU, each of which may be unknown |
 //! | [`GpuEvents`] (`events`), [`GpuReading`] | Buffered events, error counters and temperatures |
+//! | [`GpuLinks`] (`links`) | NVLinks, the fabric state and throttling |
 //! | `counters` | Derives events from error counters and temperatures |
 //! | [`FakeGpus`] | Simulated GPUs with plausible metrics |
 //! | [`NoGpus`] | A source without GPUs |
@@ -17,6 +18,7 @@
 mod counters;
 mod events;
 mod fake;
+mod links;
 mod none;
 mod nvml;
 mod nvml_library;
@@ -35,6 +37,7 @@ pub(super) use counters::Counters;
 pub use events::GpuNews;
 pub use events::{GpuEvents, GpuReading};
 pub use fake::FakeGpus;
+pub use links::{Fabric, GpuLinks};
 pub use none::NoGpus;
 pub use nvml::NvmlGpus;
 use nvml_library::NvmlLibrary;

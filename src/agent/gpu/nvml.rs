@@ -8,6 +8,7 @@ use std::{
 
 use super::{
     DriverFault, DriverFaultKind, GpuError, GpuEvents, GpuReading, GpuSource, XidWatch,
+    links::{self, GpuLinks},
     nvml_library::NvmlLibrary,
     nvml_readings::{self, bytes},
     repair_state::RepairStates,
@@ -156,6 +157,10 @@ impl GpuSource for NvmlGpus {
 
     fn processes(&self) -> Result<u32, GpuError> {
         Ok(self.of_each("list the processes of", nvml_readings::processes)?.into_iter().sum())
+    }
+
+    fn links(&self) -> Result<Vec<GpuLinks>, GpuError> {
+        self.of_each("read the links of", links::read)
     }
 
     fn driver_fault(&self) -> Option<DriverFault> {

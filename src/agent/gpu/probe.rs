@@ -8,7 +8,7 @@ use navarch_host::{Clock, Instant, Spawner};
 use navarch_proto::api::{GpuInfo, GpuMetrics};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{GpuError, GpuSource};
+use super::{GpuError, GpuLinks, GpuSource};
 
 /// Timeout for one GPU driver query. A hung driver never responds.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -73,6 +73,11 @@ impl GpuProbe {
     /// Returns the number of processes that use the GPUs.
     pub(crate) async fn processes(&self) -> Result<u32, GpuError> {
         self.run_query(|source| source.processes()).await
+    }
+
+    /// Returns the links of all GPUs.
+    pub(crate) async fn links(&self) -> Result<Vec<GpuLinks>, GpuError> {
+        self.run_query(|source| source.links()).await
     }
 
     /// Releases the agent's handles on the GPUs.

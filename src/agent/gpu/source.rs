@@ -1,7 +1,7 @@
 use navarch_proto::api::{GpuInfo, GpuMetrics};
 use thiserror::Error;
 
-use super::GpuEvents;
+use super::{GpuEvents, GpuLinks};
 
 /// The agent's interface to the node's GPUs.
 pub trait GpuSource: Send + Sync + 'static {
@@ -41,6 +41,21 @@ pub trait GpuSource: Send + Sync + 'static {
     /// Fails if the number is unknown for any GPU.
     fn processes(&self) -> Result<u32, GpuError> {
         Ok(0)
+    }
+
+    /// Returns the links of all GPUs, ordered by index.
+    ///
+    /// # Errors
+    /// Fails if the driver returns an error.
+    fn links(&self) -> Result<Vec<GpuLinks>, GpuError> {
+        let of_gpu = |gpu: GpuInfo| GpuLinks {
+            index: gpu.index.unsigned_abs(),
+            uuid: gpu.uuid,
+            model: gpu.name,
+            driver: gpu.driver_version,
+            ..GpuLinks::default()
+        };
+        Ok(self.describe()?.into_iter().map(of_gpu).collect())
     }
 
     /// Releases the GPUs so that they can be reset. They cannot be queried until

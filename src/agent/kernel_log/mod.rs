@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`KernelLog`] (`follow`) | The thread that follows the log and adds XIDs to the outbox |
 //! | `reader` | Reads `/dev/kmsg` or a log file from a saved position |
+//! | [`LogTail`] (`tail`) | Hands new lines to the checks of the machine |
 //! | `line` | Parses one log record |
 //! | `fault` | Recognizes and deduplicates fault messages |
 //! | `burst`, `stamp` | Groups the lines of one fault by their timestamps |
@@ -18,6 +19,8 @@ mod follow;
 mod line;
 mod reader;
 mod stamp;
+mod tail;
 mod xid;
 
 pub(super) use follow::{KernelLog, LogOptions, LogWatch};
+pub(super) use tail::LogTail;

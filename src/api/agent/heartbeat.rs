@@ -43,6 +43,12 @@ pub(crate) async fn heartbeat(
     if let Some(metrics) = &request.metrics {
         call.api.metrics.gpus.note(node.number, now_ms, metrics);
     }
+    if let Some(own) = request.timestamp.as_ref().filter(|_| node.machine_facts().next().is_some())
+    {
+        let times = (to_unix_ms(own), call.api.clock().wall_ms());
+        let rule = super::machine_checks::clock_rule(&view.fleet, node);
+        call.api.clock_skews.note(&request.node_id, times, rule);
+    }
     let mut index = view.index;
     if node.is_lost() {
         let author = agent_author(&request.node_id);

@@ -1,6 +1,7 @@
 //! Handlers for `navarch.ControlPlaneService`, which agents and the Go implementation's CLI call.
 
 mod ack_command;
+pub(super) mod clock_skew;
 mod drain_outcome;
 mod duplicate_node;
 mod get_instance;
@@ -11,6 +12,7 @@ mod heartbeat;
 mod issue_command;
 mod list_instances;
 mod list_nodes;
+pub(super) mod machine_checks;
 mod poll_commands;
 mod register_node;
 mod renew_node;
@@ -25,6 +27,7 @@ pub(super) use self::{
     issue_command::{issue_command, level_of_command},
     list_instances::list_instances,
     list_nodes::list_nodes,
+    machine_checks::get_machine_checks,
     poll_commands::poll_commands,
     register_node::register_node,
     renew_node::renew_node,

@@ -64,7 +64,12 @@ pub(crate) async fn register_node(
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;
     let expected_gpus = fleet.node(&node_id).map_or(0, |node| fleet.expected_gpus(node));
-    let config = NodeConfig { expected_gpus, ..node_config(fleet.settings(), fleet.node_count()) };
+    let machine_checks_digest = super::machine_checks::digest(&call.api, &node_id);
+    let config = NodeConfig {
+        expected_gpus,
+        machine_checks_digest,
+        ..node_config(fleet.settings(), fleet.node_count())
+    };
     let message = RegisterNodeResponse {
         success: true,
         message: "registered".to_owned(),

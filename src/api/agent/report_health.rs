@@ -7,7 +7,7 @@ use navarch_proto::{
 use navarch_store::{Committed, ProposeError};
 use tonic::Status;
 
-use super::gpu_driver;
+use super::{gpu_driver, machine_checks};
 use crate::{
     auth::principal::agent_author,
     call::{Answer, Call, require_node_id, unknown_node},
@@ -26,6 +26,7 @@ pub(crate) async fn report_health(
     require_node_id(&request.node_id)?;
     let author = agent_author(&request.node_id);
     evaluate_driver(&call, &mut request);
+    machine_checks::complete(&call.api, &mut request);
     let mut last = None;
     for _ in 0..MAX_EVALUATIONS {
         let (verdict, proposal) = evaluate(&call, &request).await?;
@@ -36,7 +37,9 @@ pub(crate) async fn report_health(
                 call.api.metrics.health.record(&verdict);
                 let committed = recover(&call, &request).await.unwrap_or(committed);
                 let node_status = committed.accepted.node_status;
-                let message = ReportHealthResponse { acknowledged: true, node_status };
+                let machine_checks_digest = machine_checks::digest(&call.api, &request.node_id);
+                let message =
+                    ReportHealthResponse { acknowledged: true, node_status, machine_checks_digest };
                 return Ok(Answer { message, index: committed.index });
             }
             Err(error) if stale(&error) => last = Some(error),

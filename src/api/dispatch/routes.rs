@@ -200,6 +200,7 @@ fn control_plane_route(method: &str) -> Option<Route> {
         "SendHeartbeat" | "Heartbeat" => at(Leader, unary!(agent::heartbeat)).for_agents(),
         "GetNodeCommands" => at(Leader, unary!(agent::get_node_commands)).for_agents(),
         "RenewNode" => at(Leader, unary!(agent::renew_node)).for_agents().above_level(|_| 1),
+        "GetMachineChecks" => at(Leader, unary!(agent::get_machine_checks)).for_agents(),
         "AckCommand" => at(Leader, unary!(agent::ack_command)).for_agents(),
         "PollCommands" => at(Here, unary!(agent::poll_commands)).for_agents(),
         "IssueCommand" => at(Leader, unary!(agent::issue_command))

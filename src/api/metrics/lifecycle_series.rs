@@ -8,7 +8,7 @@ use prometheus_client::{
 };
 
 const STATES: [&str; 3] = ["waiting", "running", "blocked"];
-const CLASSES: [&str; 4] = ["fault", "advisory", "interruption", "unreachable"];
+const CLASSES: [&str; 5] = ["fault", "hold", "advisory", "interruption", "unreachable"];
 const OWNERS: [&str; 5] = ["operator", "scheduler", "operation", "condition", "spare"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, EncodeLabelSet)]

@@ -124,7 +124,11 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
     });
     let images = spec.pools.iter().flat_map(|pool| {
         let disks = pool.providers.iter().map(|entry| &entry.boot_disk).chain([&pool.boot_disk]);
-        disks.flatten().map(|disk| (format!("pools.{}.image", pool.name), disk.image.clone()))
+        let images = disks.flatten().map(|disk| ("image", &disk.image));
+        // Templates and networks decide what a machine runs, and who can reach it.
+        let options = pool.providers.iter().flat_map(|entry| &entry.launch_options);
+        let options = options.chain(&pool.launch_options).map(|(key, value)| (key.as_str(), value));
+        images.chain(options).map(|(key, one)| (format!("pools.{}.{key}", pool.name), one.clone()))
     });
     let settings = spec.settings.as_ref();
     let alerts = settings
@@ -167,7 +171,8 @@ fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
     let sent = set.map(|entry| format!("{entry:?}")).collect::<Vec<_>>().concat();
     let key = format!("providers.{}", provider.name);
     let hosts = provider.hosts.iter().map(|host| {
-        let controller = [&host.bmc_url, &host.bmc_user, &host.bmc_password_env];
+        let controller =
+            [&host.bmc_url, &host.bmc_user, &host.bmc_password_env, &host.bmc_fingerprint];
         (
             format!("{key}.hosts"),
             format!("{} {} {controller:?} {sent}", host.address, host.ssh_port),

@@ -56,6 +56,7 @@ pub(crate) async fn get_fleet_status(
         level: fleet.level(),
         backup: backup_status(&call.api, fleet).filter(|_| sees_all),
         superseded: fleet.superseded().unwrap_or_default(),
+        cost_warnings: crate::unpriced::cost_warnings(fleet),
         weaknesses: if sees_all { call.api.security_warnings() } else { Vec::new() },
         duplicate_node_ids: call
             .api

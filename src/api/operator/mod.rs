@@ -5,6 +5,7 @@ mod adopt_instance;
 mod adopt_mode;
 mod apply_fleet;
 mod backup_status;
+mod check_provider;
 mod clear_rule_verdicts;
 mod end_adoption;
 mod explain;
@@ -41,6 +42,7 @@ mod watch_events;
 pub(super) use self::{
     adopt_instance::adopt_instance,
     apply_fleet::apply_fleet,
+    check_provider::check_provider,
     clear_rule_verdicts::clear_rule_verdicts,
     end_adoption::end_adoption,
     explain::{condition_findings, explain, operation_findings},
@@ -60,7 +62,7 @@ pub(super) use self::{
     operations::{cancel_operation, get_operation, list_operations, retry_operation},
     override_breaker::{override_breaker, reset_breaker},
     pause_pool::{level_of_pause, pause_pool},
-    providers::{check_provider, list_instance_types},
+    providers::list_instance_types,
     repair_node::{level_of_repair, repair_node},
     report_pool_metrics::report_pool_metrics,
     retry_pool::retry_pool,

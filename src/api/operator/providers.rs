@@ -3,14 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use navarch_fleet::FleetState;
-use navarch_proto::api::{
-    CheckProviderRequest, CheckProviderResponse, InstanceTypeInfo, ListInstanceTypesRequest,
-    ListInstanceTypesResponse, ProviderCheck,
-};
-use navarch_provider::{InstanceType, Provider, ProviderError, labels};
+use navarch_proto::api::{InstanceTypeInfo, ListInstanceTypesRequest, ListInstanceTypesResponse};
+use navarch_provider::{InstanceType, Provider, ProviderError};
 use tonic::Status;
 
-use super::adopt_mode::cluster_id;
 use crate::call::{Answer, Call};
 
 /// The timeout for a provider call made on behalf of an operator.
@@ -41,45 +37,6 @@ fn info(provider: &str, one: InstanceType) -> InstanceTypeInfo {
         regions: one.regions,
         available: one.available,
     }
-}
-
-/// Checks the provider access that Navarch needs, without launching anything.
-pub(crate) async fn check_provider(
-    call: Call,
-    request: CheckProviderRequest,
-) -> Result<Answer<CheckProviderResponse>, Status> {
-    let view = call.view().await?;
-    let mut checks = Vec::new();
-    let mut note = |topic: &str, result: Result<String, String>| {
-        let (passed, text) = match result {
-            Ok(text) => (true, text),
-            Err(text) => (false, text),
-        };
-        checks.push(ProviderCheck { topic: topic.to_owned(), passed, text });
-    };
-    match provider(&call, &view.fleet, &request.provider) {
-        Err(status) => note("configuration", Err(status.message().to_owned())),
-        Ok(provider) => {
-            let count = |what: &str, count: usize| Ok(format!("{count} {what}"));
-            let to_message = |error: ProviderError| Err(error.to_string());
-            let cluster_id = cluster_id(&call.api, &view.fleet);
-            let label = (labels::CLUSTER, cluster_id.as_str());
-            let listed = within(&call, provider.list(label)).await;
-            note(
-                "list machines",
-                listed.map_or_else(to_message, |one| count("in this group", one.len())),
-            );
-            let types = within(&call, provider.instance_types()).await;
-            note(
-                "list instance types",
-                types.map_or_else(to_message, |one| count("with GPUs", one.len())),
-            );
-            if let Some(result) = provider.may_order().await {
-                note("buy machines", result.map_or_else(to_message, |()| Ok("allowed".to_owned())));
-            }
-        }
-    }
-    Ok(Answer { message: CheckProviderResponse { checks }, index: view.index })
 }
 
 pub(super) fn provider(

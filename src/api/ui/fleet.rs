@@ -81,6 +81,7 @@ fn key_metrics(ctx: &PageContext) -> Markup {
         there().filter_map(|node| ctx.utilization(node)).map(u64::from).collect();
     let busy = reported.iter().sum::<u64>().checked_div(reported.len() as u64);
     let hourly_cost: f64 = ctx.fleet.billed_instances().map(|one| one.price_per_hour).sum();
+    let unpriced = crate::unpriced::count(ctx.fleet.billed_instances());
     let month = (ctx.now.first_day_of_month(), ctx.now.day());
     let spent = dollars(ctx.fleet.spending(month, ctx.now).values().sum());
     html! {
@@ -90,7 +91,8 @@ fn key_metrics(ctx: &PageContext) -> Markup {
                 Some(busy) => { (busy) " %" },
                 None => span class="faint" { "not reported" },
             } } } }
-            div { dt { "Cost per hour" } dd { b { (money(hourly_cost)) } } }
+            div { dt { "Cost per hour" } dd { b { (money(hourly_cost)) }
+                @if unpriced > 0 { " " span class="faint" { (crate::unpriced::left_out(unpriced)) } } } }
             div { dt { "Cost this month" } dd { b { (money(spent)) } } }
         }
     }

@@ -266,7 +266,7 @@ fn facts(ctx: &PageContext, node: &Node) -> Markup {
             dl class="facts" {
                 dt { "Type" } dd { (untrusted(&node.instance_type)) @if let Some(gpu) = gpu { ", " (inventory.gpus.len()) " × " (untrusted(&gpu.name)) } }
                 @if let Some(instance) = instance {
-                    dt { "Cost" } dd { (money(instance.price_per_hour)) " per hour" }
+                    dt { "Cost" } dd { @if instance.price_per_hour > 0.0 { (money(instance.price_per_hour)) " per hour" } @else { "unknown" } }
                     dt { "Running" } dd { (lasting(instance.rented_from(), ctx.now)) " at " (untrusted(instance.provider.as_str())) }
                     dt { "Instance" } dd { code { (clean(instance.id.as_str())) } }
                 }

@@ -95,6 +95,7 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
         .map(|one| one.price_per_hour)
         .sum();
     let spent = ctx.fleet.spent_this_month(name, ctx.now);
+    let unpriced = crate::unpriced::count(ctx.fleet.instances_in_pool(name));
     let spares = ctx.fleet.pool(name).and_then(|pool| ctx.fleet.spares_info(pool, ctx.now));
     let budget = ctx.fleet.pool_spec(name).and_then(|spec| spec.budget.as_ref());
     html! {
@@ -103,6 +104,7 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
             dl class="facts" {
                 dt { "Per hour" } dd { (money(hourly_cost)) }
                 dt { "This month" } dd { (money(spent)) }
+                @if unpriced > 0 { dt { "Unknown" } dd { "Each sum here " (crate::unpriced::left_out(unpriced)) "." } }
                 @if let Some(spares) = &spares { dt { "Spares" } dd { (navarch_fleet::spares_summary(spares)) } }
                 @if let Some(budget) = budget {
                     @let percent = percent_of(spent, budget.dollars_a_month);

@@ -6,6 +6,7 @@ use std::{
 
 use navarch_cluster::{TlsFiles, init_tls};
 use navarch_config::{ProviderType, Yaml};
+use navarch_provider::join_key::{self, JoinKey};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
@@ -207,15 +208,23 @@ impl Plan {
         arguments
     }
 
-    /// Generates peer certificates. Without them, any local user could impersonate a replica.
+    /// Generates the join key, and peer certificates. Without those, any local user could
+    /// impersonate a replica.
     pub(super) fn make_certificates(&mut self) -> Result<(), Failure> {
         let made = init_tls(&self.directory.join("tls"), &[HOST.to_owned()]);
         let made = made.map_err(|error| {
             let directory = self.directory.display();
             Failure::refused(format!("cannot create certificates in {directory}: {error}"))
         })?;
+        JoinKey::make(&self.join_key()).map_err(|error| {
+            Failure::refused(format!("cannot create {}: {error}", self.join_key().display()))
+        })?;
         self.certificates = made.replicas.into_iter().next().map(|(_, files)| files);
         Ok(())
+    }
+
+    fn join_key(&self) -> PathBuf {
+        self.directory.join("tls").join(join_key::FILE)
     }
 
     fn cluster(&self, replica: &ReplicaPlan) -> Yaml {
@@ -235,6 +244,7 @@ impl Plan {
             let path = |path: &Path| Yaml::text(path.to_string_lossy());
             let files = [("ca", path(ca)), ("cert", path(certificate)), ("key", path(key))];
             cluster.set("tls", Yaml::map(files));
+            cluster.set("join_key", path(&self.join_key()));
         }
         cluster
     }

@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use navarch_config::Yaml;
+use navarch_provider::join_key::JoinKey;
 
 use super::plan::Plan;
 
@@ -63,6 +64,20 @@ fn out_of_range_replica_count_or_port_error_names_the_flag() {
     ] {
         let failure = Plan::new(Path::new("x"), count, port).unwrap_err();
         assert!(failure.to_string().contains(flag), "{failure}");
+    }
+}
+
+#[test]
+fn replicas_of_a_dev_cluster_share_a_join_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut plan = Plan::new(folder.path(), 3, 50_051).unwrap();
+    plan.make_certificates().unwrap();
+    let key = folder.path().join("tls/join.key");
+    JoinKey::load(&key).unwrap();
+    for replica in &plan.replicas {
+        let base = Yaml::read("pools: {}", "navarch.yaml").unwrap();
+        let text = plan.configuration(replica, &base, folder.path()).write();
+        assert!(text.contains("join_key") && text.contains(key.to_str().unwrap()), "{text}");
     }
 }
 

@@ -16,10 +16,15 @@ impl Record for CostInfo {
     }
 
     fn cells(&self, _: u64) -> Vec<Cell> {
+        let known_part = |amount: f64| match self.machines_without_price {
+            0 => dollars(amount),
+            _ if amount > 0.0 => format!("over {}", dollars(amount)),
+            _ => "unknown".to_owned(),
+        };
         vec![
             self.name.as_str().into(),
-            dollars(self.dollars).into(),
-            self.dollars_an_hour.map(dollars).unwrap_or_default().into(),
+            known_part(self.dollars).into(),
+            self.dollars_an_hour.map(known_part).unwrap_or_default().into(),
             self.dollars_an_hour.map(|_| self.machines.to_string()).unwrap_or_default().into(),
         ]
     }
@@ -43,6 +48,18 @@ pub(crate) fn dollars(amount: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cost_of_machines_without_a_price_is_not_shown_as_zero() {
+        let cost = CostInfo {
+            dollars: 5.0,
+            dollars_an_hour: Some(0.0),
+            machines: 1,
+            machines_without_price: 1,
+            ..CostInfo::default()
+        };
+        assert_eq!(cost.cells(0)[1..3], ["over $5.00".into(), "unknown".into()]);
+    }
 
     #[test]
     fn dollar_amounts_have_thousands_separators() {

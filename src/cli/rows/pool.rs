@@ -101,8 +101,8 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
         false => format!("{} (for {})", pool.demand, age::age(pool.demand_since.as_ref(), now_ms)),
     };
     if pool.drifted > 0 {
-        let text =
-            format!("{reason}; {} machines differ from the pool's configuration", pool.drifted);
+        let differ = if pool.drifted == 1 { "machine differs" } else { "machines differ" };
+        let text = format!("{reason}; {} {differ} from the pool's configuration", pool.drifted);
         return Cell::styled(text, CellStyle::Warning);
     }
     match pool.spares.filter(|spares| spares.wanted > 0) {

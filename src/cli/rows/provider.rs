@@ -51,6 +51,7 @@ impl Record for ProviderCheck {
 
     fn cells(&self, _: u64) -> Vec<Cell> {
         let result = match self.passed {
+            true if self.warning => Cell::styled("warning", CellStyle::Warning),
             true => Cell::styled("passed", CellStyle::Good),
             false => Cell::styled("failed", CellStyle::Bad),
         };

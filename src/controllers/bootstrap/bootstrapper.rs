@@ -245,6 +245,7 @@ fn fail(instance: &Instance, reason: &str) -> Kind {
         reason: reason.to_owned(),
         instance_revision: instance.revision.0,
         ended_ms: 0,
+        lacked_capacity: false,
     })
 }
 

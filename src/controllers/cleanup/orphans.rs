@@ -255,7 +255,7 @@ fn unanswered(instance: &Instance) -> Kind {
             instance.provider
         ),
         instance_revision: instance.revision.0,
-        ended_ms: 0,
+        ..FailInstance::default()
     })
 }
 

@@ -1,6 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_config::ProviderType;
 use navarch_fleet::{EventKind, FleetState, Instance, InstanceState, ProviderName, Step};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
@@ -21,6 +22,8 @@ use crate::{
 const NAME: &str = "terminator";
 /// Interval between status checks of a machine that is still terminating.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// With many machines shutting down at a cloud, each adds this much to the interval, up to a minute.
+const POLL_SPACING: Duration = Duration::from_millis(250);
 /// How long a provider must consistently report a machine as not found before it counts as
 /// terminated. A single such response may be spurious, and a machine wrongly recorded as terminated
 /// is billed forever. The value matches the minimum gap between two listings in the orphan sweep.
@@ -54,6 +57,8 @@ enum TerminationStatus {
     Gone(u64),
     /// The machine still exists.
     Present,
+    /// A cloud is shutting the machine down, and needs no further request.
+    ShuttingDown,
     /// The provider has no such machine.
     Missing,
 }
@@ -115,13 +120,17 @@ impl Terminator {
         let requested = !not_received || previous.is_some_and(|attempt| attempt.requested);
         let (missing_since, pause) = match &answer {
             Ok(TerminationStatus::Gone(_) | TerminationStatus::Present) => (None, POLL_INTERVAL),
+            Ok(TerminationStatus::ShuttingDown) => {
+                let count = leader.view().fleet.instance_count_in_state(InstanceState::Terminating);
+                (None, POLL_INTERVAL.max(POLL_SPACING * u32::try_from(count.min(240)).unwrap_or(0)))
+            }
             Ok(TerminationStatus::Missing) => (before.or(Some(now)), POLL_INTERVAL),
             // An error neither confirms nor resets a run of "not found" responses.
             Err(error) => (before, pause_after(error)),
         };
         let ended_ms = match answer {
             Ok(TerminationStatus::Gone(ended_ms)) => Some(ended_ms),
-            Ok(TerminationStatus::Present) => None,
+            Ok(TerminationStatus::Present | TerminationStatus::ShuttingDown) => None,
             Ok(TerminationStatus::Missing) => {
                 missing_since.is_some_and(|at| now.since(at) >= MISSING_FOR).then_some(0)
             }
@@ -208,8 +217,8 @@ async fn terminate_and_check(
         Ok(termination_status(&leader.view().fleet, &instance, machine))
     };
     let before = if requested { Some(check().await?) } else { None };
-    if let Some(gone @ TerminationStatus::Gone(_)) = before {
-        return Ok(gone);
+    if let Some(status @ (TerminationStatus::Gone(_) | TerminationStatus::ShuttingDown)) = before {
+        return Ok(status);
     }
     let permitted = provider.acquire().await;
     leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
@@ -250,11 +259,16 @@ fn termination_status(
                 | InstanceState::Running
         )
     };
+    let kind = fleet.provider_spec(instance.provider.as_str()).and_then(ProviderType::of);
     match machine.state {
         MachineState::Terminated => {
             TerminationStatus::Gone(machine.terminated_at_ms.unwrap_or_default())
         }
         _ if owner.is_some_and(|owner| wanted(owner.state)) => TerminationStatus::Gone(0),
+        // Other providers may need the request again, for example to repeat the wipe of a host.
+        MachineState::Terminating if kind.is_some_and(ProviderType::is_cloud) => {
+            TerminationStatus::ShuttingDown
+        }
         MachineState::Provisioning | MachineState::Running | MachineState::Terminating => {
             TerminationStatus::Present
         }

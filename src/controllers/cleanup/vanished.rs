@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use navarch_fleet::{FleetState, Instance};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
-use navarch_provider::{Machine, MachineState};
+use navarch_provider::{Machine, MachineState, ProviderError};
 use navarch_store::{
     leader::{LeaderSession, Report},
     liveness,
@@ -13,7 +13,7 @@ use super::{
     listing_history::Absence,
     orphans::{Orphans, PASS_TIMEOUT},
 };
-use crate::breaker::breaker_check::BreakerCheck;
+use crate::{breaker::breaker_check::BreakerCheck, provisioning::launch_response};
 
 /// Maximum number of missing machines looked up by ID after one listing. The rest wait for the next
 /// listing.
@@ -34,7 +34,12 @@ impl Orphans {
         let absent = &absent[..absent.len().min(MAX_LOOKUPS)];
         let lookups = absent.iter().map(async |Absence { instance, .. }| {
             let reference = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
-            provider.record_retry_after(provider.acquire().await.get(reference).await)
+            let machine =
+                provider.record_retry_after(provider.acquire().await.get(reference).await)?;
+            let is_gone = machine.as_ref().is_none_or(|one| one.state == MachineState::Terminated);
+            let reason =
+                if is_gone { provider.acquire().await.end_reason(reference).await } else { None };
+            Ok::<_, ProviderError>((machine, reason))
         });
         let clock = leader.store().clock();
         let Ok(lookups) = clock.timeout(PASS_TIMEOUT, join_all(lookups)).await else {
@@ -46,20 +51,22 @@ impl Orphans {
         let breaker_check =
             BreakerCheck::new(&fleet, &self.liveness, &self.missing_instances, leader.now_ms());
         for (Absence { instance, lasting }, lookup) in absent.iter().zip(lookups) {
-            let ended = match lookup {
-                Ok(Some(machine)) if machine.state != MachineState::Terminated => continue,
-                Ok(machine) => machine,
+            let (ended, reason) = match lookup {
+                Ok((Some(machine), _)) if machine.state != MachineState::Terminated => continue,
+                Ok(found) => found,
                 Err(error) => {
                     report.fail(format!("cannot look up the machine of {}: {error}", instance.id));
                     continue;
                 }
             };
-            let is_certain = fleet.level() > 0 && (ended.is_some() || *lasting);
+            let is_certain = fleet.level() > 0 && (ended.is_some() || reason.is_some() || *lasting);
             if self.sends_heartbeats(&fleet, instance, leader.now_ms()) {
                 continue;
             }
             if !is_certain && breaker_check.is_stopped(instance) {
                 stopped += 1;
+            } else if let Some(reason) = reason.filter(|_| is_certain) {
+                steps.push(Kind::FailInstance(launch_response::ended(&fleet, instance, &reason)));
             } else {
                 steps.push(gone(instance, is_certain, ended.as_ref()));
             }
@@ -107,5 +114,6 @@ fn gone(instance: &Instance, is_certain: bool, ended: Option<&Machine>) -> Kind 
             .filter(|_| is_certain)
             .unwrap_or_default(),
         instance_revision: instance.revision.0,
+        lacked_capacity: false,
     })
 }

@@ -2,7 +2,6 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `offerings` | `Offerings`: each provider's instance types and prices |
 //! | `rate_limited_provider` | `RateLimitedProvider`: enforces a provider's rate limits |
 //! | `client` | `Client`: requires a permit for disruptive calls |
 //! | `providers` | `Providers`: the configured providers |
@@ -10,6 +9,5 @@
 
 mod client;
 pub(super) mod in_flight_calls;
-pub(super) mod offerings;
 pub(super) mod providers;
 pub(super) mod rate_limited_provider;

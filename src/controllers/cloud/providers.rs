@@ -4,17 +4,17 @@ use std::{
 };
 
 use bytes::Bytes;
-use navarch_fleet::FleetState;
+use futures::future::join_all;
+use navarch_fleet::{FleetState, LogTime};
 use navarch_host::{Clock, SharedRng};
 use navarch_proto::fleet::{PoolSpec, ProviderSpec};
 use navarch_provider::{
     CallCounts, Machine, Provider, ProviderError,
-    join_key::{JoinKey, wants_proof},
+    join_key::wants_proof,
     labels,
+    launch::AgentDelivery,
     registry::{self, BuildContext},
-    user_data::{Delivery, GroupAddress, compose},
 };
-use navarch_scaling::LaunchHold;
 
 use crate::{bootstrap::access::SshAccess, cloud::rate_limited_provider::RateLimitedProvider};
 
@@ -35,26 +35,6 @@ pub struct Providers {
     /// SSH access for setting up new machines. `None` if machines are simulated and need no setup.
     ssh: Option<Arc<SshAccess>>,
     counts: Arc<CallCounts>,
-}
-
-/// The group address and credentials that are passed to the agents of new machines.
-#[derive(Clone, Default)]
-pub struct AgentDelivery {
-    /// The addresses at which agents reach the group, if known.
-    pub group: Option<GroupAddress>,
-    /// The key from which join credentials are derived, if there is one.
-    pub join_key: Option<JoinKey>,
-    /// Whether this replica generated the join key itself, so that no other replica has it.
-    pub key_is_local: bool,
-}
-
-impl AgentDelivery {
-    /// Returns whether every replica would accept the agent of a machine that this replica
-    /// launches.
-    fn has_shared_key(&self) -> bool {
-        let has_peers = || self.group.as_ref().is_some_and(|group| (group.servers)().len() > 1);
-        self.join_key.is_some() && !(self.key_is_local && has_peers())
-    }
 }
 
 /// A provider client and the configuration it was built from.
@@ -105,23 +85,8 @@ impl Providers {
         Self { delivery, ..self }
     }
 
-    /// Returns the user data that the machine of `instance_id` runs at first boot.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the agent needs a join credential and this replica has no shared join key.
-    pub(crate) fn user_data(
-        &self,
-        pool: &PoolSpec,
-        provider: &ProviderSpec,
-        instance_id: &str,
-    ) -> Result<String, LaunchHold> {
-        if Delivery::of(pool, provider).has_join_credential(pool) && !self.delivery.has_shared_key()
-        {
-            return Err(LaunchHold::NoJoinKey);
-        }
-        let group = self.delivery.group.as_ref();
-        Ok(group.map(|group| compose(pool, provider, instance_id, group)).unwrap_or_default())
+    pub(crate) fn delivery(&self) -> &AgentDelivery {
+        &self.delivery
     }
 
     /// Returns a launch request's body as it is sent to the provider, with the join credential
@@ -182,6 +147,24 @@ impl Providers {
         Ok(provider)
     }
 
+    /// Refreshes what is known about the reservations of some pools.
+    pub(crate) async fn refresh_reservations(
+        &self,
+        fleet: &FleetState,
+        is_wanted: impl Fn(&PoolSpec) -> bool,
+        now: LogTime,
+    ) {
+        let pools = fleet.spec().into_iter().flat_map(|spec| &spec.pools);
+        let entries = pools.filter(|pool| is_wanted(pool)).flat_map(|pool| &pool.providers);
+        let mut queries = Vec::new();
+        for entry in entries.filter(|entry| !entry.reservation.is_empty()) {
+            let Ok(provider) = self.get(fleet, &entry.name) else { continue };
+            queries
+                .push(async move { provider.refresh_reservation(&entry.reservation, now).await });
+        }
+        join_all(queries).await;
+    }
+
     /// Returns a rate-limited future that lists the provider's machines with this cluster's label.
     /// The result is filtered again, because a provider may ignore the label filter.
     pub(crate) fn list(
@@ -206,25 +189,4 @@ fn is_same_cloud(known: &ProviderSpec, spec: &ProviderSpec) -> bool {
     let retiring = known.retiring;
     known == spec
         || (retiring != spec.retiring && *known == ProviderSpec { retiring, ..spec.clone() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn locally_generated_join_key_is_valid_only_for_single_replica() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("key");
-        JoinKey::make(&path).unwrap();
-        for (key_is_local, replicas, expected) in
-            [(true, 1, true), (true, 3, false), (false, 3, true)]
-        {
-            let servers = Arc::new(move || vec!["host:1".to_owned(); replicas]);
-            let group = Some(GroupAddress { servers, ca: String::new().into() });
-            let delivery =
-                AgentDelivery { group, join_key: JoinKey::load(&path).ok(), key_is_local };
-            assert_eq!(delivery.has_shared_key(), expected, "{replicas} replicas");
-        }
-    }
 }

@@ -7,14 +7,15 @@ use std::{
     time::Duration,
 };
 
+use navarch_fleet::LogTime;
 use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::ProviderSpec;
-use navarch_provider::{CallCounts, CallRate, Provider, ProviderError};
-
-use crate::cloud::{
-    client::Client,
-    offerings::{Offering, Offerings},
+use navarch_provider::{
+    CallCounts, CallRate, Provider, ProviderError,
+    launch::{Offer, Offers, Reservations},
 };
+
+use crate::cloud::client::Client;
 
 /// Default rate limit, in calls per second. Large clouds allow this rate for reads, and small
 /// clouds for all calls.
@@ -34,7 +35,8 @@ pub(crate) struct RateLimitedProvider {
     bucket: Mutex<Bucket>,
     /// A separate limit for launch requests, if the provider has one.
     orders: Option<Mutex<Bucket>>,
-    offerings: Offerings,
+    offers: Offers,
+    pub(crate) reservations: Reservations,
     /// Set once the provider has reported that it does not support restarts.
     restarts_none: AtomicBool,
     /// The call counters, and the provider name to record calls under.
@@ -92,7 +94,8 @@ impl RateLimitedProvider {
             bucket: bucket(rate),
             orders: launch_rate.or_else(|| provider.order_rate()).map(bucket),
             provider,
-            offerings: Offerings::default(),
+            offers: Offers::default(),
+            reservations: Reservations::default(),
             restarts_none: AtomicBool::new(false),
             counts: None,
         }
@@ -146,7 +149,14 @@ impl RateLimitedProvider {
     pub(crate) async fn refresh_offers(&self) {
         let request =
             async { self.record_retry_after(self.acquire().await.instance_types().await) };
-        self.offerings.refresh(&self.clock, request).await;
+        self.offers.refresh(&self.clock, request).await;
+    }
+
+    /// Refreshes what is known about a reservation, unless that was done recently.
+    pub(crate) async fn refresh_reservation(&self, id: &str, now: LogTime) {
+        let request =
+            async { self.record_retry_after(self.acquire().await.reservations(id).await) };
+        self.reservations.refresh(id, (&self.clock, now), request).await;
     }
 
     /// See [`Provider::zones`].
@@ -155,8 +165,8 @@ impl RateLimitedProvider {
     }
 
     /// Returns the cached price of `instance_type` and its availability in any of `regions`.
-    pub(crate) fn offering(&self, instance_type: &str, regions: &[String]) -> Offering {
-        self.offerings.of(instance_type, regions, self.clock.now())
+    pub(crate) fn offer(&self, instance_type: &str, regions: &[String]) -> Offer {
+        self.offers.of(instance_type, regions, self.clock.now())
     }
 
     /// Counts a provider response and returns it unchanged. A rate-limit error pauses all later

@@ -107,6 +107,7 @@ fn fail(world: &TestFleet, id: &str, kind: FailureKind) {
         reason: "so".to_owned(),
         instance_revision: 0,
         ended_ms: 0,
+        lacked_capacity: false,
     }));
 }
 

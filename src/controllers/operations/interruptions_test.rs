@@ -142,3 +142,23 @@ async fn operation_cites_the_notice_that_comes_first() {
         "the drain ends with the notice that caused it"
     );
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_works_until_65_minutes_before_the_end_of_its_capacity_which_can_be_extended() {
+    let mut fleet = Fixture::new().await;
+    let end_in = |fleet: &Fixture, seconds: u64| {
+        let (node_id, at_ms) = (NODE.to_owned(), fleet.world.now_ms() + seconds * 1_000);
+        let end = navarch_proto::fleet::RecordMachineEnd { node_id, at_ms, reason: "ends".into() };
+        fleet.world.accept(Kind::RecordMachineEnd(end));
+    };
+    end_in(&fleet, 8 * HOUR);
+    // The agent does not know of the end, so its list of notices does not withdraw it.
+    fleet.report(NODE, vec![]).await;
+    fleet.run(8 * HOUR - 66 * 60).await;
+    assert_eq!((fleet.status(NODE), fleet.requested()), (NodeStatus::Active, vec![]));
+    fleet.run(120).await;
+    assert_eq!(fleet.progress(NODE), "interruption drain running");
+    end_in(&fleet, DAY);
+    fleet.run(1).await;
+    assert_eq!((fleet.progress(NODE), fleet.status(NODE)), ("none".to_owned(), NodeStatus::Active));
+}

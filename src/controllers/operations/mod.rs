@@ -8,10 +8,12 @@
 //! | `rollouts` | the controller that creates the operations of rollouts |
 //! | `restarter` | the controller that restarts lost machines through their provider |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
+//! | `machine_ends` | the controller that records when providers will take machines |
 //! | `provider_steps` | records a provider's answer to either request |
 
 pub(super) mod controller;
 pub(super) mod host_repairs;
+pub(super) mod machine_ends;
 mod planner;
 mod provider_steps;
 pub(super) mod restarter;
@@ -23,6 +25,8 @@ mod conversion_test;
 mod faults_test;
 #[cfg(test)]
 mod fixture;
+#[cfg(test)]
+mod holds_test;
 #[cfg(test)]
 mod interruptions_test;
 #[cfg(test)]

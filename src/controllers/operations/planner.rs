@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use navarch_fleet::{
-    Cause, Denial, FleetState, Gate, GateRule, LogTime, Node, Operation, Step,
+    Cause, Denial, FleetState, Gate, GateRule, Instance, LogTime, Node, Operation, Step,
     limits::MAX_REFRESHED,
 };
 use navarch_proto::fleet::{
@@ -30,7 +30,7 @@ pub(super) struct Planner<'a, N> {
     /// Generates instance IDs for launch requests.
     new_id: N,
     /// For each pool, where this pass has launched so far, and how many more instances fit.
-    placements: BTreeMap<&'a str, (PlacementState<'a>, u32)>,
+    placements: BTreeMap<&'a str, (PlacementState, u32)>,
     steps: Vec<Kind>,
 }
 
@@ -275,7 +275,9 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let is_leaving = i64::from(!is_current && operation.goal == Step::Terminate);
         let is_needed = self.gate.surplus(node) + is_leaving < 1;
         let outcome = match is_needed {
-            true => self.request(spec, operation).map_err(|hold| Wait::Held(hold.to_string()))?,
+            true => self
+                .request(spec, instance, operation)
+                .map_err(|hold| Wait::Held(hold.to_string()))?,
             false => Err("the pool is above its target, and needs no replacement"),
         };
         let surges = fleet.rollout_of(operation).is_some_and(|one| one.spec.max_surge.is_some());
@@ -304,6 +306,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     fn request(
         &mut self,
         spec: &'a PoolSpec,
+        instance: &Instance,
         operation: &Operation,
     ) -> Result<Result<RequestInstance, &'static str>, LaunchHold> {
         let (fleet, now) = (self.fleet, self.now);
@@ -319,14 +322,19 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             }),
             _ => 0,
         };
-        if *room <= lost {
+        let is_sold_out = self.launches.is_sold_out(spec, placement);
+        // A healthy machine is kept if its termination would not make a launch possible.
+        let is_futile = is_sold_out
+            && operation.cause == Cause::Planned
+            && !self.launches.could_reuse(spec, instance, placement);
+        if *room <= lost && !is_futile {
             return Ok(Err("the pool is at max_nodes, so no replacement can be launched first"));
         }
-        if self.launches.is_sold_out(spec, placement) {
+        if is_sold_out && !is_futile {
             return Ok(Err("the pool's providers have no capacity for a replacement"));
         }
         let request = self.launches.request(spec, &(self.new_id)(), placement)?;
-        *room -= 1;
+        *room = room.saturating_sub(1);
         Ok(Ok(request))
     }
 }

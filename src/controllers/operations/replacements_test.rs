@@ -111,6 +111,15 @@ async fn lack_of_capacity_terminates_a_machine_first_only_without_an_explicit_su
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn machine_is_kept_while_the_zone_that_its_pool_moves_to_has_no_capacity() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet.configure(|spec| spec.pools[0].zones = vec!["new".to_owned()]);
+    fleet.start(request("replace", 1)).await.unwrap();
+    fleet.fail(&fleet.requested().concat(), FailureKind::Capacity).await;
+    assert_eq!((&*fleet.picture(), fleet.status(NODE)), ("running ipppp", NodeStatus::Active));
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn replacement_that_is_rejected_fails_the_canary_and_leaves_its_node_in_service() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.start(request("replace", 2)).await.unwrap();

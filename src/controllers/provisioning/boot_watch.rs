@@ -32,10 +32,13 @@ pub(super) enum Boot {
     /// Every poll since this time on the replicated clock has found the machine missing,
     /// terminating or terminated. A single such response may be spurious.
     Gone(u64),
+    /// The machine is gone, and the provider names this reason.
+    Ended(ProviderError),
 }
 
-/// The polled state of one instance's machine, which is `None` if the provider has no such machine.
-type Reading = (InstanceId, Result<Option<MachineState>, String>);
+/// The polled state of one instance's machine, which is `None` if the provider has no such machine,
+/// or else what is known about its boot.
+type Reading = (InstanceId, Result<Option<MachineState>, Boot>);
 
 /// Polls providers for the machines that are not known to have booted.
 pub(super) struct BootWatch {
@@ -115,7 +118,7 @@ impl BootWatch {
                     _ => Boot::Gone(now_ms),
                 }
             }
-            Err(error) => Boot::Unknown(error),
+            Err(boot) => boot,
         };
         self.boots.insert(id, boot);
     }
@@ -145,7 +148,7 @@ async fn read(
     let (mut readings, mut unlisted) = (Vec::new(), Vec::new());
     for instance in &instances {
         let Some(reference) = &instance.provider_ref else { continue };
-        match listed.get(reference.as_str()) {
+        match listed.get(reference.as_str()).filter(|state| **state != MachineState::Terminated) {
             Some(state) => readings.push((instance.id.clone(), Ok(Some(*state)))),
             None => unlisted.push((instance.id.clone(), reference.to_string())),
         }
@@ -156,12 +159,19 @@ async fn read(
         let provider = provider.clone();
         async move {
             let state = async {
-                let provider = provider.map_err(ProviderError::Unreachable)?;
-                let machine =
-                    provider.record_retry_after(provider.acquire().await.get(&reference).await)?;
-                Ok(machine.map(|machine| machine.state))
+                let unknown = |error: ProviderError| Boot::Unknown(error.to_string());
+                let provider = provider.map_err(ProviderError::Unreachable).map_err(unknown)?;
+                let machine = provider.acquire().await.get(&reference).await;
+                let state =
+                    provider.record_retry_after(machine).map_err(unknown)?.map(|one| one.state);
+                if state.is_none_or(|state| state == MachineState::Terminated)
+                    && let Some(reason) = provider.acquire().await.end_reason(&reference).await
+                {
+                    return Err(Boot::Ended(reason));
+                }
+                Ok(state)
             };
-            (id, state.await.map_err(|error: ProviderError| error.to_string()))
+            (id, state.await)
         }
     });
     readings.extend(join_all(reads).await);

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{BackoffKey, FleetState, LaunchPlace, LogTime, ProviderName, boot_disk};
+use navarch_config::{market_of, price};
+use navarch_fleet::{FleetState, Instance, LogTime};
 use navarch_host::planted::{self, Bug};
-use navarch_proto::fleet::{BootDisk, PoolProvider, PoolSpec, RequestInstance};
+use navarch_proto::fleet::{PoolProvider, PoolSpec, RequestInstance};
 use navarch_provider::{
-    OrderSpec, OrderTerms,
-    drift::{instance_type, is_spot, known_types, regions},
-    labels, observes,
+    drift::{instance_type, regions},
+    launch::{DeliveryFault, NoPlace, Offer, Place, PlacementState, Places},
+    observes,
     selection::{Candidate, Strategy, rank},
 };
 use navarch_scaling::LaunchHold;
 
-use crate::{Providers, cloud::offerings::Offering, provisioning::placement_state::PlacementState};
+use crate::Providers;
 
 /// Maximum number of pending launch requests per pool and provider, as a multiple of the provider's
 /// concurrency limit.
@@ -26,37 +27,6 @@ pub(crate) struct LaunchPlanner<'a> {
     pub(crate) now: LogTime,
     /// The repeated provider error for each pool that has unconfirmed launch requests.
     launch_errors: BTreeMap<&'a str, &'a LaunchHold>,
-}
-
-/// A candidate location for a pool's next instance.
-struct Placement<'a> {
-    provider: &'a PoolProvider,
-    region: String,
-    zone: String,
-    /// The instance type as the fleet records it, which includes a marker for spot instances.
-    instance_type: String,
-    /// The provider's name for the instance type.
-    provider_type: String,
-}
-
-impl Placement<'_> {
-    fn backoff_key(&self) -> Option<BackoffKey> {
-        Some(BackoffKey {
-            provider: ProviderName::new(&self.provider.name).ok()?,
-            region: self.region.as_str().into(),
-            instance_type: self.instance_type.as_str().into(),
-        })
-    }
-
-    /// Returns this placement's key for launch failures, or `None` if the provider name is invalid.
-    fn launch(&self) -> Option<LaunchPlace> {
-        Some(LaunchPlace {
-            provider: ProviderName::new(&self.provider.name).ok()?,
-            region: self.region.as_str().into(),
-            zone: self.zone.as_str().into(),
-            instance_type: self.instance_type.as_str().into(),
-        })
-    }
 }
 
 impl<'a> LaunchPlanner<'a> {
@@ -99,79 +69,43 @@ impl LaunchPlanner<'_> {
         &self,
         pool: &PoolSpec,
         instance_id: &str,
-        placement: &mut PlacementState<'_>,
+        placement: &mut PlacementState,
     ) -> Result<RequestInstance, LaunchHold> {
-        let location = self.choose(pool, placement)?;
-        placement.ordered(&location.provider.name, &location.instance_type, &location.zone);
-        if let Some(launch) = location.launch()
+        let (place, user_data) = self.choose(pool, instance_id, placement)?;
+        placement.ordered(&place);
+        if let Some(launch) = place.launch()
             && self.fleet.launch_failures(&pool.name, &launch).is_some()
         {
             placement.tried.push(launch);
         }
-        let labels = self.labels(pool, instance_id, &location.provider.name);
-        let provider = self.fleet.provider_spec(&location.provider.name);
-        let user_data = match provider {
-            Some(provider) => self.providers.user_data(pool, provider, instance_id)?,
-            None => String::new(),
-        };
-        let spec = OrderSpec {
-            name: instance_id.to_owned(),
-            instance_type: location.provider_type,
-            region: location.region.clone(),
-            zone: location.zone.clone(),
-            ssh_keys: pool.ssh_keys.clone(),
-            labels,
-            user_data,
-        };
-        let market = match location.provider.market.as_str() {
-            // A provider entry that is configured for spot instances can also launch on-demand
-            // instances, whose requests must not name the spot market.
-            "spot" if !is_spot(&location.instance_type) => String::new(),
-            market => market.to_owned(),
-        };
-        let reservation = location.provider.reservation.clone();
-        let BootDisk { image, size_gb, r#type: disk_type } = boot_disk(pool, location.provider);
-        let disk_gb = (size_gb > 0).then_some(size_gb);
-        let terms = OrderTerms { spec, market, reservation, image, disk_gb, disk_type };
-        Ok(RequestInstance {
+        let group = (self.fleet, self.providers.cluster_id());
+        let terms = place.terms(group, instance_id, user_data);
+        let mut request = RequestInstance {
             instance_id: instance_id.to_owned(),
             pool: pool.name.clone(),
-            provider: location.provider.name.clone(),
-            region: location.region,
-            zone: location.zone,
-            instance_type: location.instance_type,
+            provider: place.entry.name.clone(),
+            region: place.region,
+            zone: place.zone,
+            instance_type: place.instance_type,
             request_body: terms.request_body(),
             reason: format!("pool {} is below its target", pool.name),
             within_target: !planted::is(Bug::CountOnlyRegistered),
-            spec_revision: if self.fleet.has_operations() { self.fleet.spec_revision() } else { 0 },
             ..RequestInstance::default()
-        })
-    }
-
-    fn labels(
-        &self,
-        pool: &PoolSpec,
-        instance_id: &str,
-        provider: &str,
-    ) -> BTreeMap<String, String> {
-        let mut labels = pool.labels.clone();
-        labels.insert(labels::CLUSTER.to_owned(), self.providers.cluster_id().to_owned());
-        labels.insert(labels::POOL.to_owned(), pool.name.clone());
-        labels.insert(labels::INSTANCE.to_owned(), instance_id.to_owned());
-        labels.insert(labels::PROVIDER.to_owned(), provider.to_owned());
-        if self.fleet.restored_ms() > 0 {
-            labels.insert(labels::RESTORED.to_owned(), self.fleet.restored_ms().to_string());
+        };
+        if self.fleet.has_operations() {
+            request.spec_revision = self.fleet.spec_revision();
+            (request.market, request.reservation) = (terms.market, terms.reservation);
         }
-        labels
+        Ok(request)
     }
 
-    /// Returns the first location, ranked by the pool's strategy, whose provider is usable and that
-    /// is not backing off.
+    /// Returns the first usable place, ranked by the pool's strategy, and its user data.
     fn choose<'p>(
-        &self,
+        &'p self,
         pool: &'p PoolSpec,
-        placement: &PlacementState<'_>,
-    ) -> Result<Placement<'p>, LaunchHold> {
+        instance_id: &str,
+        placement: &PlacementState,
+    ) -> Result<(Place<'p>, String), LaunchHold> {
         if let Some(fault) = self.providers.ssh().and_then(|ssh| ssh.fault(self.fleet, pool)) {
             return Err(LaunchHold::Misconfigured(fault));
         }
@@ -181,122 +115,146 @@ impl LaunchPlanner<'_> {
             .map_err(|error| LaunchHold::Misconfigured(error.to_string()))?;
         let candidate = |entry| self.candidate(pool, entry);
         let candidates: Vec<Candidate> = pool.providers.iter().map(candidate).collect();
-        let mut reasons = Vec::new();
+        // A reservation that looks full is asked last, because only its provider knows for sure.
+        let (mut reasons, mut full) = (Vec::new(), None);
+        let awaited = self.awaited_zones(pool);
         for index in rank(strategy, &candidates, placement.count) {
-            match self.locations(pool, &pool.providers[index], placement) {
-                Ok(locations) => {
-                    for location in locations {
-                        match self.hold(pool, &location, placement) {
-                            None => return Ok(location),
-                            Some(reason) => reasons.push(reason),
-                        }
+            let places = self.places(pool, &pool.providers[index], placement);
+            let mut places = places.map_err(|reason| reasons.push(reason)).unwrap_or_default();
+            places.sort_by_key(|place| !awaited.contains(&place.zone));
+            for place in places {
+                if let Some(reason) = self.hold(pool, &place, placement) {
+                    reasons.push(reason);
+                    continue;
+                }
+                match self.providers.delivery().user_data(pool, place.provider, instance_id) {
+                    Ok(user_data) if place.is_full => full = full.or(Some((place, user_data))),
+                    Ok(user_data) => return Ok((place, user_data)),
+                    Err(DeliveryFault::NoJoinKey) => return Err(LaunchHold::NoJoinKey),
+                    Err(DeliveryFault::Unreachable(why)) => {
+                        reasons.push(LaunchHold::Misconfigured(why));
                     }
                 }
-                Err(reason) => reasons.push(reason),
             }
         }
-        Err(LaunchHold::NoLocation(reasons))
+        reasons.dedup_by_key(|reason| reason.to_string());
+        full.ok_or(LaunchHold::NoLocation(reasons))
+    }
+
+    /// Returns the zones of a single-zone pool's reservations that have not begun. Machines in any
+    /// other zone would keep the pool out of them.
+    fn awaited_zones(&self, pool: &PoolSpec) -> Vec<String> {
+        let entries = pool.providers.iter().filter(|_| pool.single_zone);
+        let readings = entries.filter_map(|entry| {
+            let cloud = self.providers.get(self.fleet, &entry.name).ok()?;
+            cloud.reservations.get(&entry.reservation, self.now)
+        });
+        let found = readings.flat_map(|reading| reading.found.clone());
+        found.filter(|one| one.starts_at_ms > Some(self.now.as_ms())).map(|one| one.zone).collect()
     }
 
     fn candidate(&self, pool: &PoolSpec, entry: &PoolProvider) -> Candidate {
         let provider = self.providers.get(self.fleet, &entry.name).ok();
-        let offering =
+        let offer =
             self.fleet.provider_spec(&entry.name).zip(provider).and_then(|(spec, cloud)| {
                 let wanted = instance_type(pool, entry, spec).ok()?;
-                Some(cloud.offering(wanted, regions(pool, entry, spec)))
+                let offer = cloud.offer(wanted, regions(pool, entry, spec));
+                // A market without a price ranks like on demand, which costs at least as much.
+                let own = price(spec, wanted, market_of(&entry.market, &entry.reservation));
+                Some(Offer { price_per_hour: own.or(offer.price_per_hour), ..offer })
             });
-        let Offering { price_per_hour, available } = offering.unwrap_or_default();
+        let Offer { price_per_hour, available } = offer.unwrap_or_default();
         Candidate { priority: entry.priority, weight: entry.weight, price_per_hour, available }
     }
 
-    /// Returns whether all of the pool's locations are out of capacity, so that a replacement is
+    /// Returns whether all of the pool's places are out of capacity, so that a replacement is
     /// possible only after terminating the old machine.
-    pub(crate) fn is_sold_out(&self, pool: &PoolSpec, placement: &PlacementState<'_>) -> bool {
-        let locations = pool.providers.iter().map(|entry| self.locations(pool, entry, placement));
-        let locations: Vec<_> = locations.filter_map(Result::ok).flatten().collect();
-        let out_of_capacity = |location: &Placement<'_>| {
-            location.backoff_key().is_some_and(|key| self.fleet.is_sold_out(&key, self.now))
+    pub(crate) fn is_sold_out(&self, pool: &PoolSpec, placement: &PlacementState) -> bool {
+        let places = self.all_places(pool, placement);
+        let out_of_capacity = |place: &Place<'_>| {
+            place.offering().is_some_and(|one| self.fleet.lacks_capacity(&one, self.now))
         };
-        !locations.is_empty() && locations.iter().all(out_of_capacity)
+        !places.is_empty() && places.iter().all(out_of_capacity)
     }
 
-    /// Returns why launches at a location are on hold, or `None` if they are allowed.
+    /// Returns whether a replacement could use the capacity that `instance` occupies.
+    pub(crate) fn could_reuse(
+        &self,
+        pool: &PoolSpec,
+        instance: &Instance,
+        placement: &PlacementState,
+    ) -> bool {
+        let fits = |place: &Place<'_>| {
+            place.entry.name == instance.provider.as_str()
+                && place.instance_type == *instance.instance_type
+                && ["", &instance.region].contains(&&*place.region)
+                && ["", &instance.zone].contains(&&*place.zone)
+                // A machine that was launched below feature level 2 has no recorded reservation.
+                && ["", &place.entry.reservation].contains(&&*instance.reservation)
+        };
+        self.all_places(pool, placement).iter().any(fits)
+    }
+
+    fn all_places<'p>(&'p self, pool: &'p PoolSpec, placement: &PlacementState) -> Vec<Place<'p>> {
+        let places = pool.providers.iter().map(|entry| self.places(pool, entry, placement));
+        places.filter_map(Result::ok).flatten().collect()
+    }
+
+    /// Returns why launches in a place are on hold, or `None` if they are allowed. An invalid
+    /// provider name is reported later, when the launch request is rejected.
     fn hold(
         &self,
         pool: &PoolSpec,
-        location: &Placement<'_>,
-        placement: &PlacementState<'_>,
+        place: &Place<'_>,
+        placement: &PlacementState,
     ) -> Option<LaunchHold> {
-        if let Some(key) = location.backoff_key().filter(|_| self.backs_off(location)) {
-            let error = self.fleet.last_refusal(&key).map(str::to_owned);
-            return Some(LaunchHold::ProviderBackoff { key, error });
+        // `self.now` is used because the time in the fleet state advances only when a Raft log
+        // entry is applied.
+        let backoff = self.fleet.backoff_of(&place.offering()?);
+        if let Some((closed, _)) = backoff.filter(|(_, backoff)| backoff.until > self.now) {
+            let error = self.fleet.refusal_of(closed).map(str::to_owned);
+            return Some(LaunchHold::ProviderBackoff { offering: Box::new(closed.clone()), error });
         }
-        let launch = location.launch()?;
+        let launch = place.launch()?;
         if placement.tried.contains(&launch) {
             return Some(LaunchHold::TrialLaunch(launch));
         }
         self.fleet.launch_hold(&pool.name, &launch, self.now).map(LaunchHold::LaunchBackoff)
     }
 
-    fn backs_off(&self, location: &Placement<'_>) -> bool {
-        // An invalid provider name is reported later, when the launch request is rejected.
-        let Some(key) = location.backoff_key() else { return false };
-        // `self.now` is used because the time in the fleet state advances only when a Raft log
-        // entry is applied.
-        self.fleet.backoff(&key).is_some_and(|backoff| backoff.until > self.now)
-    }
-
-    /// Returns one provider's candidate locations: its regions in configured order, each with the
-    /// zone that has the fewest instances.
-    fn locations<'p>(
-        &self,
-        pool: &PoolSpec,
+    /// Returns the places of one of a pool's entries, in the order in which to try them.
+    fn places<'p>(
+        &'p self,
+        pool: &'p PoolSpec,
         entry: &'p PoolProvider,
-        placement: &PlacementState<'_>,
-    ) -> Result<Vec<Placement<'p>>, LaunchHold> {
+        placement: &PlacementState,
+    ) -> Result<Vec<Place<'p>>, LaunchHold> {
         let Some(spec) = self.fleet.provider_spec(&entry.name) else {
             let error = format!("provider {:?} is not configured", entry.name);
             return Err(LaunchHold::Misconfigured(error));
         };
-        let provider =
+        let cloud =
             self.providers.get(self.fleet, &entry.name).map_err(LaunchHold::Misconfigured)?;
-        let provider_type = instance_type(pool, entry, spec).map_err(LaunchHold::Misconfigured)?;
+        let native_type = instance_type(pool, entry, spec).map_err(LaunchHold::Misconfigured)?;
+        let (provider, instance_type) = (entry.name.clone(), native_type.to_owned());
         if observes(spec) {
-            let size = self.fleet.pool_counts(&pool.name).size();
-            let missing = self
-                .fleet
-                .pool(&pool.name)
-                .map_or(0, |one| self.fleet.wanted_size(one).saturating_sub(size));
-            return Err(LaunchHold::ObserveMode {
-                provider: entry.name.clone(),
-                count: missing,
-                instance_type: provider_type.to_owned(),
-            });
+            let count = super::shortage::missing(self.fleet, pool);
+            return Err(LaunchHold::ObserveMode { provider, count, instance_type });
         }
-        let types = known_types(entry, provider_type, placement.on_demand(&entry.name));
-        let regions = regions(pool, entry, spec);
-        let zones = regions.iter().filter_map(|region| {
-            let offered = || provider.zones(provider_type, region);
-            Some((region, placement.zone_in(region, pool, spec, offered)?))
-        });
-        let zones: Vec<_> = zones.collect();
-        if zones.is_empty() {
-            let (provider, regions) = (entry.name.clone(), regions.to_vec());
-            let instance_type = provider_type.to_owned();
-            return Err(match pool.zones.is_empty() {
-                true => LaunchHold::NoZoneOffered { provider, instance_type, regions },
-                false => LaunchHold::ZonesOutsideRegions { provider, regions },
-            });
-        }
-        let location = |(instance_type, (region, zone)): (&String, &(&String, String))| Placement {
-            provider: entry,
-            region: (*region).clone(),
-            zone: zone.clone(),
-            instance_type: instance_type.clone(),
-            provider_type: provider_type.to_owned(),
-        };
-        let locations = types.iter().flat_map(|one| zones.iter().map(move |zone| (one, zone)));
-        Ok(locations.map(location).collect())
+        let reading = cloud.reservations.get(&entry.reservation, self.now);
+        let places = Places { pool, entry, provider: spec, native_type, reading };
+        places.list(placement, self.now, |region| cloud.zones(native_type, region)).map_err(|why| {
+            let regions = regions(pool, entry, spec).to_vec();
+            match why {
+                NoPlace::NoZoneOffered => {
+                    LaunchHold::NoZoneOffered { provider, instance_type, regions }
+                }
+                NoPlace::ZonesOutsideRegions => {
+                    LaunchHold::ZonesOutsideRegions { provider, regions }
+                }
+                NoPlace::Excluded(why) => LaunchHold::Excluded(why),
+            }
+        })
     }
 }
 

@@ -84,6 +84,32 @@ pub(super) fn fail(instance: &Instance, kind: FailureKind, reason: String) -> Ki
     })
 }
 
+/// Builds the proposal that fails an instance whose provider has ended its machine for `reason`.
+pub(crate) fn ended(
+    fleet: &FleetState,
+    instance: &Instance,
+    reason: &ProviderError,
+) -> FailInstance {
+    let (provider, machine) = (&instance.provider, instance.provider_ref.as_ref());
+    let machine = machine.map_or("", |one| one.as_str());
+    let text = match reason {
+        ProviderError::Invalid(text) => text.clone(),
+        other => other.to_string(),
+    };
+    FailInstance {
+        instance_id: instance.id.to_string(),
+        kind: if fleet.level() > 0 { FailureKind::Ended } else { FailureKind::Vanished }.into(),
+        reason: format!(
+            "provider {provider} reports that machine {machine} was terminated: {text}"
+        ),
+        instance_revision: instance.revision.0,
+        ended_ms: 0,
+        lacked_capacity: fleet.has_operations()
+            && instance.state == InstanceState::PendingRegistration
+            && matches!(reason, ProviderError::Capacity(_) | ProviderError::Quota(_)),
+    }
+}
+
 /// Maps a launch error to a failure kind. Feature level 0 lacks `Refused`, so `Invalid` is used
 /// there.
 pub(super) fn failure_kind(error: &ProviderError, level: u32) -> FailureKind {

@@ -3,7 +3,6 @@
 //! | file | contents |
 //! |---|---|
 //! | `unresolved_launches` | `UnresolvedLaunches`: launch requests with an unknown outcome |
-//! | `placement_state` | a pool's distribution over zones, and the zone for the next launch |
 //! | `launch_planner` | `LaunchPlanner`: picks provider, region and zone |
 //! | `shortage` | plans launches for pools that are below their target |
 //! | `budget` | the launches still allowed once a pool's cost budget is spent |
@@ -20,7 +19,6 @@ mod budget;
 mod launch_attempt;
 pub(super) mod launch_planner;
 pub(super) mod launch_response;
-mod placement_state;
 pub(super) mod provisioner;
 pub(super) mod provisioning_delay;
 mod sent_launches;

@@ -89,6 +89,9 @@ impl Provisioner {
         let wanted = shortage::offers_wanted(&fleet).into_iter();
         let clouds = wanted.filter_map(|name| self.providers.get(&fleet, name).ok());
         join_all(clouds.map(async |cloud| cloud.refresh_offers().await)).await;
+        let is_short = |pool: &_| shortage::missing(&fleet, pool) > 0;
+        let now = LogTime::from_ms(leader.now_ms());
+        self.providers.refresh_reservations(&fleet, is_short, now).await;
         let now = LogTime::from_ms(leader.now_ms());
         let errors = self.launch_errors.values().map(|one| (one.pool.as_str(), &one.hold));
         let planner =

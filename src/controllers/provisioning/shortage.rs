@@ -15,9 +15,9 @@ use uuid::Builder;
 
 use super::budget;
 
-pub(crate) use crate::provisioning::{
-    launch_planner::LaunchPlanner, placement_state::PlacementState,
-};
+pub(crate) use navarch_provider::launch::PlacementState;
+
+pub(crate) use crate::provisioning::launch_planner::LaunchPlanner;
 
 /// Maximum number of launch requests per run of the provisioner. The next run plans the rest.
 const LAUNCHES_PER_PASS: usize = 256;
@@ -67,7 +67,7 @@ pub(crate) fn is_any(fleet: &FleetState) -> bool {
 }
 
 /// Returns how many instances a pool is short of its target.
-fn missing(fleet: &FleetState, spec: &PoolSpec) -> u32 {
+pub(super) fn missing(fleet: &FleetState, spec: &PoolSpec) -> u32 {
     let target = fleet.pool(&spec.name).map_or(0, |pool| fleet.wanted_size(pool));
     let counts = fleet.pool_counts(&spec.name);
     let size = if planted::is(Bug::CountOnlyRegistered) { counts.running } else { counts.size() };

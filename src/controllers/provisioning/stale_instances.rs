@@ -10,7 +10,7 @@ use navarch_store::{
 
 use super::{
     boot_watch::{Boot, BootWatch},
-    launch_response::record_boot,
+    launch_response::{ended, record_boot},
 };
 use crate::{
     Providers,
@@ -59,7 +59,7 @@ impl StaleInstances {
             (instance.state_since.as_ms(), settings.registration_timeout_ms);
         let (since_ms, limit_ms) =
             match (self.set_ups.progress(&instance.id), self.boot_watch.boot(instance)) {
-                (Some(Progress::UnderWay), _) => return None,
+                (Some(Progress::UnderWay), _) | (_, Boot::Ended(_)) => return None,
                 (Some(Progress::Done { at_ms }), _)
                 | (_, Boot::Running(at_ms) | Boot::Gone(at_ms)) => (at_ms, timeout_ms),
                 (_, Boot::Booting) => (launched_ms, fleet.boot_timeout_ms(instance)),
@@ -93,7 +93,7 @@ impl StaleInstances {
                 format!("{no_agent} {provider} reporting the machine as running")
             }
             (_, Boot::Booting) => still_booting(instance, boot_s),
-            (_, Boot::Gone(_)) => {
+            (_, Boot::Gone(_) | Boot::Ended(_)) => {
                 format!(
                     "no agent registered, and {provider} has reported the machine as gone for \
                      {timeout_s} s"
@@ -135,9 +135,12 @@ impl StaleInstances {
     fn plan(&self, fleet: &FleetState, now_ms: u64, report: &mut Report) -> Vec<Kind> {
         let mut steps = Vec::new();
         for instance in fleet.instances_in_state(InstanceState::PendingRegistration) {
-            let is_running = matches!(self.boot_watch.boot(instance), Boot::Running(_));
-            if is_running && instance.booted_at.is_none() {
-                steps.extend(record_boot(fleet, instance));
+            match self.boot_watch.boot(instance) {
+                Boot::Running(_) if instance.booted_at.is_none() => {
+                    steps.extend(record_boot(fleet, instance));
+                }
+                Boot::Ended(why) => steps.push(Kind::FailInstance(ended(fleet, instance, &why))),
+                _ => {}
             }
             if self.deadline_ms(fleet, instance).is_none_or(|at_ms| at_ms > now_ms) {
                 continue;
@@ -156,7 +159,7 @@ impl StaleInstances {
                     kind: FailureKind::Stale.into(),
                     reason: self.reason(fleet, instance),
                     instance_revision: instance.revision.0,
-                    ended_ms: 0,
+                    ..FailInstance::default()
                 })),
             }
         }

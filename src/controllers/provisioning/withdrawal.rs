@@ -22,7 +22,7 @@ pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
                 "the launch request was withdrawn before a provider accepted it: {reason}"
             ),
             instance_revision: 0,
-            ended_ms: 0,
+            ..FailInstance::default()
         })
     };
     let unneeded = unneeded(fleet, sent).into_iter();

@@ -206,6 +206,7 @@ pub(crate) fn retire(case: &ReplacementCandidate<'_>, now_ms: u64) -> Option<Kin
             reason: reason.clone(),
             instance_revision: instance.revision.0,
             ended_ms: 0,
+            lacked_capacity: false,
         })
     })
 }

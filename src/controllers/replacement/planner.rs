@@ -185,11 +185,11 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
 
     /// Starts remediation for one candidate: a restart, a drain for repair, a replacement launch,
     /// or removal if there is no room for a replacement.
-    fn begin_one<'p>(
+    fn begin_one(
         &mut self,
-        spec: &'p PoolSpec,
+        spec: &PoolSpec,
         case: &ReplacementCandidate<'_>,
-        placement: &mut PlacementState<'p>,
+        placement: &mut PlacementState,
         budget: &mut Budget,
     ) -> Result<(), String> {
         let provider = case.instance.provider.as_str();

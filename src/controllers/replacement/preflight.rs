@@ -62,7 +62,7 @@ fn step(
                 kind: FailureKind::Preflight.into(),
                 reason: format!("preflight check {name} failed: {why}"),
                 instance_revision: instance.revision.0,
-                ended_ms: 0,
+                ..FailInstance::default()
             }))
         }
     }

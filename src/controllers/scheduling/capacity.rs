@@ -119,6 +119,7 @@ impl SchedulerView {
             // jobs, so that pending jobs get another machine.
             let is_stuck = !spec.auto_replace && fleet.repair(node).is_none();
             let is_broken = node.health.latched
+                && !node.is_only_held()
                 && node.conditions().iter().all(|one| one.source != ConditionSource::Scheduler);
             match (seen, not_ready) {
                 (Some(seen), _) if !seen.work.is_empty() => usage.busy += 1,

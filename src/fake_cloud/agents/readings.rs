@@ -120,7 +120,13 @@ pub fn health_report(
     };
     let results = checks.iter().chain(unasked).map(result).collect();
     let events = fault.xid.map(xid_event).into_iter().collect();
-    api::ReportHealthRequest { node_id: node_id.to_owned(), results, events, notices: None }
+    api::ReportHealthRequest {
+        machine_facts: Default::default(),
+        node_id: node_id.to_owned(),
+        results,
+        events,
+        notices: None,
+    }
 }
 
 /// Builds an XID event in the format of a real agent.

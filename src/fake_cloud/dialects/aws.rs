@@ -126,7 +126,9 @@ async fn run(
     };
     let token = text("ClientToken");
     let key = if token.is_empty() { uuid::Uuid::new_v4().to_string() } else { token };
-    let machine = native::order(service, request_info, &key, &spec).await?;
+    let reservation =
+        text("CapacityReservationSpecification.CapacityReservationTarget.CapacityReservationId");
+    let machine = native::order(service, request_info, &key, spec, reservation).await?;
     Ok(format!(
         "<reservationId>r-1</reservationId><groupSet/><instancesSet>{}</instancesSet>",
         item(&machine)

@@ -68,6 +68,8 @@ struct Insert {
     machine_type: String,
     #[serde(default)]
     metadata: Metadata,
+    #[serde(default, rename = "reservationAffinity")]
+    affinity: Value,
 }
 
 #[derive(Default, Deserialize)]
@@ -121,16 +123,18 @@ async fn insert(
             labels: serde_json::from_str(&item("navarch-labels")).unwrap_or_default(),
             user_data: item("user-data"),
         };
-        let error = match native::order(&service, request_info, &insert.name, &spec).await {
-            Ok(_) => None,
-            Err(refused) if refused.code == "insufficient_capacity" => {
-                Some(("ZONE_RESOURCE_POOL_EXHAUSTED", refused.message))
-            }
-            Err(refused) if refused.code == "quota_exceeded" => {
-                Some(("QUOTA_EXCEEDED", refused.message))
-            }
-            Err(refused) => return Err(refused),
-        };
+        let reservation = insert.affinity["values"][0].as_str().unwrap_or_default().to_owned();
+        let error =
+            match native::order(&service, request_info, &insert.name, spec, reservation).await {
+                Ok(_) => None,
+                Err(refused) if refused.code == "insufficient_capacity" => {
+                    Some(("ZONE_RESOURCE_POOL_EXHAUSTED", refused.message))
+                }
+                Err(refused) if refused.code == "quota_exceeded" => {
+                    Some(("QUOTA_EXCEEDED", refused.message))
+                }
+                Err(refused) => return Err(refused),
+            };
         let operation = Operation { polls: 0, request, error };
         let answer = operation_json(&name, &operation);
         operations.lock().unwrap_or_else(PoisonError::into_inner).insert(name, operation);

@@ -88,7 +88,7 @@ async fn launch(
         let mut keys = (1..)
             .map(|number| if number == 1 { base.to_owned() } else { format!("{base}#{number}") });
         let key = keys.find(|key| !service.cloud_state.has_launch_for(key)).unwrap_or_default();
-        let machine = native::order(&service, request_info, &key, &spec).await?;
+        let machine = native::order(&service, request_info, &key, spec, String::new()).await?;
         Ok(json!({ "instance_ids": [id(&machine)] }))
     };
     answer(launched.await)

@@ -72,10 +72,12 @@ pub(super) async fn order(
     service: &Service,
     mut request_info: RequestInfo,
     key: &str,
-    spec: &OrderSpec,
+    spec: OrderSpec,
+    reservation: String,
 ) -> Result<Machine, Refused> {
     request_info.key = Some(key.to_owned());
-    let body = Ok(spec.request_body());
+    let terms = navarch_provider::OrderTerms { spec, reservation, ..Default::default() };
+    let body = Ok(terms.request_body());
     read(instances::order(State(service.clone()), request_info, body).await).await
 }
 

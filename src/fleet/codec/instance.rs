@@ -6,7 +6,8 @@ use super::record::{RecordError, known, optional_id, text_of};
 use crate::{
     ids::{InstanceId, NodeId, PoolName, ProviderName, ProviderRef, Revision},
     model::{
-        Backoff, BackoffKey, Instance, InstanceState, OrderedLocation, Quarantine, QuarantinedGpu,
+        Backoff, BackoffKey, Instance, InstanceState, Offering, OrderedLocation, Quarantine,
+        QuarantinedGpu,
     },
     text::{SharedTexts, stored},
     time::{LogTime, ms_or_zero},
@@ -20,6 +21,8 @@ pub(super) fn to_record(instance: &Instance) -> fleet::InstanceRecord {
         region: instance.region.to_string(),
         zone: instance.zone.to_string(),
         instance_type: instance.instance_type.to_string(),
+        market: instance.market.to_string(),
+        reservation: instance.reservation.to_string(),
         state: api::InstanceState::from(instance.state).into(),
         provider_ref: text_of(instance.provider_ref.as_ref()),
         node_id: text_of(instance.node_id.as_ref()),
@@ -61,6 +64,8 @@ pub(super) fn from_record(
             Arc::new(OrderedLocation { region, zone })
         }),
         instance_type: texts.share(&record.instance_type),
+        market: texts.share(&record.market),
+        reservation: texts.share(&record.reservation),
         state: state(record.state)?,
         provider_ref: optional_id(&record.provider_ref, ProviderRef::new)?,
         node_id: optional_id(&record.node_id, NodeId::new)?,
@@ -97,8 +102,13 @@ fn state(value: i32) -> Result<InstanceState, RecordError> {
     })
 }
 
-pub(super) fn to_backoff(key: &BackoffKey, backoff: Backoff) -> fleet::CapacityBackoff {
+pub(super) fn to_backoff(offering: &Offering, backoff: Backoff) -> fleet::CapacityBackoff {
+    let Offering { key, zone, market, reservation, pool } = offering;
     fleet::CapacityBackoff {
+        zone: zone.to_string(),
+        market: market.to_string(),
+        reservation: reservation.to_string(),
+        pool: pool.to_string(),
         provider: key.provider.to_string(),
         region: key.region.to_string(),
         instance_type: key.instance_type.to_string(),
@@ -111,7 +121,7 @@ pub(super) fn to_backoff(key: &BackoffKey, backoff: Backoff) -> fleet::CapacityB
 pub(super) fn from_backoff(
     record: &fleet::CapacityBackoff,
     texts: &mut SharedTexts,
-) -> Result<(BackoffKey, Backoff), RecordError> {
+) -> Result<(Offering, Backoff), RecordError> {
     let key = BackoffKey {
         provider: ProviderName::shared(texts.share(&record.provider))?,
         region: texts.share(&record.region),
@@ -122,7 +132,10 @@ pub(super) fn from_backoff(
         failures: record.failures,
         bad_gpu: record.bad_gpu,
     };
-    Ok((key, backoff))
+    let [zone, market, reservation, pool] =
+        [&record.zone, &record.market, &record.reservation, &record.pool]
+            .map(|text| texts.share(text));
+    Ok((Offering { key, zone, market, reservation, pool }, backoff))
 }
 
 pub(super) fn to_given_up_gpu(uuid: &str, quarantine: &Quarantine) -> fleet::GivenUpGpu {

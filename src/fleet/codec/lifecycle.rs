@@ -86,6 +86,8 @@ fn to_condition(condition: &Condition) -> ConditionRecord {
         overridden_ms: ms_or_zero(condition.overridden_at),
         tried: condition.tried.map_or("", RepairAction::name).to_owned(),
         in_maintenance: condition.in_maintenance,
+        component: condition.component.to_string(),
+        repair: condition.repair.map_or("", RepairAction::name).to_owned(),
     }
 }
 
@@ -106,6 +108,8 @@ fn from_condition(record: &ConditionRecord) -> Result<Condition, RecordError> {
         overridden_at: LogTime::optional(record.overridden_ms),
         tried: tried.map(|name| parse("repair", name, RepairAction::named)).transpose()?,
         in_maintenance: record.in_maintenance,
+        component: Arc::from(&*record.component),
+        repair: RepairAction::named(&record.repair),
     })
 }
 

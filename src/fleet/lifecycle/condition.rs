@@ -19,6 +19,8 @@ named_enum! {
     ConditionClass {
         /// The node is degraded, and keeps accepting work.
         Advisory = "advisory",
+        /// The node accepts no new work. Its jobs continue, and nothing is repaired or launched.
+        Hold = "hold",
         /// The node is broken.
         Fault = "fault",
         /// The cloud will take or reboot the machine.
@@ -40,6 +42,8 @@ named_enum! {
         Inventory = "inventory",
         /// The workload scheduler. The condition lasts while the scheduler cannot use the node.
         Scheduler = "scheduler",
+        /// The provider's API, which names the end of capacity that is limited in time.
+        Provider = "provider",
     }
 }
 
@@ -64,7 +68,7 @@ pub struct Condition {
     pub window_end: Option<LogTime>,
     /// The time of the first report.
     pub first_seen: LogTime,
-    /// The time of the last report. Repeats of an advisory are not recorded.
+    /// The time of the last report. Repeats of an advisory or a hold are not recorded.
     pub last_seen: LogTime,
     /// The number of reports.
     pub count: u32,
@@ -74,6 +78,10 @@ pub struct Condition {
     pub tried: Option<RepairAction>,
     /// Whether the condition began during maintenance or planned work, which may have caused it.
     pub in_maintenance: bool,
+    /// The part of the machine that a check names, if any.
+    pub component: Arc<str>,
+    /// The repair that a check names. A hold that has one becomes a fault if it lasts.
+    pub repair: Option<RepairAction>,
 }
 
 impl Condition {
@@ -98,6 +106,8 @@ impl Condition {
             overridden_at: None,
             tried: None,
             in_maintenance: false,
+            component: Arc::default(),
+            repair: None,
         }
     }
 
@@ -110,7 +120,7 @@ impl Condition {
             });
             // A notice arrives first as an event, and then as part of the complete set.
             let source = one.event.is_none().then_some(one.source);
-            (source, &one.rule, one.is_reboot, event)
+            (source, &one.rule, &one.component, one.is_reboot, event)
         }
         key(self) == key(other)
     }
@@ -122,8 +132,13 @@ impl Condition {
 
     /// Returns whether this is a fault, or may turn out to be one, and is not overridden.
     pub(crate) fn may_be_fault(&self) -> bool {
-        (self.class == ConditionClass::Fault || *self.rule == *crate::GPU_DRIVER_CHECK)
-            && self.overridden_at.is_none()
+        let is_pending = self.repair.is_some() || *self.rule == *crate::GPU_DRIVER_CHECK;
+        (self.class == ConditionClass::Fault || is_pending) && self.overridden_at.is_none()
+    }
+
+    /// Returns whether this is a hold that is not overridden.
+    pub fn is_hold(&self) -> bool {
+        self.class == ConditionClass::Hold && self.overridden_at.is_none()
     }
 
     /// Returns the least disruptive repair that is expected to clear a fault, if one is known. A
@@ -134,7 +149,7 @@ impl Condition {
             // Navarch never resumes a node that its scheduler took out of service.
             _ if self.source == ConditionSource::Scheduler => Some(RepairAction::Replace),
             Some(event) => RepairAction::named(&event.action),
-            None => Some(RepairAction::Reboot),
+            None => self.repair.or(Some(RepairAction::Reboot)),
         }
     }
 
@@ -176,10 +191,14 @@ impl Condition {
 
     /// Returns whether the condition keeps new work away from the node.
     pub fn holds(&self, settings: &Settings, now: LogTime) -> bool {
-        let lead_ms = settings.interruption_lead_ms.max(NEAR_MS);
+        let lead_ms = match self.source {
+            // The capacity may last less than the configured lead, and is paid for until its end.
+            ConditionSource::Provider => NEAR_MS,
+            _ => settings.interruption_lead_ms.max(NEAR_MS),
+        };
         let is_due = match self.interrupts_at() {
             Some(at) => at.minus_ms(lead_ms) <= now && !self.is_expired(now),
-            None => self.class == ConditionClass::Fault,
+            None => matches!(self.class, ConditionClass::Hold | ConditionClass::Fault),
         };
         is_due && !self.is_overridden(now)
     }
@@ -206,6 +225,20 @@ impl Condition {
 }
 
 impl Node {
+    /// Returns whether holds are all that is wrong with the node, so that no other machine is to
+    /// take its place.
+    pub fn is_only_held(&self) -> bool {
+        let is_worse =
+            |one: &Condition| one.class > ConditionClass::Hold && one.overridden_at.is_none();
+        self.conditions().iter().any(Condition::is_hold) && !self.conditions().iter().any(is_worse)
+    }
+
+    /// Returns when the provider will take the node's machine, if its capacity is limited in time.
+    pub fn machine_end(&self) -> Option<LogTime> {
+        let end = self.conditions().iter().find(|one| one.source == ConditionSource::Provider);
+        end?.interrupts_at()
+    }
+
     /// Returns the interruption that comes first among those that hold the node.
     pub fn interruption(&self, settings: &Settings, now: LogTime) -> Option<&Condition> {
         let notices = self.conditions().iter().filter(|one| one.interrupts_at().is_some());

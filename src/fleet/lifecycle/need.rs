@@ -163,8 +163,8 @@ impl FleetState {
             ConditionSource::Check => {
                 fault.count >= reports && (has_lasted || *fault.rule != *GPU_DRIVER_CHECK)
             }
-            // The leader reports it only after the join timeout.
-            ConditionSource::Scheduler => true,
+            // The leader reports these, and a scheduler's only after the join timeout.
+            ConditionSource::Scheduler | ConditionSource::Provider => true,
             // These are reported once, so every later health report counts.
             ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => {
                 has_lasted || fault.tried.is_some() || node.health.unhealthy_reports >= reports

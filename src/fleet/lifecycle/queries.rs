@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use super::{Cause, LIFECYCLE_LEVEL, Operation, OperationId, OperationState, Step};
+use super::{Cause, Condition, LIFECYCLE_LEVEL, Operation, OperationId, OperationState, Step};
 use crate::{
     model::{Instance, InstanceState, Node},
     state::FleetState,
@@ -35,13 +35,14 @@ impl FleetState {
         finished.or_else(|| self.operations().map(|(_, one)| one).find(|one| one.id == id))
     }
 
-    /// Returns the time of the node's oldest fault, if the node counts toward breakers as unhealthy.
+    /// Returns the time of the node's oldest fault or hold, if the node counts toward breakers as unhealthy.
     /// Notices, repair requests and faults during maintenance do not count.
     pub fn counted_fault_since(&self, node: &Node, now: LogTime) -> Option<LogTime> {
         if !self.has_operations() {
             return node.health.latched_at.filter(|_| node.health.latched);
         }
-        let first = node.faults().map(|fault| fault.first_seen).min();
+        let counts = |one: &&Condition| one.is_fault() || (one.is_hold() && !one.is_unknown);
+        let first = node.conditions().iter().filter(counts).map(|one| one.first_seen).min();
         first.filter(|_| !self.is_outage_expected(node, now))
     }
 

@@ -82,7 +82,8 @@ impl FleetState {
             one.source == ConditionSource::Event || self.is_confirmed(node, one, now)
         };
         let is_in_doubt = |one: &&Condition| {
-            one.may_be_fault() && (one.tried.is_some() || operation.cause == Cause::Planned)
+            let is_watched = one.tried.is_some() || one.repair.is_some();
+            one.may_be_fault() && (is_watched || operation.cause == Cause::Planned)
         };
         let doubt = node.conditions().iter().find(is_in_doubt).filter(|_| repairs_faults);
         let reason = match (node.faults().find(is_certain).filter(|_| repairs_faults), doubt) {

@@ -227,6 +227,9 @@ impl FleetState {
             {
                 None
             }
+            Cause::Fault if node.conditions().iter().any(|one| one.is_unknown) => {
+                Some("no fault is confirmed now, and the result of a check is unknown")
+            }
             Cause::Fault => Some("the fault is no longer reported"),
         }
     }

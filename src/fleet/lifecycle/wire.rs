@@ -21,7 +21,11 @@ impl Condition {
             class: self.class.to_string(),
             source: self.source.to_string(),
             rule: self.rule.to_string(),
-            component: self.event.as_ref().map(|event| event.gpu_uuid.clone()).unwrap_or_default(),
+            component: self
+                .event
+                .as_ref()
+                .map_or(&*self.component, |event| &event.gpu_uuid)
+                .to_owned(),
             message: self.message.to_string(),
             unknown: self.is_unknown,
             action: self.action().map_or("", |action| action.name()).to_owned(),

@@ -28,6 +28,55 @@ impl fmt::Display for BackoffKey {
     }
 }
 
+/// What one launch request asks a provider for. A refusal closes only this.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Offering {
+    /// The provider, region and instance type.
+    pub key: BackoffKey,
+    /// The zone. Empty means any zone of the region.
+    pub zone: Arc<str>,
+    /// The market. Empty means on demand.
+    pub market: Arc<str>,
+    /// The provider's ID of the reservation, if any.
+    pub reservation: Arc<str>,
+    /// The pool that asks. Empty means every pool.
+    pub pool: Arc<str>,
+}
+
+impl Offering {
+    /// Returns whether a refusal of this offering also holds for `other`.
+    pub fn covers(&self, other: &Self) -> bool {
+        (&self.key, &self.market, &self.reservation)
+            == (&other.key, &other.market, &other.reservation)
+            && (self.zone.is_empty() || self.zone == other.zone)
+            && (self.pool.is_empty() || self.pool == other.pool)
+    }
+}
+
+/// Below feature level 2, this is the only form of offering that is recorded.
+impl From<BackoffKey> for Offering {
+    fn from(key: BackoffKey) -> Self {
+        let (zone, market, reservation, pool) = Default::default();
+        Self { key, zone, market, reservation, pool }
+    }
+}
+
+/// Formats the offering like `h100-8x in "eu-a" from reservation r-1`.
+impl fmt::Display for Offering {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &*self.zone {
+            "" => self.key.fmt(formatter)?,
+            zone => write!(formatter, "{} in {zone:?}", self.key.instance_type)?,
+        }
+        match (&*self.reservation, &*self.market) {
+            // The instance type already has a marker for the spot market.
+            ("", "" | "spot") => Ok(()),
+            ("", market) => write!(formatter, " on the {market} market"),
+            (reservation, _) => write!(formatter, " from reservation {reservation}"),
+        }
+    }
+}
+
 /// A pause in launches after a provider reports no capacity, doubling from 30 s to 30 min. A
 /// successful launch clears the pause. If a machine with a quarantined GPU caused the pause, only
 /// an instance that reaches the running state clears it.

@@ -29,6 +29,11 @@ pub struct Instance {
     pub ordered: Option<Arc<OrderedLocation>>,
     /// The instance type, in the provider's naming.
     pub instance_type: Arc<str>,
+    /// The market that the launch request named. Empty means on demand, or that the instance was
+    /// adopted or launched below feature level 2.
+    pub market: Arc<str>,
+    /// The reservation that the launch request named, if any. Recorded like `market`.
+    pub reservation: Arc<str>,
     /// The lifecycle state.
     pub state: InstanceState,
     /// The provider's machine id, once known.
@@ -109,6 +114,8 @@ impl Instance {
             zone,
             ordered: None,
             instance_type,
+            market: Arc::default(),
+            reservation: Arc::default(),
             state,
             provider_ref: None,
             node_id: None,

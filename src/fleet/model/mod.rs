@@ -53,7 +53,7 @@ mod token;
 
 pub use adoption::Adoption;
 pub use alert::Alert;
-pub use backoff::{Backoff, BackoffKey};
+pub use backoff::{Backoff, BackoffKey, Offering};
 pub use breaker::{
     Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, BreakerTrip, Zone,
 };

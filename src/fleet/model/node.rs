@@ -78,6 +78,8 @@ pub struct Node {
     /// Whether the node is cordoned until its preflight check passes. Any operator decision clears
     /// this.
     pub awaits_preflight: bool,
+    /// See [`Node::machine_facts`].
+    pub(crate) machine_facts: Arc<str>,
     /// The time at which the node was cordoned as a spare. Any other scheduling change clears this.
     pub spare_since: Option<LogTime>,
     /// Whether the node was a spare when its last drain began.

@@ -4,6 +4,7 @@ use crate::model::{Drain, Loss};
 fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
     let loss = Loss { at: LogTime::from_ms(1), last_seen: None, reason: Arc::from("silent") };
     Node {
+        machine_facts: Default::default(),
         id: NodeId::new("node-1").unwrap(),
         number: NodeNumber(1),
         provider: Arc::default(),

@@ -96,6 +96,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::HoldScaleDown(_)
         | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)
+        | Kind::RecordMachineEnd(_)
         // The gate decides about the steps of operations.
         | Kind::CreateOperation(_)
         | Kind::AdvanceOperation(_)

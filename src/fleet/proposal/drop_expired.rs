@@ -7,7 +7,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{CommandId, InstanceId, NodeId, PoolName},
     limits::{MAX_EXPIRED, RETAIN_COMMANDS_MS},
-    model::{BackoffKey, BreakerKey, Liveness, Node, PoolMetrics},
+    model::{BreakerKey, Liveness, Node, Offering, PoolMetrics},
     state::FleetState,
     wording::wording,
 };
@@ -105,7 +105,7 @@ fn drop_commands(state: &mut FleetState, context: &Context<'_>, limit: usize) ->
 }
 
 fn drop_backoffs(state: &mut FleetState, context: &Context<'_>, limit: usize) -> usize {
-    let due: Vec<BackoffKey> = state
+    let due: Vec<Offering> = state
         .backoffs
         .iter()
         .filter(|(_, backoff)| backoff.forgotten_at() <= context.now)

@@ -7,7 +7,7 @@ use super::{breaker_changes, launch_failures, matching, quarantined_gpus, relaun
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REASON_BYTES,
-    model::{Backoff, BackoffKey, Instance, InstanceState, InstanceStep},
+    model::{Backoff, Instance, InstanceState, InstanceStep},
     outcome::Refusal,
     state::FleetState,
     text::stored,
@@ -47,7 +47,9 @@ pub(super) fn apply(
             state.record_final_cost(&instance, proposal.ended_ms);
             let node = state.node_of_instance(instance.id.as_str());
             let is_expected = node.is_some_and(|node| state.is_outage_expected(node, context.now));
-            if launch_failures::is_new(state, &instance, context.now) && !is_expected {
+            if proposal.lacked_capacity {
+                open_backoff(state, context, &instance, FailureKind::Capacity);
+            } else if launch_failures::is_new(state, &instance, context.now) && !is_expected {
                 launch_failures::record_failure(state, context, &instance, &proposal.reason);
             }
             shared::terminate_node(state, context, &instance, "the provider has no such machine");
@@ -176,11 +178,7 @@ pub(super) fn open_backoff(
     instance: &Instance,
     kind: FailureKind,
 ) {
-    let key = BackoffKey {
-        provider: instance.provider.clone(),
-        region: Arc::clone(&instance.region),
-        instance_type: Arc::clone(&instance.instance_type),
-    };
+    let key = state.closed_by(instance, kind);
     let before = state.backoffs.get(&key).copied();
     // No launch starts during a backoff, so this failure belongs to the burst of failures that
     // started the backoff and must not extend it.
@@ -188,14 +186,13 @@ pub(super) fn open_backoff(
         return;
     }
     let after = Backoff::after(before, kind == FailureKind::BadGpu, context.now);
+    let offering = match state.has_operations() {
+        true => key.to_string(),
+        false => format!("{} in {:?}", instance.instance_type, &*instance.region),
+    };
     let event =
         Event::new(EventKind::CapacityBackoff, Subject::Provider(instance.provider.as_str()))
-            .reason(&format!(
-                "no {} in {:?} ({})",
-                instance.instance_type,
-                &*instance.region,
-                word(kind)
-            ))
+            .reason(&format!("no {offering} ({})", word(kind)))
             .change("failures", before.map_or(0, |backoff| backoff.failures), after.failures)
             .change("pause_ms", "", after.until.as_ms() - context.now.as_ms());
     context.emit(event);

@@ -141,6 +141,7 @@ pub(super) fn same_launch_settings(left: &PoolSpec, right: &PoolSpec) -> bool {
         (
             (&spec.providers, &spec.instance_type, &spec.region, &spec.zones),
             (&spec.ssh_keys, &spec.labels, &spec.bootstrap, &spec.boot_disk),
+            (&spec.launch_options, spec.single_zone),
         )
     }
     ordered_with(left) == ordered_with(right)

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use navarch_proto::api::RegisterNodeRequest;
 
 use super::{
-    lifecycle, missing_gpus, quarantined_gpus, record_purchase, register_node::named_instance,
-    shared, spares,
+    lifecycle, missing_gpus, quarantined_gpus, register_node::named_instance, shared, spares,
 };
 use crate::{
     event::{Context, Event, EventKind, Subject},
@@ -178,7 +177,8 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
     // A healthy running instance clears the bad-GPU backoff for its location.
     let runs = state.instances.get(instance.id.as_str());
     if !is_adopted && runs.is_some_and(|one| one.state == InstanceState::Running) {
-        record_purchase::clear_backoff(state, instance, |backoff| backoff.bad_gpu);
+        let key = instance.backoff_key();
+        state.clear_backoffs(|closed, backoff| backoff.bad_gpu && closed.key == key);
     }
 }
 

@@ -173,6 +173,7 @@ fn dispatch(
         Kind::RetryPool(proposal) => retry_pool::apply(&proposal, state, context),
         Kind::HoldPool(proposal) => hold_pool::apply(&proposal, state, context),
         Kind::RecordObserved(proposal) => record_observed::apply(&proposal, state),
+        Kind::RecordMachineEnd(end) => lifecycle::reports::record_end(&end, state, context),
         Kind::RecordBoot(proposal) => record_boot::apply(&proposal, state, context),
         Kind::RecordBackup(proposal) => record_backup::apply(proposal, state),
         Kind::ForgiveGpu(proposal) => forgive_gpu::apply(&proposal, state, context),

@@ -8,7 +8,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{ProviderRef, check_text},
     limits::MAX_REASON_BYTES,
-    model::{Backoff, BackoffKey, Instance, InstanceState, InstanceStep, OrderedLocation},
+    model::{Instance, InstanceState, InstanceStep, OrderedLocation},
     outcome::Refusal,
     state::FleetState,
     text::stored,
@@ -37,7 +37,8 @@ pub(super) fn apply(
     if after == InstanceState::Terminating {
         record_orphan::check_late(state, context, &instance, &provider_ref)?;
     }
-    clear_backoff(state, &instance, |backoff| !backoff.bad_gpu);
+    let offering = state.offering_of(&instance);
+    state.clear_backoffs(|closed, backoff| !backoff.bad_gpu && closed.covers(&offering));
     record_launch(state, context, &instance, proposal, provider_ref, after);
     if after == InstanceState::PendingRegistration {
         settle_join(state, context, instance.id.as_str());
@@ -77,22 +78,6 @@ fn check_machine(
         return Err(shared::refused_transition(instance, wanted, &why));
     }
     Ok(())
-}
-
-/// Removes the backoff for the instance's location and type, if it matches the predicate.
-pub(super) fn clear_backoff(
-    state: &mut FleetState,
-    instance: &Instance,
-    of_that_kind: impl Fn(&Backoff) -> bool,
-) {
-    let key = BackoffKey {
-        provider: instance.provider.clone(),
-        region: instance.region.clone(),
-        instance_type: instance.instance_type.clone(),
-    };
-    if state.backoffs.get(&key).is_some_and(of_that_kind) {
-        state.backoffs.remove(&key);
-    }
 }
 
 fn record_launch(

@@ -1,6 +1,6 @@
 use navarch_proto::fleet::{Accepted, RecordTermination};
 
-use super::{record_purchase, shared};
+use super::shared;
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REASON_BYTES,
@@ -36,7 +36,8 @@ pub(super) fn apply(
         if state.level() > 0 {
             // Terminating a reserved machine frees capacity that no other customer can take, so the
             // capacity backoff is cleared.
-            record_purchase::clear_backoff(state, &instance, |backoff| !backoff.bad_gpu);
+            let key = instance.backoff_key();
+            state.clear_backoffs(|closed, backoff| !backoff.bad_gpu && closed.key == key);
         }
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))

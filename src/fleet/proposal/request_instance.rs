@@ -8,7 +8,7 @@ use crate::{
     ids::{InstanceId, PoolName, ProviderName, check_text},
     lifecycle::Step,
     limits::{MAX_REASON_BYTES, MAX_REQUEST_BODY_BYTES},
-    model::{BackoffKey, Instance, InstanceLocation, InstanceState, Pool},
+    model::{BackoffKey, Instance, InstanceLocation, InstanceState, Offering, Pool},
     outcome::Refusal,
     state::FleetState,
     text::stored,
@@ -64,7 +64,11 @@ pub(super) fn apply(
         .change("replaces", "", replaces.as_ref().map_or("", InstanceId::as_str));
     context.emit(event);
     state.pools.insert(pool.name.clone(), Arc::new(counted));
+    let [market, reservation] =
+        [&proposal.market, &proposal.reservation].map(|text| state.texts.share(text));
     state.instances.insert(Instance {
+        market,
+        reservation,
         request_body: proposal.request_body,
         replaces,
         status_message: stored(&proposal.reason, MAX_REASON_BYTES),
@@ -101,6 +105,8 @@ fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), R
     check_text("region", &proposal.region)?;
     check_text("zone", &proposal.zone)?;
     check_text("instance type", &proposal.instance_type)?;
+    check_text("market", &proposal.market)?;
+    check_text("reservation", &proposal.reservation)?;
     if proposal.request_body.len() > MAX_REQUEST_BODY_BYTES {
         return Err(Refusal::invalid(format!(
             "the request body takes {} bytes; the limit is {MAX_REQUEST_BODY_BYTES}",
@@ -119,7 +125,7 @@ fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), R
     }
 }
 
-/// Returns the provider's name, unless the region and instance type are in backoff.
+/// Returns the provider's name, unless the requested offering is in backoff.
 fn provider(
     state: &mut FleetState,
     proposal: &RequestInstance,
@@ -131,7 +137,10 @@ fn provider(
         region: state.texts.share(&proposal.region),
         instance_type: state.texts.share(&proposal.instance_type),
     };
-    match state.backoff(&key) {
+    let [zone, market, reservation, pool] =
+        [&proposal.zone, &proposal.market, &proposal.reservation, &proposal.pool]
+            .map(|text| text.as_str().into());
+    match state.backoff_of(&Offering { key, zone, market, reservation, pool }).map(|(_, one)| one) {
         Some(backoff) if backoff.until > context.now => Err(Refusal::precondition(wording!(
             state.level(),
             provider_in_backoff(

@@ -5,7 +5,7 @@ use navarch_proto::fleet::{Accepted, RetryPool};
 use super::shared;
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    model::{BackoffKey, LaunchFailures},
+    model::{LaunchFailures, Offering},
     outcome::Refusal,
     state::FleetState,
 };
@@ -48,10 +48,11 @@ pub(super) fn apply(
 }
 
 /// Returns the backoff keys of the pool's providers.
-fn backoffs_of(state: &FleetState, pool: &str) -> Vec<BackoffKey> {
+fn backoffs_of(state: &FleetState, pool: &str) -> Vec<Offering> {
     let Some(spec) = state.pool_spec(pool) else { return Vec::new() };
-    let is_used = |key: &&BackoffKey| {
-        spec.providers.iter().any(|provider| provider.name == key.provider.as_str())
+    let is_used = |key: &&Offering| {
+        ["", pool].contains(&&*key.pool)
+            && spec.providers.iter().any(|provider| provider.name == key.key.provider.as_str())
     };
     state.backoffs.keys().filter(is_used).cloned().collect()
 }

@@ -35,6 +35,17 @@ pub(super) struct Ec2 {
     credentials: Credentials,
 }
 
+/// Builds parameters from borrowed names and values.
+pub(super) fn parameters<const N: usize>(pairs: [(&str, &str); N]) -> Parameters {
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
+}
+
+/// Returns the default URL of a service. Source: "Service endpoints", AWS general reference.
+pub(super) fn endpoint(service: &str, region: &str) -> String {
+    let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+    format!("https://{service}.{region}.{domain}")
+}
+
 impl Ec2 {
     pub(super) fn new(
         spec: &ProviderSpec,
@@ -43,11 +54,7 @@ impl Ec2 {
         caller: Caller<'_>,
     ) -> Result<Self, HttpOptionsError> {
         let api = |region: &String| {
-            // Source: "Amazon EC2 service endpoints", AWS general reference.
-            let domain =
-                if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-            let api = CloudApi::new(spec, &format!("https://ec2.{region}.{domain}"), caller)?;
-            Ok((region.clone(), api))
+            Ok((region.clone(), CloudApi::new(spec, &endpoint("ec2", region), caller)?))
         };
         let apis = regions.iter().map(api).collect::<Result<_, _>>()?;
         Ok(Self { apis, credentials })
@@ -65,24 +72,45 @@ impl Ec2 {
         parameters: &Parameters,
         purpose: Purpose,
     ) -> Result<T, ProviderError> {
-        let (kind, session) = match purpose {
-            Purpose::Read => (Kind::Read, 0),
-            Purpose::Change { session } => (Kind::Change, session),
-        };
         let Some(api) = self.apis.get(region) else {
             return Err(ProviderError::Invalid(format!(
                 "the provider has no region {region:?}; add it to its regions"
             )));
         };
-        let key = self.credentials.key(api).await?;
+        let body = form(action, VERSION, parameters);
+        self.send(api, ("ec2", region, action), body, purpose).await
+    }
+
+    /// Asks the Security Token Service whom the credentials belong to. This needs no permission.
+    pub(super) async fn caller<T: DeserializeOwned>(
+        &self,
+        sts: &CloudApi,
+        region: &str,
+    ) -> Result<T, ProviderError> {
+        const ACTION: &str = "GetCallerIdentity";
+        let body = form(ACTION, "2011-06-15", &Vec::new());
+        self.send(sts, ("sts", region, ACTION), body, Purpose::Read).await
+    }
+
+    async fn send<T: DeserializeOwned>(
+        &self,
+        api: &CloudApi,
+        (service, region, action): (&str, &str, &str),
+        body: String,
+        purpose: Purpose,
+    ) -> Result<T, ProviderError> {
+        let (kind, session) = match purpose {
+            Purpose::Read => (Kind::Read, 0),
+            Purpose::Change { session } => (Kind::Change, session),
+        };
+        let key = self.credentials.key().await?;
         let url = api.url(&[]);
-        let body = form(action, parameters);
         let signed = Signed {
             url: &url,
             content_type: FORM,
             body: &body,
             region,
-            service: "ec2",
+            service,
             at_ms: api.clock.wall_ms(),
         };
         let headers = signed.headers(&key).map_err(|_| {
@@ -105,12 +133,12 @@ impl Ec2 {
     }
 }
 
-fn form(action: &str, parameters: &Parameters) -> String {
+fn form(action: &str, version: &str, parameters: &Parameters) -> String {
     let mut url = Url::parse("http://form")
         .unwrap_or_else(|_| unreachable!("the hard-coded URL should always be valid"));
     let pairs = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     url.query_pairs_mut()
-        .extend_pairs([("Action", action), ("Version", VERSION)])
+        .extend_pairs([("Action", action), ("Version", version)])
         .extend_pairs(pairs);
     url.query().unwrap_or_default().to_owned()
 }

@@ -21,6 +21,14 @@ pub(super) const MISMATCH: &str = "IdempotentParameterMismatch";
 /// EC2 error code for a client token whose instance has been terminated.
 pub(super) const ENDED: &str = "IdempotentInstanceTerminated";
 
+/// Returns whether EC2 answered with one of these error codes.
+pub(super) fn has_code(error: &ProviderError, codes: &[&str]) -> bool {
+    let (ProviderError::Invalid(message) | ProviderError::Unanswered(message)) = error else {
+        return false;
+    };
+    codes.iter().any(|code| message.starts_with(code))
+}
+
 /// Converts an EC2 error response to a provider error. Source: "Error codes for the Amazon EC2
 /// API".
 pub(super) fn refused(kind: Kind, reply: &Reply, now_ms: u64) -> ProviderError {

@@ -2,8 +2,11 @@ use std::collections::BTreeMap;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
-use super::ec2::Parameters;
-use crate::{OrderTerms, ProviderError, cloud::CloudOptions};
+use super::{
+    ec2::Parameters,
+    template::{self, Card, Profile, Template},
+};
+use crate::{OrderTerms, ProviderError, cloud::CloudOptions, launch::OPTIONAL_ZONE};
 
 /// Maximum size of user data in bytes, before Base64 encoding. Source: "Run commands when you
 /// launch an EC2 instance", EC2 user guide.
@@ -33,7 +36,8 @@ impl LaunchOptions {
         }
     }
 
-    /// Returns the `RunInstances` parameters for a launch request.
+    /// Returns the `RunInstances` parameters for a launch request. The provider's settings give way
+    /// to `template`. `efa` has the interfaces for `efa: true`, and is otherwise empty.
     ///
     /// # Errors
     /// Fails if the user data is too large, the market is unsupported, or the zone has no subnet.
@@ -42,37 +46,87 @@ impl LaunchOptions {
         instance_id: &str,
         region: &str,
         terms: &OrderTerms,
+        (template, efa): (&Template, Vec<Card>),
     ) -> Result<Parameters, ProviderError> {
-        let invalid = |message: String| Err(ProviderError::Invalid(message));
         let order = &terms.spec;
         let mut parameters = Form::default();
         parameters.put("ClientToken", instance_id);
         parameters.put("MinCount", "1");
         parameters.put("MaxCount", "1");
         parameters.put("InstanceType", &order.instance_type);
-        let image = terms.image_or(self.images.get(region).unwrap_or(&self.image));
+        if !terms.option("launch_template").is_empty() {
+            let (kind, name, version) = template::reference(terms.option("launch_template"));
+            parameters.put(&format!("LaunchTemplate.{kind}"), name);
+            parameters.put("LaunchTemplate.Version", version);
+        }
+        let is_open = |is_unset: bool| is_unset && !template.is_unread;
         let default = default_image(&order.instance_type);
-        parameters.put("ImageId", if image.is_empty() { &default } else { image });
-        parameters.put("Placement.AvailabilityZone", &order.zone);
-        if let Some(key) = order.key_name() {
+        let images = [self.images.get(region).unwrap_or(&self.image), &default];
+        let image = images.into_iter().find(|image| !image.is_empty());
+        let image = image.filter(|_| is_open(template.image_id.is_empty()));
+        parameters.put("ImageId", terms.image_or(image.map_or("", String::as_str)));
+        if let Some(key) = order.key_name().filter(|_| is_open(template.key_name.is_empty())) {
             parameters.put("KeyName", key);
         }
         if order.user_data.len() > USER_DATA_LIMIT {
             let bytes = order.user_data.len();
-            return invalid(format!(
+            return Err(ProviderError::Invalid(format!(
                 "the user data has {bytes} bytes, but EC2 allows at most {USER_DATA_LIMIT}"
-            ));
+            )));
         }
         parameters.put("UserData", &STANDARD.encode(&order.user_data));
-        parameters.put("SubnetId", self.subnet(&order.zone)?);
-        for (number, group) in (1..).zip(&self.security_groups) {
-            parameters.put(&format!("SecurityGroupId.{number}"), group);
+        if is_open(template.iam_instance_profile == Profile::default()) {
+            let profile = if self.instance_profile.starts_with("arn:") { "Arn" } else { "Name" };
+            parameters.put(&format!("IamInstanceProfile.{profile}"), &self.instance_profile);
         }
-        let profile = if self.instance_profile.starts_with("arn:") { "Arn" } else { "Name" };
-        parameters.put(&format!("IamInstanceProfile.{profile}"), &self.instance_profile);
+        if template.placement.group_name.is_empty() && template.placement.group_id.is_empty() {
+            parameters.put("Placement.GroupName", terms.option("placement_group"));
+        }
+        self.network(&mut parameters, terms, template, efa)?;
         parameters.market(terms)?;
         parameters.tags(order);
         Ok(parameters.0)
+    }
+
+    /// Adds the zone, the subnet, the security groups and the network interfaces.
+    fn network(
+        &self,
+        form: &mut Form,
+        terms: &OrderTerms,
+        template: &Template,
+        efa: Vec<Card>,
+    ) -> Result<(), ProviderError> {
+        let fixed = template.placement.availability_zone.as_str();
+        let is_placed = template.sets_subnet() || !fixed.is_empty();
+        let mut zone = terms.spec.zone.as_str();
+        // A zone that the configuration names is sent, so EC2 rejects a subnet in another zone.
+        if is_placed && !terms.option(OPTIONAL_ZONE).is_empty() {
+            zone = "";
+        }
+        form.put("Placement.AvailabilityZone", zone);
+        if template.sets_subnet() {
+            return Ok(());
+        }
+        let subnet = self.subnet(if zone.is_empty() { fixed } else { zone })?;
+        let own = &template.network_interface_set.items;
+        let public = terms.option("external_ip");
+        let cards = match (own.is_empty(), efa.is_empty()) {
+            (false, _) if subnet.is_empty() => return Ok(()),
+            // EC2 takes the subnet of several interfaces only from each of them.
+            (false, _) => own.clone(),
+            (true, false) => efa,
+            (true, true) if !public.is_empty() => vec![Card::default()],
+            (true, true) => {
+                form.put("SubnetId", subnet);
+                let groups = self.security_groups.iter().filter(|_| !template.sets_groups());
+                for (number, group) in (1..).zip(groups) {
+                    form.put(&format!("SecurityGroupId.{number}"), group);
+                }
+                return Ok(());
+            }
+        };
+        let groups = if template.sets_groups() { template.groups() } else { &self.security_groups };
+        form.cards(&cards, subnet, groups, public)
     }
 
     /// Returns the parameters that set the root volume's size. `root_device` must be the AMI's root
@@ -128,6 +182,40 @@ impl Form {
         }
     }
 
+    /// Adds network interfaces. `public` is the value of `external_ip`.
+    fn cards(
+        &mut self,
+        cards: &[Card],
+        subnet: &str,
+        groups: &[String],
+        public: &str,
+    ) -> Result<(), ProviderError> {
+        // Source: `AssociatePublicIpAddress` in `InstanceNetworkInterfaceSpecification`.
+        if cards.len() > 1 && public == "true" {
+            let message = "EC2 gives no public address to an instance with several network cards; \
+                           remove `external_ip`, and give the subnet a NAT gateway";
+            return Err(ProviderError::Invalid(message.to_owned()));
+        }
+        for (number, card) in (1..).zip(cards) {
+            let mut put = |name: &str, value: &str| {
+                self.put(&format!("NetworkInterface.{number}.{name}"), value);
+            };
+            put("NetworkCardIndex", &card.network_card_index.to_string());
+            put("DeviceIndex", &card.device_index.to_string());
+            put("InterfaceType", &card.interface_type);
+            put("SubnetId", subnet);
+            put("DeleteOnTermination", "true");
+            let (own, address) = (&card.group_set.ids, card.associate_public_ip_address.as_str());
+            for (number, group) in (1..).zip(if own.is_empty() { groups } else { own }) {
+                put(&format!("SecurityGroupId.{number}"), group);
+            }
+            if cards.len() == 1 {
+                put("AssociatePublicIpAddress", if address.is_empty() { public } else { address });
+            }
+        }
+        Ok(())
+    }
+
     fn market(&mut self, terms: &OrderTerms) -> Result<(), ProviderError> {
         const MARKET: &str = "InstanceMarketOptions.MarketType";
         match terms.market.as_str() {
@@ -173,94 +261,5 @@ impl Form {
 }
 
 #[cfg(test)]
-mod tests {
-    use navarch_proto::fleet::ProviderSpec;
-
-    use super::*;
-    use crate::OrderSpec;
-
-    fn options(keys: &[(&str, &str)]) -> LaunchOptions {
-        let options = keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let spec = ProviderSpec { options: options.collect(), ..ProviderSpec::default() };
-        LaunchOptions::new(CloudOptions(&spec))
-    }
-
-    fn order(zone: &str) -> OrderTerms {
-        let spec = OrderSpec {
-            name: "i-1".into(),
-            instance_type: "p5.48xlarge".into(),
-            zone: zone.into(),
-            labels: BTreeMap::from([("navarch.pool".into(), "a".into())]),
-            user_data: "#cloud-config".into(),
-            ..OrderSpec::default()
-        };
-        OrderTerms { spec, ..OrderTerms::default() }
-    }
-
-    #[test]
-    fn ec2_run_instances_request_includes_network_settings_tags_and_spot_options() {
-        let options = options(&[
-            ("subnets.us-east-1a", "subnet-a"),
-            ("subnets.us-east-1b", "subnet-b"),
-            ("security_groups", "sg-1,sg-2"),
-            ("images.us-east-1", "ami-1"),
-            ("image", "ami-other"),
-        ]);
-        let terms = OrderTerms { market: "spot".into(), ..order("us-east-1b") };
-        let parameters = options.parameters("i-1", "us-east-1", &terms).unwrap();
-        let parameters: BTreeMap<_, _> = parameters.into_iter().collect();
-        for (name, value) in [
-            ("ClientToken", "i-1"),
-            ("ImageId", "ami-1"),
-            ("SubnetId", "subnet-b"),
-            ("SecurityGroupId.2", "sg-2"),
-            ("UserData", "I2Nsb3VkLWNvbmZpZw=="),
-            ("InstanceMarketOptions.MarketType", "spot"),
-            ("TagSpecification.1.Tag.2.Key", "navarch.pool"),
-            ("TagSpecification.1.Tag.2.Value", "a"),
-        ] {
-            assert_eq!(parameters.get(name).map(String::as_str), Some(value), "{name}");
-        }
-        assert!(!parameters.contains_key("KeyName"));
-    }
-
-    #[test]
-    fn image_and_disk_size_of_a_pool_override_those_of_the_provider() {
-        let options = options(&[("images.us-east-1", "ami-1"), ("disk_gb", "100")]);
-        let terms = OrderTerms { image: "ami-2".into(), disk_gb: Some(500), ..order("") };
-        let mut parameters = options.parameters("i-1", "us-east-1", &terms).unwrap();
-        parameters.extend(options.disk("/dev/sda1", &terms));
-        let parameters: BTreeMap<_, _> = parameters.into_iter().collect();
-        assert_eq!(parameters["ImageId"], "ami-2");
-        assert_eq!(parameters["BlockDeviceMapping.1.Ebs.VolumeSize"], "500");
-    }
-
-    #[test]
-    fn default_image_has_the_architecture_of_the_instance_type() {
-        for (instance_type, architecture) in [
-            ("p6e-gb200.36xlarge", "/arm64/"),
-            ("g5g.xlarge", "/arm64/"),
-            ("p6-b200.48xlarge", "/x86_64/"),
-        ] {
-            let mut terms = order("");
-            terms.spec.instance_type = instance_type.into();
-            let parameters = options(&[]).parameters("i-1", "us-east-1", &terms).unwrap();
-            let parameters: BTreeMap<_, _> = parameters.into_iter().collect();
-            assert!(parameters["ImageId"].contains(architecture), "{instance_type}");
-        }
-    }
-
-    #[test]
-    fn unsupported_ec2_launch_settings_fail_with_a_specific_error() {
-        let options = options(&[("subnets.us-east-1a", "subnet-a")]);
-        let refused = |terms: &OrderTerms| {
-            options.parameters("i-1", "us-east-1", terms).unwrap_err().to_string()
-        };
-        assert!(refused(&order("us-east-1c")).contains("us-east-1c"));
-        let flex = OrderTerms { market: "flex".into(), ..order("") };
-        assert!(refused(&flex).contains("flex"));
-        let mut long = order("");
-        long.spec.user_data = "x".repeat(USER_DATA_LIMIT + 1);
-        assert!(refused(&long).contains("16384"));
-    }
-}
+#[path = "launch_test.rs"]
+mod tests;

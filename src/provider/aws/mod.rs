@@ -9,16 +9,29 @@
 //! | `tags.rs` | Tags an adopted machine |
 //! | `wire.rs` | Response types |
 //! | `errors.rs` | Maps EC2 errors to provider errors |
-//! | `credentials.rs` | Loads the access key from the environment, a file or the instance role |
+//! | `request.rs` | Reads what a launch request needs from EC2, and tests the request |
+//! | `template.rs`, `efa.rs` | Launch templates, and the network cards of an instance type |
+//! | `reservations.rs` | Capacity Reservations and Capacity Blocks |
+//! | `terminations.rs` | Terminates instances in batches |
+//! | `credentials.rs`, `chain.rs` | Caches the access key, and finds it as the AWS CLI does |
+//! | `instance_role.rs`, `sdk_http.rs` | The metadata service, and HTTP for the SDK's credential providers |
 //! | `signature.rs` | Signature Version 4 |
 
+mod chain;
 mod credentials;
 mod ec2;
+mod efa;
 mod errors;
+mod instance_role;
 mod launch;
 mod provider;
+mod request;
+mod reservations;
+mod sdk_http;
 mod signature;
 mod tags;
+mod template;
+mod terminations;
 mod wire;
 
 pub(super) use provider::AwsProvider;

@@ -5,20 +5,22 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_host::Clock;
 use navarch_proto::fleet::ProviderSpec;
 
 use super::{
+    chain::Chain,
     credentials::Credentials,
-    ec2::{Ec2, Parameters, Purpose},
-    errors::{ENDED, MISMATCH, UNKNOWN_MACHINE},
-    launch::LaunchOptions,
-    wire::{Changed, Done, Reservation, Reservations, Types},
+    ec2::{Ec2, Parameters, Purpose, parameters},
+    errors::{ENDED, MISMATCH, UNKNOWN_MACHINE, has_code},
+    request::Requests,
+    reservations,
+    terminations::Terminations,
+    wire::{Done, Instance, Reservation, Reservations, Types},
 };
 use crate::{
-    CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, OrderTerms, Provider,
-    ProviderError, Restart, Termination,
-    cloud::{Caller, CloudOptions, LISTING_LAG, NotFoundTracker, is_older, merged},
+    CallRate, InstanceType, Machine, MachineEnd, Order, OrderCheck, OrderSpec, OrderTerms,
+    Provider, ProviderError, Restart, Termination,
+    cloud::{Caller, CloudOptions, LISTING_LAG, NotFoundTracker, Services, is_older, merged},
     labels,
     registry::Environment,
 };
@@ -42,15 +44,14 @@ const PAGE_LIMIT: usize = 10_000;
 
 /// The provider for one AWS account in a set of regions.
 pub(crate) struct AwsProvider {
-    ec2: Ec2,
-    clock: Clock,
-    launch: LaunchOptions,
-    prices: BTreeMap<String, f64>,
+    pub(super) ec2: Ec2,
+    pub(super) services: Services,
+    pub(super) environment: Environment,
+    pub(super) requests: Requests,
+    terminations: Terminations,
     not_found: NotFoundTracker,
     /// Cache of each machine's region, by machine ID.
     locations: Mutex<HashMap<String, String>>,
-    /// Cache of each AMI's root device name.
-    root_devices: Mutex<HashMap<String, String>>,
 }
 
 impl AwsProvider {
@@ -69,39 +70,25 @@ impl AwsProvider {
         if regions.is_empty() {
             regions.extend(environment_region.filter(|region| !region.is_empty()));
         }
-        if regions.is_empty() {
+        let Some(first) = regions.first().cloned() else {
             return Err("no region is configured; set e.g. `region: us-east-1`".to_owned());
-        }
-        let credentials = Credentials::find(options, environment)?;
-        let ec2 = Ec2::new(spec, &regions, credentials, caller);
+        };
+        let services = Services::new(spec, caller);
+        let chain = Chain::new(services.clone(), environment.clone(), first)?;
+        let ec2 = Ec2::new(spec, &regions, Credentials::new(chain, caller.clock.clone()), caller);
         Ok(Self {
             ec2: ec2.map_err(|error| error.to_string())?,
-            clock: caller.clock.clone(),
-            launch: LaunchOptions::new(options),
-            prices: options.prices(),
+            services,
+            environment: environment.clone(),
+            requests: Requests::new(options),
+            terminations: Terminations::default(),
             not_found: NotFoundTracker::new(NOT_FOUND_GRACE),
             locations: Mutex::default(),
-            root_devices: Mutex::default(),
         })
     }
 
-    /// Returns a launch's region: the requested one, that of its zone, or the only one configured.
-    fn region<'a>(&'a self, terms: &'a OrderTerms) -> Result<&'a str, ProviderError> {
-        let order = &terms.spec;
-        let named = if order.region.is_empty() {
-            order.zone.trim_end_matches(|letter: char| letter.is_ascii_lowercase())
-        } else {
-            &order.region
-        };
-        let mut regions = self.ec2.regions();
-        let only = self.ec2.regions().next().filter(|_| self.ec2.regions().count() == 1);
-        let found = if named.is_empty() { only } else { regions.find(|one| *one == named) };
-        found.ok_or_else(|| {
-            let known = self.ec2.regions().collect::<Vec<_>>().join(", ");
-            ProviderError::Invalid(format!(
-                "region {named:?} is not one of the provider's regions: {known}"
-            ))
-        })
+    fn options(&self) -> CloudOptions<'_> {
+        CloudOptions(&self.services.spec)
     }
 
     /// Returns all machines in one region that match a filter.
@@ -110,7 +97,19 @@ impl AwsProvider {
         region: &str,
         wanted: Parameters,
     ) -> Result<Vec<Machine>, ProviderError> {
-        let mut machines = Vec::new();
+        let instances = self.instances(region, wanted).await?.into_iter();
+        let machines: Vec<_> =
+            instances.map(|one| one.into_machine(region, self.options())).collect();
+        self.cache_regions(&machines);
+        Ok(machines)
+    }
+
+    pub(super) async fn instances(
+        &self,
+        region: &str,
+        wanted: Parameters,
+    ) -> Result<Vec<Instance>, ProviderError> {
+        let mut instances = Vec::new();
         let mut next = String::new();
         for _ in 0..PAGE_LIMIT {
             let mut parameters = wanted.clone();
@@ -120,30 +119,15 @@ impl AwsProvider {
             let answer: Reservations =
                 self.ec2.call(region, "DescribeInstances", &parameters, Purpose::Read).await?;
             let reservations = answer.reservation_set.items.into_iter();
-            let instances = reservations.flat_map(|one| one.instances_set.items);
-            machines.extend(instances.map(|one| one.into_machine(region, &self.prices)));
+            instances.extend(reservations.flat_map(|one| one.instances_set.items));
             next = answer.next_token;
             if next.is_empty() {
-                self.cache_regions(&machines);
-                return Ok(machines);
+                return Ok(instances);
             }
         }
         Err(ProviderError::Unanswered(format!(
             "cannot list all EC2 instances: the list for {region} has too many pages"
         )))
-    }
-
-    async fn tagged(
-        &self,
-        region: &str,
-        (name, value): (&str, &str),
-    ) -> Result<Vec<Machine>, ProviderError> {
-        let filter = [
-            ("Filter.1.Name", format!("tag:{name}")),
-            ("Filter.1.Value.1", value.to_owned()),
-            ("MaxResults", PAGE.to_owned()),
-        ];
-        self.describe(region, filter.map(|(name, value)| (name.to_owned(), value)).into()).await
     }
 
     fn cache_regions(&self, machines: &[Machine]) {
@@ -170,65 +154,18 @@ impl AwsProvider {
         region: &str,
         why: &str,
     ) -> Result<Machine, ProviderError> {
-        let found = self.tagged(region, (labels::INSTANCE, &order.instance_id)).await;
+        let found = self.describe(region, tagged((labels::INSTANCE, &order.instance_id))).await;
         let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
         found.into_iter().next().ok_or_else(|| {
             ProviderError::Ambiguous(format!("{why}, and no machine has the launch's tag yet"))
         })
     }
-
-    /// Adds the root volume parameters if a disk size is configured.
-    async fn add_disk(
-        &self,
-        terms: &OrderTerms,
-        parameters: &mut Parameters,
-    ) -> Result<(), ProviderError> {
-        let image = parameters.iter().find(|(name, _)| name == "ImageId");
-        let Some((_, image)) = image.filter(|_| self.launch.has_disk(terms)) else { return Ok(()) };
-        let known = {
-            let devices = self.root_devices.lock().unwrap_or_else(PoisonError::into_inner);
-            devices.get(image).cloned()
-        };
-        let device = match known {
-            Some(device) => device,
-            None => {
-                let device = self.root_device(self.region(terms)?, image).await?;
-                let mut devices = self.root_devices.lock().unwrap_or_else(PoisonError::into_inner);
-                devices.insert(image.clone(), device.clone());
-                device
-            }
-        };
-        parameters.extend(self.launch.disk(&device, terms));
-        Ok(())
-    }
-
-    async fn root_device(&self, region: &str, image: &str) -> Result<String, ProviderError> {
-        // An AMI named by an SSM parameter is assumed to use Ubuntu's root device name.
-        const USUAL: &str = "/dev/sda1";
-        if !image.starts_with("ami-") {
-            return Ok(USUAL.to_owned());
-        }
-        let wanted = vec![("ImageId.1".to_owned(), image.to_owned())];
-        let answer: super::wire::Images =
-            self.ec2.call(region, "DescribeImages", &wanted, Purpose::Read).await.map_err(
-                |error| {
-                    match error {
-                        // The launch request has not been sent yet, so this failure had no effect.
-                        ProviderError::Unanswered(message) => ProviderError::Unreachable(message),
-                        other => other,
-                    }
-                },
-            )?;
-        let image = answer.images_set.items.into_iter().next();
-        Ok(image.map(|image| image.root_device_name).unwrap_or_else(|| USUAL.to_owned()))
-    }
 }
 
-fn has_code(error: &ProviderError, codes: &[&str]) -> bool {
-    let (ProviderError::Invalid(message) | ProviderError::Unanswered(message)) = error else {
-        return false;
-    };
-    codes.iter().any(|code| message.starts_with(code))
+/// Returns the parameters that select the instances with a tag.
+pub(super) fn tagged((name, value): (&str, &str)) -> Parameters {
+    let name = format!("tag:{name}");
+    parameters([("Filter.1.Name", &name), ("Filter.1.Value.1", value), ("MaxResults", PAGE)])
 }
 
 #[async_trait]
@@ -237,11 +174,10 @@ impl Provider for AwsProvider {
         let change = Purpose::Change { session };
         let terms = OrderTerms::of(order)?;
         let region = self.region(&terms)?;
-        if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.clock) {
+        if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.services.clock) {
             return self.find_launched(order, region, "the launch is too old to resend").await;
         }
-        let mut parameters = self.launch.parameters(&order.instance_id, region, &terms)?;
-        self.add_disk(&terms, &mut parameters).await?;
+        let (parameters, _) = self.run_parameters(&order.instance_id, region, &terms).await?;
         let answer = self.ec2.call(region, "RunInstances", &parameters, change).await;
         let answer: Reservation = match answer {
             Err(error) if has_code(&error, &[MISMATCH, ENDED]) => {
@@ -255,7 +191,11 @@ impl Provider for AwsProvider {
                 "the launch was accepted, but no machine was returned".to_owned(),
             ));
         };
-        let machine = instance.into_machine(region, &self.prices);
+        let mut machine = instance.into_machine(region, self.options());
+        if !terms.billed_market().is_empty() {
+            machine.price_per_hour =
+                self.options().price(&terms.spec.instance_type, terms.billed_market());
+        }
         self.cache_regions(std::slice::from_ref(&machine));
         Ok(Machine { idempotency_key: order.instance_id.clone(), ..machine })
     }
@@ -281,14 +221,14 @@ impl Provider for AwsProvider {
                 Err(error) => return Err(error),
             }
         }
-        self.not_found.note(provider_ref, &self.clock)?;
+        self.not_found.note(provider_ref, &self.services.clock)?;
         Ok(None)
     }
 
     async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
         let mut machines = BTreeMap::new();
         for region in self.ec2.regions() {
-            let found = self.tagged(region, label).await?;
+            let found = self.describe(region, tagged(label)).await?;
             machines.extend(found.into_iter().map(|one| (one.id.clone(), one)));
         }
         Ok(machines.into_values().collect())
@@ -299,26 +239,14 @@ impl Provider for AwsProvider {
         provider_ref: &str,
         session: u64,
     ) -> Result<Termination, ProviderError> {
-        let change = Purpose::Change { session };
-        let wanted = vec![("InstanceId.1".to_owned(), provider_ref.to_owned())];
         for region in self.regions_of(provider_ref) {
-            match self.ec2.call(&region, "TerminateInstances", &wanted, change).await {
-                Ok(Changed { instances_set }) => {
-                    let ended = |state| state == MachineState::Terminated;
-                    let mut states =
-                        instances_set.items.iter().map(|one| one.current_state.state());
-                    return Ok(if states.any(ended) {
-                        Termination::Gone
-                    } else {
-                        Termination::Accepted
-                    });
-                }
+            match self.terminations.terminate(&self.ec2, &region, provider_ref, session).await {
                 Err(error) if has_code(&error, &UNKNOWN_MACHINE) => {}
-                Err(error) => return Err(error),
+                result => return result,
             }
         }
         self.not_found
-            .note(provider_ref, &self.clock)
+            .note(provider_ref, &self.services.clock)
             .map_err(|error| ProviderError::Ambiguous(error.to_string()))?;
         Ok(Termination::NeverExisted)
     }
@@ -341,21 +269,46 @@ impl Provider for AwsProvider {
     }
 
     async fn may_order(&self) -> Option<Result<(), ProviderError>> {
-        let spec = OrderSpec { instance_type: "g5.xlarge".to_owned(), ..OrderSpec::default() };
-        let terms = OrderTerms { spec, ..OrderTerms::default() };
-        let region = self.ec2.regions().next()?.to_owned();
-        let mut parameters = match self.launch.parameters("check", &region, &terms) {
-            Ok(parameters) => parameters,
-            Err(error) => return Some(Err(error)),
-        };
-        parameters.push(("DryRun".to_owned(), "true".to_owned()));
-        let change = Purpose::Change { session: 0 };
-        match self.ec2.call::<Done>(&region, "RunInstances", &parameters, change).await {
-            // EC2 reports a successful dry run as this error.
-            Err(error) if has_code(&error, &["DryRunOperation"]) => Some(Ok(())),
-            Err(error) => Some(Err(error)),
-            Ok(_) => Some(Err(ProviderError::Unanswered("EC2 ignored DryRun".to_owned()))),
+        let (instance_type, region) =
+            ("g5.xlarge".to_owned(), self.ec2.regions().next()?.to_owned());
+        let spec = OrderSpec { instance_type, region, ..OrderSpec::default() };
+        Some(self.dry_run(&Order::new("check", &spec)).await.map(drop))
+    }
+
+    async fn check_order(&self, order: &Order) -> Option<Result<OrderCheck, ProviderError>> {
+        Some(self.dry_run(order).await)
+    }
+
+    async fn identity(&self) -> Option<Result<String, ProviderError>> {
+        Some(self.caller(self.ec2.regions().next()?).await)
+    }
+
+    async fn reservations(&self, id: &str) -> Result<Vec<crate::Reservation>, ProviderError> {
+        // An ARN names a group of reservations, which may be in several zones.
+        if id.starts_with("arn:") {
+            return Ok(Vec::new());
         }
+        for region in self.ec2.regions() {
+            if let Some(found) = reservations::read(&self.ec2, region, id).await? {
+                return Ok(vec![found]);
+            }
+        }
+        Err(ProviderError::Invalid(format!("the provider's regions have no reservation {id}")))
+    }
+
+    async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
+        let mut ends = Vec::new();
+        for region in self.ec2.regions() {
+            let instances = self.instances(region, tagged(label)).await?;
+            ends.extend(reservations::ends(&self.ec2, region, &instances).await?);
+        }
+        Ok(ends)
+    }
+
+    async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {
+        let region = self.regions_of(provider_ref).into_iter().next()?;
+        let found = self.instances(&region, parameters([("InstanceId.1", provider_ref)])).await;
+        found.ok()?.iter().find(|one| one.instance_id == provider_ref)?.end_reason()
     }
 
     async fn set_labels(
@@ -388,7 +341,7 @@ impl Provider for AwsProvider {
                 let page: Types =
                     self.ec2.call(region, "DescribeInstanceTypes", &given, Purpose::Read).await?;
                 let types = page.instance_type_set.items.into_iter();
-                offers.extend(types.filter_map(|one| one.offer(region, &self.prices)));
+                offers.extend(types.filter_map(|one| one.offer(region, self.options())));
                 next = page.next_token;
                 if next.is_empty() {
                     break;

@@ -2,10 +2,12 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::{InstanceType, Machine, MachineState, labels, timestamp};
+use crate::{
+    InstanceType, Machine, MachineState, ProviderError, cloud::CloudOptions, labels, timestamp,
+};
 
 /// A list in EC2's XML format, with one `item` element per entry.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct Items<T> {
     #[serde(default = "Vec::new", rename = "item")]
     pub(super) items: Vec<T>,
@@ -43,6 +45,8 @@ pub(super) struct Changed {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ChangedInstance {
+    #[serde(default)]
+    pub(super) instance_id: String,
     pub(super) current_state: State,
 }
 
@@ -85,7 +89,7 @@ struct Tag {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Instance {
-    instance_id: String,
+    pub(super) instance_id: String,
     instance_state: State,
     #[serde(default)]
     instance_type: String,
@@ -101,6 +105,34 @@ pub(super) struct Instance {
     client_token: String,
     #[serde(default)]
     tag_set: Items<Tag>,
+    /// `spot` or `capacity-block`. Other instances have none.
+    #[serde(default)]
+    instance_lifecycle: String,
+    #[serde(default)]
+    capacity_reservation_id: String,
+    #[serde(default)]
+    capacity_reservation_specification: ReservationChoice,
+    #[serde(default)]
+    state_reason: StateReason,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ReservationChoice {
+    capacity_reservation_target: ReservationTarget,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ReservationTarget {
+    capacity_reservation_id: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StateReason {
+    code: String,
+    message: String,
 }
 
 impl Instance {
@@ -109,7 +141,36 @@ impl Instance {
         matches!(self.instance_state.name.as_str(), "stopping" | "stopped")
     }
 
-    pub(super) fn into_machine(self, region: &str, prices: &BTreeMap<String, f64>) -> Machine {
+    /// Returns the ID of the reservation that a live instance runs in, or an empty string.
+    pub(super) fn reservation(&self) -> &str {
+        let target = &self.capacity_reservation_specification.capacity_reservation_target;
+        match self.capacity_reservation_id.as_str() {
+            _ if !self.instance_state.state().is_live() => "",
+            "" => &target.capacity_reservation_id,
+            id => id,
+        }
+    }
+
+    /// Returns why the instance was terminated. Source: `StateReason`, EC2 API reference.
+    pub(super) fn end_reason(&self) -> Option<ProviderError> {
+        let StateReason { code, message } = &self.state_reason;
+        if self.instance_state.state().is_live() || code.is_empty() {
+            return None;
+        }
+        let text =
+            if message.starts_with(code) { message.clone() } else { format!("{code}: {message}") };
+        let text = navarch_outbound::quote(text.as_bytes());
+        Some(match code.starts_with("Server.Insufficient") {
+            true => ProviderError::Capacity(text),
+            false => ProviderError::Invalid(text),
+        })
+    }
+
+    pub(super) fn into_machine(self, region: &str, options: CloudOptions<'_>) -> Machine {
+        let target = &self.capacity_reservation_specification.capacity_reservation_target;
+        let market =
+            navarch_config::market_of(&self.instance_lifecycle, &target.capacity_reservation_id);
+        let price_per_hour = options.price(&self.instance_type, market);
         let labels: BTreeMap<_, _> =
             self.tag_set.items.into_iter().map(|tag| (tag.key, tag.value)).collect();
         let key = labels.get(labels::INSTANCE).cloned().unwrap_or(self.client_token);
@@ -117,12 +178,12 @@ impl Instance {
             id: self.instance_id,
             name: labels.get("Name").cloned().unwrap_or_default(),
             idempotency_key: key,
-            price_per_hour: prices.get(&self.instance_type).copied().unwrap_or_default(),
+            price_per_hour,
             instance_type: self.instance_type,
             region: region.to_owned(),
             zone: self.placement.availability_zone,
             state: self.instance_state.state(),
-            ip: self.ip_address.or(self.private_ip_address).filter(|ip| !ip.is_empty()),
+            ip: options.address(self.ip_address, self.private_ip_address),
             ssh_port: Some(22),
             gpu_count: 0,
             gpu_type: String::new(),
@@ -169,6 +230,19 @@ struct Memory {
     mebibytes: u32,
 }
 
+#[derive(Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Network {
+    pub(super) maximum_network_cards: u32,
+    pub(super) efa_info: Efa,
+}
+
+#[derive(Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Efa {
+    pub(super) maximum_efa_interfaces: u32,
+}
+
 #[derive(Deserialize)]
 struct Gpu {
     #[serde(default)]
@@ -188,7 +262,9 @@ struct Gpus {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Type {
-    instance_type: String,
+    pub(super) instance_type: String,
+    #[serde(default)]
+    pub(super) network_info: Network,
     #[serde(default)]
     v_cpu_info: Processors,
     #[serde(default)]
@@ -199,15 +275,11 @@ pub(super) struct Type {
 
 impl Type {
     /// Converts an EC2 instance type to an offer, or returns `None` if it has no NVIDIA GPUs.
-    pub(super) fn offer(
-        self,
-        region: &str,
-        prices: &BTreeMap<String, f64>,
-    ) -> Option<InstanceType> {
+    pub(super) fn offer(self, region: &str, options: CloudOptions<'_>) -> Option<InstanceType> {
         let gpus = self.gpu_info.gpus.items;
         let gpu = gpus.into_iter().find(|gpu| gpu.manufacturer.eq_ignore_ascii_case("nvidia"))?;
         Some(InstanceType {
-            price_per_hour: prices.get(&self.instance_type).copied().unwrap_or_default(),
+            price_per_hour: options.price(&self.instance_type, ""),
             name: self.instance_type,
             gpu_count: gpu.count,
             gpu_type: gpu.name,
@@ -221,7 +293,33 @@ impl Type {
 
 #[cfg(test)]
 mod tests {
+    use navarch_proto::fleet::ProviderSpec;
+
     use super::*;
+
+    fn spec() -> ProviderSpec {
+        let options = [
+            ("prices.p5.48xlarge", "55"),
+            ("prices.p5.48xlarge:spot", "20"),
+            ("ssh_address", "private"),
+        ];
+        let options = options.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        ProviderSpec { options, ..ProviderSpec::default() }
+    }
+
+    #[test]
+    fn instance_has_the_price_of_its_market_and_the_configured_kind_of_address() {
+        for (market, price) in [("", 55.0), ("spot", 20.0), ("capacity-block", 0.0)] {
+            let text = format!(
+                "<item><instanceId>i</instanceId><instanceState><name>running</name></instanceState>\
+                 <instanceType>p5.48xlarge</instanceType><instanceLifecycle>{market}</instanceLifecycle>\
+                 <ipAddress>192.0.2.1</ipAddress><privateIpAddress>10.0.0.7</privateIpAddress></item>"
+            );
+            let instance: Instance = quick_xml::de::from_str(&text).unwrap();
+            let machine = instance.into_machine("r", CloudOptions(&spec()));
+            assert_eq!((machine.price_per_hour, machine.ip.as_deref()), (price, Some("10.0.0.7")));
+        }
+    }
 
     #[test]
     fn describe_instances_response_is_parsed_into_machines() {
@@ -239,9 +337,10 @@ mod tests {
             </DescribeInstancesResponse>"#;
         let answer: Reservations = quick_xml::de::from_str(text).unwrap();
         assert_eq!(answer.next_token, "more");
-        let prices = BTreeMap::from([("p5.48xlarge".to_owned(), 55.0)]);
+        let spec = spec();
         let sets = answer.reservation_set.items.into_iter().flat_map(|one| one.instances_set.items);
-        let machines: Vec<_> = sets.map(|one| one.into_machine("us-east-1", &prices)).collect();
+        let machines: Vec<_> =
+            sets.map(|one| one.into_machine("us-east-1", CloudOptions(&spec))).collect();
         let first = &machines[0];
         assert_eq!((first.id.as_str(), first.state), ("i-0a", MachineState::Running));
         assert_eq!((first.zone.as_str(), first.ip.as_deref()), ("us-east-1a", Some("10.0.0.7")));

@@ -208,6 +208,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn container_with_real_gpus_gets_shared_memory_for_nccl() {
+        for (has_gpus, expected) in [(true, json!(1 << 30)), (false, Value::Null)] {
+            let (image, network) = Default::default();
+            let defaults = ContainerDefaults { image, network, has_gpus, gpu_count: 8 };
+            let body = container(&defaults, &OrderTerms::default(), ContainerBoot::default());
+            assert_eq!(body["HostConfig"]["ShmSize"], expected);
+        }
+    }
+
+    #[test]
     fn ca_archive_can_be_extracted_by_tar() {
         let mut tar = Command::new("tar")
             .args(["-xO", "run/navarch/ca.pem"])

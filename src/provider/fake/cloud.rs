@@ -161,6 +161,7 @@ impl SimulatedCloud {
         let spec: OrderSpec = serde_json::from_value(body.clone())
             .map_err(|error| Refusal::Invalid(format!("not a valid launch request: {error}")))?;
         self.admit(&spec)?;
+        super::places::admit(&self.options, self.machines.values(), &body)?;
         let mut machine = self.build(key, spec, now_ms);
         if self.has_fault(CloudFault::ReusesIds)
             && let Some(id) = self.free_id(now_ms)

@@ -22,6 +22,7 @@ mod cloud_test;
 mod host;
 mod machine_record;
 mod options;
+mod places;
 mod provider;
 mod refusal;
 mod responses;

@@ -9,7 +9,8 @@ pub struct CloudOptions {
     pub boot_delay: Duration,
     /// Time from a termination request until the machine is `terminated`.
     pub shutdown_delay: Duration,
-    /// Maximum number of live machines per instance type. Types that are not listed are unlimited.
+    /// Maximum number of live machines per instance type, `zone:NAME` or `reservation:ID`. What is
+    /// not listed is unlimited.
     pub capacity: BTreeMap<String, u32>,
     /// Maximum total number of live machines. Further launches fail with `quota_exceeded`.
     pub quota: usize,

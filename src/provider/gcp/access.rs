@@ -1,23 +1,26 @@
-use std::{fs, time::Duration};
+use std::{fs, path::Path, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use navarch_host::Instant;
+use navarch_outbound::Reply;
 use reqwest::{Method, Url, header::CONTENT_TYPE};
 use ring::{rand::SystemRandom, signature};
 use rustls::pki_types::{PrivatePkcs8KeyDer, pem::PemObject as _};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
+use super::federation::Federation;
 use crate::{
     ProviderError,
     call_kind::{Kind, quote},
-    cloud::{CloudApi, CloudOptions},
+    cloud::{CloudOptions, Services, of_metadata},
     registry::Environment,
 };
 
-const SCOPE: &str = "https://www.googleapis.com/auth/compute";
+/// The scope of tokens. The test of permissions is not part of Compute Engine's own scope.
+pub(super) const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// URL of Google's metadata service. Source: "About VM metadata", Compute Engine.
 const METADATA: &str = "http://metadata.google.internal";
 const TOKEN_URI: &str = "https://oauth2.googleapis.com/token";
@@ -57,6 +60,8 @@ enum Source {
     /// The service account of the machine that this replica runs on.
     #[serde(skip)]
     Instance { metadata: Url },
+    #[serde(skip)]
+    Federated(Federation),
 }
 
 fn token_uri() -> String {
@@ -79,27 +84,47 @@ impl Access {
         options: CloudOptions<'_>,
         environment: &Environment,
     ) -> Result<Self, String> {
-        let file = options.text("credentials_file");
-        if let Some(metadata) = options.metadata(METADATA)? {
-            return Ok(Self { source: Source::Instance { metadata }, last: Mutex::default() });
-        }
-        let named =
-            || environment("GOOGLE_APPLICATION_CREDENTIALS").filter(|path| !path.is_empty());
-        let path = if file.is_empty() { named() } else { Some(file.to_owned()) };
-        let path = path.ok_or(
-            "no credentials are configured: set `credentials_file` (or \
-             GOOGLE_APPLICATION_CREDENTIALS on each replica) to a service account key file, or \
-             set `credentials: instance` to use the service account of the replica's machine",
-        )?;
-        let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-        let source =
-            serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-                format!(
-                    "{path} is neither a service account key file nor a file from `gcloud auth \
-                 application-default login`: {error}"
-                )
-            })?;
+        let (file, metadata) = (options.text("credentials_file"), options.metadata(METADATA)?);
+        let source = match (metadata, Some(file).filter(|file| !file.is_empty())) {
+            (Some(metadata), file) => match file.map(read) {
+                Some(Ok(Source::Federated(one))) if one.needs_metadata() => Source::Federated(one),
+                _ => Source::Instance { metadata },
+            },
+            (None, file) => {
+                let path = file.map(ToOwned::to_owned).or_else(|| default_file(environment));
+                let path = path.ok_or(
+                    "no credentials are configured: set `credentials_file` (or \
+                     GOOGLE_APPLICATION_CREDENTIALS on each replica), run `gcloud auth \
+                     application-default login`, or set `credentials: instance` to use the \
+                     service account of the replica's machine",
+                )?;
+                let source = read(&path)?;
+                if matches!(&source, Source::Federated(one) if one.needs_metadata()) {
+                    return Err(format!(
+                        "{path} gets its token from a metadata service; to allow that, set \
+                         `credentials: instance` and `credentials_file`"
+                    ));
+                }
+                source
+            }
+        };
         Ok(Self { source, last: Mutex::default() })
+    }
+
+    /// Describes whom the tokens belong to.
+    pub(super) async fn identity(&self, services: &Services) -> Result<String, ProviderError> {
+        Ok(match &self.source {
+            Source::ServiceAccount { client_email, .. } => client_email.clone(),
+            Source::AuthorizedUser { .. } => "the user who signed in with gcloud".to_owned(),
+            Source::Federated(federation) => federation.identity(),
+            Source::Instance { metadata } => {
+                let reply = ask_metadata(services, metadata, "email").await?;
+                match reply.status.is_success() {
+                    true => quote(reply.body.trim_ascii()),
+                    false => "the service account of the replica's machine".to_owned(),
+                }
+            }
+        })
     }
 
     /// Returns the project ID in the credentials, or an empty string if they have none.
@@ -107,26 +132,27 @@ impl Access {
         match &self.source {
             Source::ServiceAccount { project_id, .. }
             | Source::AuthorizedUser { project_id, .. } => project_id,
-            Source::Instance { .. } => "",
+            Source::Instance { .. } | Source::Federated(_) => "",
         }
     }
 
     /// Returns a valid access token, refreshing it if it is about to expire.
-    pub(super) async fn token(&self, api: &CloudApi) -> Result<SecretString, ProviderError> {
+    pub(super) async fn token(&self, services: &Services) -> Result<SecretString, ProviderError> {
         let mut last = self.last.lock().await;
-        let now = api.clock.now();
+        let now = services.clock.now();
         if let Some((until, token)) = &*last
             && now < *until
         {
             return Ok(token.clone());
         }
-        let request = match &self.source {
+        let reply = match &self.source {
             Source::ServiceAccount { client_email, private_key, token_uri, .. } => {
                 let assertion =
-                    assertion(client_email, private_key, token_uri, api.clock.wall_ms());
+                    assertion(client_email, private_key, token_uri, services.clock.wall_ms());
                 let assertion = assertion.map_err(ProviderError::Unauthorized)?;
                 let grant = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-                form(api, token_uri, &[("grant_type", grant), ("assertion", &assertion)])?
+                post(services, token_uri, &[("grant_type", grant), ("assertion", &assertion)])
+                    .await?
             }
             Source::AuthorizedUser {
                 client_id, client_secret, refresh_token, token_uri, ..
@@ -137,15 +163,11 @@ impl Access {
                     ("client_secret", client_secret.expose_secret()),
                     ("refresh_token", refresh_token.expose_secret()),
                 ];
-                form(api, token_uri, &fields)?
+                post(services, token_uri, &fields).await?
             }
-            Source::Instance { metadata } => {
-                const PATH: &str = "computeMetadata/v1/instance/service-accounts/default/token";
-                let url = metadata.join(PATH).unwrap_or_else(|_| metadata.clone());
-                api.request_to(Method::GET, url).header("Metadata-Flavor", "Google")
-            }
+            Source::Instance { metadata } => ask_metadata(services, metadata, "token").await?,
+            Source::Federated(federation) => return federation.token(services).await,
         };
-        let reply = api.send(request, Kind::Read).await?;
         if !reply.status.is_success() {
             return Err(ProviderError::Unauthorized(format!(
                 "cannot get an access token from Google ({}): {}",
@@ -163,18 +185,55 @@ impl Access {
     }
 }
 
-fn form(
-    api: &CloudApi,
+/// Returns the file of the Application Default Credentials. Source: "How Application Default
+/// Credentials works", Google Cloud.
+fn default_file(environment: &Environment) -> Option<String> {
+    let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
+    variable("GOOGLE_APPLICATION_CREDENTIALS").or_else(|| {
+        let of_home = || Some(format!("{}/.config/gcloud", variable("HOME")?));
+        let folder = variable("CLOUDSDK_CONFIG").or_else(of_home)?;
+        Some(format!("{folder}/application_default_credentials.json"))
+            .filter(|path| Path::new(path).exists())
+    })
+}
+
+fn read(path: &str) -> Result<Source, String> {
+    let text = fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    let wrong =
+        |error: String| format!("{path} is not a credentials file of Google Cloud: {error}");
+    let file: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        .map_err(|error| wrong(error.to_string()))?;
+    match Federation::of(&file) {
+        Some(federation) => Ok(Source::Federated(federation)),
+        None => serde_json::from_value(file).map_err(|error| wrong(error.to_string())),
+    }
+}
+
+async fn ask_metadata(
+    services: &Services,
+    metadata: &Url,
+    entry: &str,
+) -> Result<Reply, ProviderError> {
+    let api = services.local().api(metadata.as_str())?;
+    let path = format!("computeMetadata/v1/instance/service-accounts/default/{entry}");
+    let url = metadata.join(&path).unwrap_or_else(|_| metadata.clone());
+    let request = api.request_to(Method::GET, url).header("Metadata-Flavor", "Google");
+    api.send(request, Kind::Read).await.map_err(of_metadata)
+}
+
+async fn post(
+    services: &Services,
     to: &str,
     fields: &[(&str, &str)],
-) -> Result<reqwest::RequestBuilder, ProviderError> {
+) -> Result<Reply, ProviderError> {
     let url = Url::parse(to)
         .map_err(|error| ProviderError::Unauthorized(format!("token_uri {to:?}: {error}")))?;
+    let api = services.api(&url.origin().ascii_serialization())?;
     let mut body = url.clone();
     body.query_pairs_mut().clear().extend_pairs(fields);
     let request = api.request_to(Method::POST, url);
     let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-    Ok(request.body(body.query().unwrap_or_default().to_owned()))
+    api.send(request.body(body.query().unwrap_or_default().to_owned()), Kind::Read).await
 }
 
 /// Builds the signed JSON Web Token (RFC 7519) with which a service account requests an access

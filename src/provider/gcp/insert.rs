@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::{template::Template, wire::region};
 use crate::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
 
 /// The size of a boot disk with the default image, which leaves no room for a job's container image.
@@ -14,6 +15,11 @@ const LABEL_LIMIT: usize = 63;
 /// Maximum size in bytes of one instance metadata value. Source: "About VM metadata", Compute
 /// Engine.
 const METADATA_LIMIT: usize = 256 * 1_024;
+
+/// How long a flex-start machine runs by default, and how long its request waits for capacity. Both
+/// are Google's limits. Source: "About Flex-start VMs", Compute Engine.
+const FLEX_RUN_S: u64 = 7 * 86_400;
+const FLEX_WAIT_S: u64 = 7_200;
 
 /// The instance metadata key that stores the unmodified labels, because Google's labels allow only
 /// a few characters.
@@ -42,11 +48,16 @@ impl InsertOptions {
         }
     }
 
-    /// Builds the instance resource for a launch request in `zone`.
+    /// Builds the instance resource for a launch request in `zone`, without what `template` sets.
     ///
     /// # Errors
     /// Fails if the user data is too large or the market is unsupported.
-    pub(super) fn body(&self, terms: &OrderTerms, zone: &str) -> Result<Value, ProviderError> {
+    pub(super) fn body(
+        &self,
+        terms: &OrderTerms,
+        zone: &str,
+        template: &Template,
+    ) -> Result<Value, ProviderError> {
         let order = &terms.spec;
         if order.user_data.len() > METADATA_LIMIT {
             let bytes = order.user_data.len();
@@ -58,13 +69,32 @@ impl InsertOptions {
         let mut body = json!({
             "name": order.name,
             "machineType": format!("zones/{zone}/machineTypes/{}", order.instance_type),
-            "disks": [self.disk(terms, zone)],
-            "networkInterfaces": [self.interface()],
             "labels": labels(&order.labels),
-            "metadata": { "items": metadata(order) },
-            "scheduling": scheduling(&terms.market)?,
+            "metadata": { "items": template.with_metadata(metadata(order)) },
         });
-        if !self.service_account.is_empty() {
+        if !template.sets("disks") {
+            body["disks"] = json!([self.disk(terms, zone)]);
+        } else if let Some(disks) = template.disks_for(terms, zone) {
+            body["disks"] = disks;
+        }
+        if !template.sets("networkInterfaces") {
+            body["networkInterfaces"] = self.interfaces(terms, zone);
+        }
+        if !(template.sets("scheduling") && terms.market.is_empty()) {
+            body["scheduling"] = scheduling(terms)?;
+        }
+        if terms.market == "flex" {
+            body["params"] = json!({ "requestValidForDuration": seconds(FLEX_WAIT_S) });
+            body["reservationAffinity"] = json!({ "consumeReservationType": "NO_RESERVATION" });
+        }
+        let (tags, policy) = (terms.option("tags"), terms.option("placement_policy"));
+        if !tags.is_empty() && !template.sets("tags") {
+            body["tags"] = json!({ "items": tags.split(',').collect::<Vec<_>>() });
+        }
+        if !policy.is_empty() && !template.sets("resourcePolicies") {
+            body["resourcePolicies"] = json!([in_region("resourcePolicies", policy, zone)]);
+        }
+        if !self.service_account.is_empty() && !template.sets("serviceAccounts") {
             let scopes = ["https://www.googleapis.com/auth/cloud-platform"];
             body["serviceAccounts"] = json!([{ "email": self.service_account, "scopes": scopes }]);
         }
@@ -98,20 +128,48 @@ impl InsertOptions {
         json!({ "boot": true, "autoDelete": true, "initializeParams": made })
     }
 
-    fn interface(&self) -> Value {
-        let mut interface = json!({
-            "accessConfigs": [{ "name": "External NAT", "type": "ONE_TO_ONE_NAT" }],
-        });
-        for (key, value) in [("network", &self.network), ("subnetwork", &self.subnetwork)] {
-            if !value.is_empty() {
-                interface[key] = json!(value);
+    /// Source: "Create an AI-optimized instance", AI Hypercomputer.
+    fn interfaces(&self, terms: &OrderTerms, zone: &str) -> Value {
+        let card = |subnetwork: &str, network: &str| {
+            let mut card = json!({});
+            if !subnetwork.is_empty() {
+                card["subnetwork"] = json!(in_region("subnetworks", subnetwork, zone));
             }
+            match network {
+                "" if subnetwork.is_empty() => card["network"] = json!("global/networks/default"),
+                "" => {}
+                path if path.contains('/') => card["network"] = json!(path),
+                name => card["network"] = json!(format!("global/networks/{name}")),
+            }
+            card
+        };
+        let mut cards = vec![card(&self.subnetwork, &self.network)];
+        if terms.option("external_ip") != "false" {
+            cards[0]["accessConfigs"] =
+                json!([{ "name": "External NAT", "type": "ONE_TO_ONE_NAT" }]);
         }
-        if interface.as_object().is_some_and(|one| one.len() == 1) {
-            interface["network"] = json!("global/networks/default");
+        for extra in terms.option("extra_nics").split(',') {
+            let Some((kind, names)) = extra.split_once(' ') else { continue };
+            let (subnetwork, network) = names.split_once(' ').unwrap_or((names, ""));
+            let mut extra = card(subnetwork, network);
+            extra["nicType"] = json!(kind.to_uppercase());
+            cards[0]["nicType"] = json!("GVNIC");
+            cards.push(extra);
         }
-        interface
+        cards.into()
     }
+}
+
+/// Returns the path of a regional resource that may be given by its name alone.
+fn in_region(collection: &str, name: &str, zone: &str) -> String {
+    match name.contains('/') {
+        true => name.to_owned(),
+        false => format!("regions/{}/{collection}/{name}", region(zone)),
+    }
+}
+
+fn seconds(count: u64) -> Value {
+    json!({ "seconds": count.to_string() })
 }
 
 /// Returns Ubuntu with NVIDIA's driver, which Google and Canonical maintain for machines with
@@ -132,9 +190,9 @@ fn disk_type(machine_type: &str) -> &'static str {
 
 /// Returns the scheduling options for a market. GPU machines cannot be live-migrated, so they stop
 /// for host maintenance.
-fn scheduling(market: &str) -> Result<Value, ProviderError> {
+fn scheduling(terms: &OrderTerms) -> Result<Value, ProviderError> {
     let mut scheduling = json!({ "onHostMaintenance": "TERMINATE" });
-    match market {
+    match terms.market.as_str() {
         "" | "on-demand" | "reserved" => scheduling["automaticRestart"] = json!(true),
         "spot" => {
             scheduling["provisioningModel"] = json!("SPOT");
@@ -145,7 +203,12 @@ fn scheduling(market: &str) -> Result<Value, ProviderError> {
             scheduling["instanceTerminationAction"] = json!("DELETE");
             scheduling["automaticRestart"] = json!(true);
         }
-        "flex" => scheduling["provisioningModel"] = json!("FLEX_START"),
+        "flex" => {
+            let run_s = terms.option("max_run_duration").parse().map(|ms: u64| ms / 1_000);
+            scheduling["provisioningModel"] = json!("FLEX_START");
+            scheduling["instanceTerminationAction"] = json!("DELETE");
+            scheduling["maxRunDuration"] = seconds(run_s.unwrap_or(FLEX_RUN_S));
+        }
         other => {
             let message = format!(
                 "Google has no market {other:?}; use on-demand, spot, reserved, reservation-bound or flex"
@@ -232,7 +295,7 @@ mod tests {
         let order = OrderSpec { instance_type: "a4-highgpu-8g".into(), ..OrderSpec::default() };
         let (market, reservation) = ("spot".into(), "mine".into());
         let terms = OrderTerms { spec: order, market, reservation, ..OrderTerms::default() };
-        let body = options.body(&terms, "us-east1-b").unwrap();
+        let body = options.body(&terms, "us-east1-b", &Template::default()).unwrap();
         assert_eq!(body["scheduling"]["provisioningModel"], "SPOT");
         assert_eq!(body["reservationAffinity"]["values"][0], "mine");
         let disk = &body["disks"][0]["initializeParams"];
@@ -240,10 +303,10 @@ mod tests {
         assert_eq!(body["networkInterfaces"][0]["network"], "global/networks/default");
         let (image, disk_type) = ("mine".into(), "pd-ssd".into());
         let of_pool = OrderTerms { image, disk_gb: Some(500), disk_type, ..terms.clone() };
-        let body = options.body(&of_pool, "z").unwrap();
+        let body = options.body(&of_pool, "z", &Template::default()).unwrap();
         let expected = json!({"sourceImage": "mine", "diskSizeGb": "500", "diskType": "zones/z/diskTypes/pd-ssd"});
         assert_eq!(body["disks"][0]["initializeParams"], expected);
         let unknown = OrderTerms { market: "capacity-block".into(), ..terms };
-        assert!(options.body(&unknown, "us-east1-b").is_err());
+        assert!(options.body(&unknown, "us-east1-b", &Template::default()).is_err());
     }
 }

@@ -12,12 +12,20 @@
 //! | `wire.rs` | Response types |
 //! | `errors.rs` | Maps Google's errors to provider errors |
 //! | `access.rs` | Access tokens for a service account, a user or the instance |
+//! | `federation.rs` | Access tokens by federation or impersonation |
+//! | `launch.rs`, `check.rs` | Sends a launch request, or tests it |
+//! | `template.rs`, `reservations.rs` | Instance templates, and reservations |
 
 mod access;
+mod check;
 mod errors;
+mod federation;
 mod insert;
+mod launch;
 mod operation;
 mod provider;
+mod reservations;
+mod template;
 mod wire;
 
 #[doc(hidden)]

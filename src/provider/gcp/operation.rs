@@ -12,8 +12,8 @@ use crate::{
     call_kind::{Kind, after_acceptance},
 };
 
-/// How long to wait for an operation. Google reports a lack of capacity within about 30 seconds.
-const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long one call waits for an operation.
+pub(super) const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The status of a Compute Engine operation.
@@ -34,7 +34,7 @@ impl GcpProvider {
         zone: &str,
         mut operation: Operation,
     ) -> Result<Progress, ProviderError> {
-        let until = self.api.clock.now() + OPERATION_TIMEOUT;
+        let until = self.api.clock.now() + self.operation_timeout;
         while operation.status != "DONE" {
             if self.api.clock.now() >= until {
                 return Ok(Progress::UnderWay);
@@ -47,6 +47,12 @@ impl GcpProvider {
             None => Ok(Progress::Done),
             Some(error) => Err(failed(&error.code, &error.message)),
         }
+    }
+
+    /// Returns the error of an operation that has failed.
+    pub(super) async fn failure(&self, zone: &str, name: &str) -> Option<ProviderError> {
+        let error = self.poll(zone, name).await.ok()?.error?.errors.into_iter().next()?;
+        Some(failed(&error.code, &error.message))
     }
 
     async fn poll(&self, zone: &str, name: &str) -> Result<Operation, ProviderError> {

@@ -11,28 +11,24 @@ use reqwest::{Method, RequestBuilder, StatusCode};
 use secrecy::ExposeSecret as _;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use uuid::Uuid;
 
 use super::{
     access::Access,
     errors::refused,
     insert::{InsertOptions, label_key, label_value},
-    operation::Progress,
-    wire::{AggregatedList, Instance, Instances, MachineTypes, Operation, region},
+    launch::request_id,
+    template::Template,
+    wire::{AggregatedList, Instance, Instances, MachineTypes, region},
 };
 use crate::{
-    HostFault, InstanceType, Machine, MachineState, Order, OrderTerms, Provider, ProviderError,
-    Restart, Termination,
-    call_kind::{Kind, after_acceptance},
-    cloud::{Caller, CloudApi, CloudOptions, LISTING_LAG, is_older, merged, with_label},
+    HostFault, InstanceType, Machine, MachineEnd, Order, OrderCheck, Provider, ProviderError,
+    Reservation, Restart, Termination,
+    call_kind::Kind,
+    cloud::{Caller, CloudApi, CloudOptions, LISTING_LAG, Recent, Services, merged, with_label},
     registry::Environment,
 };
 
 const URL: &str = "https://compute.googleapis.com";
-
-/// Maximum age of a launch request that may be resent. Google does not document how long it keeps a
-/// `requestId`.
-const MAX_REQUEST_AGE: Duration = Duration::from_secs(3_600);
 
 /// Page size for listings, which is Google's maximum.
 const PAGE: &str = "500";
@@ -43,9 +39,13 @@ const PAGE_LIMIT: usize = 10_000;
 pub(crate) struct GcpProvider {
     pub(super) api: CloudApi,
     access: Access,
-    project: String,
-    insert: InsertOptions,
-    prices: BTreeMap<String, f64>,
+    pub(super) services: Services,
+    pub(super) project: String,
+    pub(super) insert: InsertOptions,
+    pub(crate) operation_timeout: Duration,
+    pub(super) templates: Recent<Template>,
+    /// The zone and name of each insert operation that outlasted its call, by machine name.
+    pub(super) unfinished: Mutex<BTreeMap<String, (String, String)>>,
     /// Cache of each machine's zone, by machine name.
     zones: Mutex<HashMap<String, String>>,
     /// The zones that offer each machine type, by type name.
@@ -74,7 +74,10 @@ impl GcpProvider {
             access,
             project,
             insert: InsertOptions::new(options),
-            prices: options.prices(),
+            services: Services::new(spec, caller),
+            operation_timeout: super::operation::OPERATION_TIMEOUT,
+            templates: Recent::default(),
+            unfinished: Mutex::default(),
             zones: Mutex::default(),
             zones_by_type: Mutex::default(),
         })
@@ -86,10 +89,20 @@ impl GcpProvider {
         method: Method,
         path: &[&str],
     ) -> Result<RequestBuilder, ProviderError> {
-        let token = self.access.token(&self.api).await?;
         let project = ["compute", "v1", "projects", &self.project];
         let path: Vec<_> = project.into_iter().chain(path.iter().copied()).collect();
-        Ok(self.api.request(method, &path).bearer_auth(token.expose_secret()))
+        self.authorized(self.api.request(method, &path)).await
+    }
+
+    pub(super) async fn authorized(
+        &self,
+        request: RequestBuilder,
+    ) -> Result<RequestBuilder, ProviderError> {
+        Ok(request.bearer_auth(self.access.token(&self.services).await?.expose_secret()))
+    }
+
+    fn options(&self) -> CloudOptions<'_> {
+        CloudOptions(&self.services.spec)
     }
 
     pub(super) async fn send(
@@ -102,8 +115,9 @@ impl GcpProvider {
 
     /// Lists resources across all zones. Fails if any zone is unreachable, because the result would
     /// be incomplete.
-    async fn list_aggregated<T: DeserializeOwned>(
+    pub(super) async fn list_aggregated<T: DeserializeOwned>(
         &self,
+        project: &str,
         what: &str,
         filter: &str,
     ) -> Result<Vec<T>, ProviderError> {
@@ -114,7 +128,9 @@ impl GcpProvider {
             if !token.is_empty() {
                 query.push(("pageToken", &token));
             }
-            let request = self.request(Method::GET, &["aggregated", what]).await?.query(&query);
+            let path = ["compute", "v1", "projects", project, "aggregated", what];
+            let request =
+                self.authorized(self.api.request(Method::GET, &path)).await?.query(&query);
             let reply = self.send(request, Kind::Read).await?;
             if reply.status != StatusCode::OK {
                 return Err(refused(Kind::Read, &reply));
@@ -123,7 +139,7 @@ impl GcpProvider {
             if !page.unreachables.is_empty() {
                 let zones = page.unreachables.join(", ");
                 let message = format!(
-                    "the list of machines is incomplete, because these zones are unreachable: \
+                    "the list of {what} is incomplete, because these zones are unreachable: \
                      {zones}"
                 );
                 return Err(ProviderError::Unanswered(message));
@@ -140,10 +156,15 @@ impl GcpProvider {
         ))
     }
 
+    async fn instances(&self, filter: &str) -> Result<Vec<Instance>, ProviderError> {
+        let found: Vec<Instances> =
+            self.list_aggregated(&self.project, "instances", filter).await?;
+        Ok(found.into_iter().flat_map(|zone| zone.instances).collect())
+    }
+
     async fn machines(&self, filter: &str) -> Result<Vec<Machine>, ProviderError> {
-        let found: Vec<Instances> = self.list_aggregated("instances", filter).await?;
-        let instances = found.into_iter().flat_map(|zone| zone.instances);
-        let machines: Vec<_> = instances.map(|one| one.into_machine(&self.prices)).collect();
+        let instances = self.instances(filter).await?.into_iter();
+        let machines: Vec<_> = instances.map(|one| one.into_machine(self.options())).collect();
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.extend(machines.iter().map(|one| (one.id.clone(), one.zone.clone())));
         Ok(machines)
@@ -166,101 +187,57 @@ impl GcpProvider {
         }
     }
 
-    async fn read(&self, zone: &str, name: &str) -> Result<Option<Machine>, ProviderError> {
+    pub(super) async fn read(
+        &self,
+        zone: &str,
+        name: &str,
+    ) -> Result<Option<Machine>, ProviderError> {
         let request = self.request(Method::GET, &["zones", zone, "instances", name]).await?;
         let reply = self.send(request, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => {
                 let instance: Instance = Kind::Read.decode(&reply)?;
-                Ok(Some(instance.into_machine(&self.prices)))
+                Ok(Some(instance.into_machine(self.options())))
             }
             StatusCode::NOT_FOUND => Ok(None),
             _ => Err(refused(Kind::Read, &reply)),
         }
     }
-
-    /// Fetches the machine of a launch request without resending the request. If it is missing, the
-    /// result is ambiguous.
-    async fn find_launched(
-        &self,
-        zone: &str,
-        name: &str,
-        why: &str,
-    ) -> Result<Machine, ProviderError> {
-        let found = self.read(zone, name).await;
-        let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
-        found.ok_or_else(|| {
-            ProviderError::Ambiguous(format!("{why}, and there is no machine {name} yet"))
-        })
-    }
 }
 
-/// Converts an instance ID to the UUID that Google requires as an idempotency key.
-fn request_id(instance_id: &str) -> Uuid {
-    let hex = instance_id.strip_prefix("i-").unwrap_or_default();
-    Uuid::try_parse(hex).unwrap_or_else(|_| {
-        let hash = blake3::hash(instance_id.as_bytes());
-        let mut bytes = [0; 16];
-        bytes.copy_from_slice(&hash.as_bytes()[..16]);
-        Uuid::from_bytes(bytes)
-    })
+/// Returns the filter for the machines with a label.
+fn labeled((name, value): (&str, &str)) -> String {
+    format!("labels.{} = \"{}\"", label_key(name), label_value(value))
 }
 
 #[async_trait]
 impl Provider for GcpProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
-        let terms = OrderTerms::of(order)?;
-        let (zone, name) = (terms.spec.zone.as_str(), terms.spec.name.as_str());
-        if zone.is_empty() {
-            let message =
-                "Google Cloud needs a region or a zone; set `region` or `zones` of the pool";
-            return Err(ProviderError::Invalid(message.to_owned()));
-        }
-        if !terms.spec.region.is_empty() && region(zone) != terms.spec.region {
-            let message = format!("zone {zone} is not in region {}", terms.spec.region);
-            return Err(ProviderError::Invalid(message));
-        }
-        if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.api.clock) {
-            return self.find_launched(zone, name, "the launch request is too old to resend").await;
-        }
-        let body = self.insert.body(&terms, zone)?;
-        let request = self.request(Method::POST, &["zones", zone, "instances"]).await?;
-        let id = request_id(&order.instance_id).to_string();
-        let request = request.query(&[("requestId", id.as_str())]).json(&body);
-        let request = self.api.with_session(request, session);
-        let reply = self.send(request, Kind::Change).await?;
-        match reply.status {
-            StatusCode::OK => {}
-            StatusCode::CONFLICT => {
-                return self
-                    .find_launched(zone, name, "a machine with that name was already launched")
-                    .await;
-            }
-            _ => return Err(refused(Kind::Change, &reply)),
-        }
-        let operation: Operation = Kind::Change.decode(&reply)?;
-        let machine = match self.follow(zone, operation).await {
-            Ok(Progress::Done) => {
-                self.find_launched(zone, name, "the Compute Engine insert operation succeeded")
-                    .await?
-            }
-            Ok(Progress::UnderWay) => {
-                self.find_launched(
-                    zone,
-                    name,
-                    "the Compute Engine insert operation is still running",
-                )
-                .await?
-            }
-            // The instance may exist although its operation failed or cannot be read.
-            Err(error) => {
-                let found = self.read(zone, name).await.map_err(after_acceptance)?;
-                found.filter(|one| one.state == MachineState::Running).ok_or(error)?
-            }
-        };
+        let machine = self.launch(order, session).await?;
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.insert(machine.id.clone(), machine.zone.clone());
         Ok(machine)
+    }
+
+    async fn check_order(&self, order: &Order) -> Option<Result<OrderCheck, ProviderError>> {
+        Some(self.check(order).await)
+    }
+
+    async fn identity(&self) -> Option<Result<String, ProviderError>> {
+        let identity = self.access.identity(&self.services).await;
+        Some(identity.map(|identity| format!("project {}, as {identity}", self.project)))
+    }
+
+    async fn reservations(&self, id: &str) -> Result<Vec<Reservation>, ProviderError> {
+        self.read_reservations(id).await
+    }
+
+    async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
+        Ok(self.instances(&labeled(label)).await?.iter().filter_map(Instance::end).collect())
+    }
+
+    async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {
+        self.late_failure(provider_ref).await
     }
 
     fn listing_lag(&self) -> Duration {
@@ -280,9 +257,8 @@ impl Provider for GcpProvider {
         }
     }
 
-    async fn list(&self, (name, value): (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
-        let filter = format!("labels.{} = \"{}\"", label_key(name), label_value(value));
-        Ok(with_label(self.machines(&filter).await?, (name, value)))
+    async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
+        Ok(with_label(self.machines(&labeled(label)).await?, label))
     }
 
     async fn terminate(
@@ -350,12 +326,12 @@ impl Provider for GcpProvider {
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
         let zones: Vec<MachineTypes> =
-            self.list_aggregated("machineTypes", "name eq \"(a|g)[0-9].*\"").await?;
+            self.list_aggregated(&self.project, "machineTypes", "name eq \"(a|g)[0-9].*\"").await?;
         let mut offers = Vec::new();
         let mut zones_by_type: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for offer in zones.into_iter().flat_map(|zone| zone.machine_types) {
             zones_by_type.entry(offer.name.clone()).or_default().push(offer.zone().to_owned());
-            offers.extend(offer.offer(&self.prices));
+            offers.extend(offer.offer(self.options()));
         }
         *self.zones_by_type.lock().unwrap_or_else(PoisonError::into_inner) = zones_by_type;
         Ok(merged(offers))

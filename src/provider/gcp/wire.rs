@@ -3,7 +3,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::insert::LABELS_ITEM;
-use crate::{InstanceType, Machine, MachineState, labels, timestamp};
+use crate::{
+    InstanceType, Machine, MachineEnd, MachineState, cloud::CloudOptions, labels, timestamp,
+};
 
 /// One page of an aggregated listing across all zones.
 #[derive(Deserialize)]
@@ -85,10 +87,61 @@ pub(super) struct Instance {
     guest_accelerators: Vec<Accelerator>,
     #[serde(default)]
     metadata: Metadata,
+    #[serde(default)]
+    scheduling: Scheduling,
+    #[serde(default)]
+    resource_status: ResourceStatus,
+    #[serde(default)]
+    reservation_affinity: ReservationAffinity,
+}
+
+/// The fields of `Scheduling` and of `ResourceStatusScheduling`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Scheduling {
+    provisioning_model: String,
+    #[serde(alias = "terminationTime")]
+    termination_timestamp: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ResourceStatus {
+    scheduling: Scheduling,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ReservationAffinity {
+    values: Vec<String>,
 }
 
 impl Instance {
-    pub(super) fn into_machine(self, prices: &BTreeMap<String, f64>) -> Machine {
+    /// Returns when Google will end the machine, unless it names a time that cannot be read.
+    pub(super) fn end(&self) -> Option<MachineEnd> {
+        let times = [&self.resource_status.scheduling, &self.scheduling];
+        let time = times.iter().map(|one| &one.termination_timestamp).find(|time| !time.is_empty());
+        let at_ms = time.map(|time| timestamp::parse_ms(time)).transpose().ok()?;
+        let cause = match self.market() {
+            "flex" => "the flex-start run",
+            "reservation-bound" => "the reservation",
+            _ => "the machine's time limit",
+        };
+        Some(MachineEnd { machine: self.name.clone(), at_ms, cause: cause.to_owned() })
+    }
+
+    fn market(&self) -> &'static str {
+        match self.scheduling.provisioning_model.as_str() {
+            "SPOT" => "spot",
+            "FLEX_START" => "flex",
+            "RESERVATION_BOUND" => "reservation-bound",
+            _ if self.reservation_affinity.values.is_empty() => "",
+            _ => "reserved",
+        }
+    }
+
+    pub(super) fn into_machine(self, options: CloudOptions<'_>) -> Machine {
+        let market = self.market();
         let items = self.metadata.items.iter();
         let ours = items.filter(|item| item.key == LABELS_ITEM).find_map(|item| {
             let labels: BTreeMap<String, String> = serde_json::from_str(&item.value).ok()?;
@@ -102,7 +155,7 @@ impl Instance {
             id: self.name.clone(),
             idempotency_key: labels.get(labels::INSTANCE).cloned().unwrap_or_default(),
             name: self.name,
-            price_per_hour: prices.get(&instance_type).copied().unwrap_or_default(),
+            price_per_hour: options.price(&instance_type, market),
             instance_type,
             region: region(&zone).to_owned(),
             zone,
@@ -113,7 +166,7 @@ impl Instance {
                 "STOPPING" | "DEPROVISIONING" => MachineState::Terminating,
                 _ => MachineState::Running,
             },
-            ip: self.network_interfaces.iter().find_map(Interface::address),
+            ip: self.network_interfaces.iter().find_map(|one| one.address(options)),
             ssh_port: Some(22),
             gpu_count: gpu.map_or(0, |gpu| gpu.accelerator_count),
             gpu_type: gpu.map(|gpu| last(&gpu.accelerator_type).to_owned()).unwrap_or_default(),
@@ -125,9 +178,9 @@ impl Instance {
 }
 
 impl Interface {
-    fn address(&self) -> Option<String> {
-        let public = self.access_configs.iter().map(|one| &one.nat_ip);
-        public.chain([&self.network_ip]).find(|ip| !ip.is_empty()).cloned()
+    fn address(&self, options: CloudOptions<'_>) -> Option<String> {
+        let public = self.access_configs.iter().map(|one| &one.nat_ip).find(|ip| !ip.is_empty());
+        options.address(public.cloned(), Some(self.network_ip.clone()))
     }
 }
 
@@ -170,10 +223,10 @@ impl MachineType {
     }
 
     /// Converts a machine type to an offer, or returns `None` if it has no GPUs.
-    pub(super) fn offer(self, prices: &BTreeMap<String, f64>) -> Option<InstanceType> {
+    pub(super) fn offer(self, options: CloudOptions<'_>) -> Option<InstanceType> {
         let gpu = self.accelerators.into_iter().next()?;
         Some(InstanceType {
-            price_per_hour: prices.get(&self.name).copied().unwrap_or_default(),
+            price_per_hour: options.price(&self.name, ""),
             name: self.name,
             gpu_count: gpu.guest_accelerator_count,
             gpu_type: gpu.guest_accelerator_type,
@@ -220,8 +273,9 @@ mod tests {
             "networkInterfaces":[{"networkIP":"10.0.0.2","accessConfigs":[{"natIP":"192.0.2.1"}]}],
             "guestAccelerators":[{"acceleratorType":"https://x/acceleratorTypes/nvidia-h100-80gb","acceleratorCount":8}],
             "metadata":{"items":[{"key":"navarch-labels","value":"{\"navarch.instance\":\"i-1\",\"navarch.pool\":\"Big Team\"}"}]}}"#;
-        let machine =
-            serde_json::from_str::<Instance>(text).unwrap().into_machine(&BTreeMap::new());
+        let machine = serde_json::from_str::<Instance>(text)
+            .unwrap()
+            .into_machine(CloudOptions(&Default::default()));
         assert_eq!((machine.region.as_str(), machine.zone.as_str()), ("us-east1", "us-east1-b"));
         assert_eq!((machine.state, machine.gpu_count), (MachineState::Running, 8));
         assert_eq!(

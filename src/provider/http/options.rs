@@ -62,14 +62,17 @@ impl HttpOptions {
         Ok(url)
     }
 
-    /// Builds an HTTP client with the TLS settings for `base`.
-    pub(crate) fn client(&self, base: &Url) -> Result<Client, HttpOptionsError> {
+    /// Builds an HTTP client with the TLS settings for `base`. `proxy` may be empty.
+    pub(crate) fn client(&self, base: &Url, proxy: &str) -> Result<Client, HttpOptionsError> {
         let trust = match (&self.ca_file, base.scheme()) {
             (Some(path), "https") => Trust::Only(load_root_store(path)?),
             (None, "https") => Trust::System,
+            (Some(path), _) if proxy.starts_with("https:") => Trust::Only(load_root_store(path)?),
+            (None, _) if proxy.starts_with("https:") => Trust::System,
             _ => Trust::Plaintext,
         };
-        navarch_outbound::client(&self.caller, trust).map_err(HttpOptionsError::Client)
+        navarch_outbound::client_through(&self.caller, trust, proxy)
+            .map_err(HttpOptionsError::Client)
     }
 }
 

@@ -58,8 +58,13 @@ impl HttpProvider {
     /// # Errors
     /// Returns [`HttpOptionsError`] if the options are invalid.
     pub fn new(options: HttpOptions) -> Result<Self, HttpOptionsError> {
+        Self::through(options, "")
+    }
+
+    /// Like [`Self::new`], with the URL of a proxy, which may be empty.
+    pub(crate) fn through(options: HttpOptions, proxy: &str) -> Result<Self, HttpOptionsError> {
         let base = options.base()?;
-        let client = options.client(&base)?;
+        let client = options.client(&base, proxy)?;
         if options.token.is_some() && base.scheme() == "http" && !is_loopback(&base) {
             tracing::warn!(url = %base, "the provider's token is sent unencrypted; use https");
         }

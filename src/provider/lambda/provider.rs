@@ -18,8 +18,8 @@ use super::{
     wire::{Answer, Instance, Launch, Launched, Offer},
 };
 use crate::{
-    CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, Provider, ProviderError,
-    Restart, Termination,
+    CallRate, InstanceType, Machine, MachineState, Order, OrderCheck, OrderSpec, Provider,
+    ProviderError, Restart, Termination,
     call_kind::Kind,
     cloud::{Caller, CloudApi, CloudOptions, with_label},
     http::HttpOptionsError,
@@ -191,6 +191,30 @@ impl Provider for LambdaProvider {
                 ..instance.into_machine(spec.name.clone())
             },
             Err(_) => Self::ordered(order, terms.spec),
+        })
+    }
+
+    /// Lambda has no dry run, so this checks the request's form and its SSH key.
+    async fn check_order(&self, order: &Order) -> Option<Result<OrderCheck, ProviderError>> {
+        let spec = match order.spec().and_then(|spec| check(&spec).map(|()| spec)) {
+            Ok(spec) => spec,
+            Err(error) => return Some(Err(error)),
+        };
+        let name = spec.key_name()?;
+        self.api.clock.sleep(CALLS.interval).await;
+        let keys: Result<Vec<serde_json::Value>, _> = self.read(&["ssh-keys"]).await;
+        Some(match keys {
+            Ok(keys) if keys.iter().any(|key| key["name"] == **name) => {
+                let shown = format!("the account has SSH key {name}; Lambda has no dry run");
+                Ok(OrderCheck { shown, warnings: Vec::new() })
+            }
+            Ok(_) => Err(ProviderError::Invalid(format!(
+                "the account has no SSH key {name}; add it at Lambda, or correct `ssh_keys`"
+            ))),
+            Err(error) => Ok(OrderCheck {
+                shown: String::new(),
+                warnings: vec![format!("cannot list the account's SSH keys: {error}")],
+            }),
         })
     }
 

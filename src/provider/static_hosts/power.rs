@@ -1,4 +1,4 @@
-use navarch_outbound::Reply;
+use navarch_outbound::{Reply, Trust};
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 use reqwest::{Method, StatusCode, Url};
 use secrecy::{ExposeSecret as _, SecretString};
@@ -69,7 +69,10 @@ impl ManagementController {
                 )
             })?,
         };
-        let api = CloudApi::new(spec, &host.bmc_url, caller).map_err(|error| error.to_string())?;
+        let api = match host.bmc_fingerprint.as_str() {
+            "" => CloudApi::new(spec, &host.bmc_url, caller).map_err(|error| error.to_string())?,
+            pinned => CloudApi::trusting(&host.bmc_url, Trust::Pinned(pinned.to_owned()), caller)?,
+        };
         Ok(Some(Self { api, user: host.bmc_user.clone(), password: SecretString::from(password) }))
     }
 
@@ -170,7 +173,17 @@ impl ManagementController {
             "" => request,
             user => request.basic_auth(user, Some(self.password.expose_secret())),
         };
-        self.api.send(request, kind).await
+        self.api.send(request, kind).await.map_err(|error| match error {
+            ProviderError::Unreachable(text) if text.contains("invalid peer certificate") => {
+                let remedy = "for a self-signed certificate, set the host's `bmc_fingerprint`";
+                ProviderError::Unreachable(format!("{text}; {remedy}"))
+            }
+            ProviderError::Unreachable(text) if text.contains("has fingerprint") => {
+                let remedy = "if the certificate was replaced, update the host's `bmc_fingerprint`";
+                ProviderError::Unreachable(format!("{text}; {remedy}"))
+            }
+            other => other,
+        })
     }
 }
 

@@ -165,7 +165,7 @@ impl StaticProvider {
     /// retryable one if a host is booting, or else a capacity error.
     async fn wake(&self, fitting: &[&Host], order: &str, session: u64) -> ProviderError {
         let now = self.rack.clock.now();
-        let mut silent = 0;
+        let (mut silent, mut bmc_error) = (0, String::new());
         for host in fitting {
             if host.known().poll_error.is_none() {
                 continue;
@@ -186,8 +186,14 @@ impl StaticProvider {
                 Some(_) => continue,
                 None => {}
             }
-            if controller.is_off().await == Ok(true) && controller.switch_on(session).await.is_ok()
-            {
+            let switched_on = match controller.is_off().await {
+                Ok(true) => controller.switch_on(session).await.map(|()| true),
+                other => other,
+            };
+            if let Err(error) = &switched_on {
+                bmc_error = format!("; the BMC of {}: {error}", host.name());
+            }
+            if switched_on == Ok(true) {
                 let mut woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
                 woken.insert(host.name(), (order.to_owned(), now));
                 return ProviderError::Unreachable(format!(
@@ -200,7 +206,7 @@ impl StaticProvider {
         let poll_error =
             if silent == 0 { String::new() } else { format!(", {silent} do not respond") };
         ProviderError::Capacity(format!(
-            "none of the {count} hosts of type {kind} is free{poll_error}"
+            "none of the {count} hosts of type {kind} is free{poll_error}{bmc_error}"
         ))
     }
 

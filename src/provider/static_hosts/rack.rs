@@ -127,11 +127,11 @@ impl Rack {
     /// Fails with the names of the unreachable hosts that may be powered on.
     pub(super) async fn check_running_hosts_reachable(&self) -> Result<(), ProviderError> {
         let silent = self.silent().into_iter().map(async |(host, why)| {
-            let off = match &host.controller {
-                Some(controller) => controller.is_off().await == Ok(true),
-                None => false,
-            };
-            (!off).then_some((host, why))
+            let Some(controller) = &host.controller else { return Some((host, why)) };
+            match controller.is_off().await {
+                Ok(is_off) => (!is_off).then_some((host, why)),
+                Err(error) => Some((host, format!("{why}; its BMC: {error}"))),
+            }
         });
         let silent: Vec<_> = join_all(silent).await.into_iter().flatten().collect();
         unreachable_error(&silent)

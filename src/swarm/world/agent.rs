@@ -111,7 +111,7 @@ impl AgentLink<'_> {
         if !is_due && !machine.has_unreported(now) {
             return;
         }
-        let (report, id) = (machine.report(now), now.to_string());
+        let (report, id) = (machine.report(now, fleet.has_operations()), now.to_string());
         let now = LogTime::from_ms(now);
         let evaluated = self.evaluator.evaluate_with_proposal(&fleet, node, &report, now, &id);
         if let Ok((_, verdict)) = self.plane.finish(evaluated) {

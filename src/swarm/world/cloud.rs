@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_provider::{
-    HostFault, InstanceType, Machine as CloudMachine, MachineState, Order, Provider, ProviderError,
-    Restart, Termination, labels,
+    HostFault, InstanceType, Machine as CloudMachine, MachineState, Order, OrderSpec, Provider,
+    ProviderError, Reservation, Restart, Termination, labels,
 };
 
 use super::{Act, Machine, SharedWorld, World, machine::GPUS, mix};
@@ -36,7 +36,8 @@ impl World {
         if defect.is_some() {
             self.cloud.launch_failed_at = now;
         }
-        let is_slow = defect == Some(Defect::SlowBoot);
+        let usual = self.setup.site.as_ref().map_or(2, |site| site.boot_minutes);
+        let boot_minutes = if defect == Some(Defect::SlowBoot) { usual + 13 } else { usual };
         self.machines.push(Machine {
             number,
             id: format!("m-{number}"),
@@ -44,7 +45,7 @@ impl World {
             labels: Arc::new(labels),
             defect,
             launched_at: now,
-            up_at: now + if is_slow { 15 * MINUTE } else { 2 * MINUTE },
+            up_at: now + boot_minutes * MINUTE,
             has_old_agent: mix(!self.seed, number as u64) % 100 < self.setup.old_agents_percent,
             agent_dead_until: if defect == Some(Defect::NoAgent) { NEVER } else { 0 },
             ..Machine::default()
@@ -59,21 +60,57 @@ impl World {
         if let Some(machine) = self.machines.iter().find(is_same) {
             return Ok(machine.number);
         }
-        let labels = order.spec()?.labels;
+        let OrderSpec { labels, zone, .. } = order.spec()?;
+        let body: serde_json::Value =
+            serde_json::from_slice(&order.request_body).unwrap_or_default();
+        let is_reserved = body["reservation"].is_string();
         let pool = (0..self.pools.len())
             .find(|pool| labels.get(labels::POOL) == Some(&pool_name(*pool)))
             .ok_or_else(|| ProviderError::Invalid("the request names no pool".to_owned()))?;
-        let setup = &self.setup.pools[pool];
-        let is_full =
-            setup.reserved && self.members(pool).count() >= (setup.nodes + setup.spares) as usize;
-        let refusal = self.cloud.refusal.filter(|(_, until)| *until > self.now);
-        if let Some(error) = refusal.map(|one| one.0).or(is_full.then_some(CloudError::Capacity)) {
+        if let Some((error, _)) = self.cloud.refusal.filter(|(_, until)| *until > self.now) {
             self.cloud.launch_failed_at = self.now;
             return Err(provider_error(error));
         }
+        if !self.has_room(pool, &zone, is_reserved) {
+            // A refusal excuses a short pool only if the pool has nowhere else to go.
+            if !self.has_room_anywhere(pool) {
+                self.cloud.launch_failed_at = self.now;
+            }
+            return Err(provider_error(CloudError::Capacity));
+        }
         let number = self.launch(pool, labels);
+        (self.machines[number].zone, self.machines[number].is_reserved) = (zone, is_reserved);
         self.disrupt(number, Act::Launch, self.now);
         Ok(number)
+    }
+
+    /// Returns the zone of the reservations, which is empty in a cloud without zones.
+    fn reserved_zone(&self) -> String {
+        self.setup.site.as_ref().and_then(|site| site.zone_names().pop()).unwrap_or_default()
+    }
+
+    fn free_slots(&self, pool: usize) -> usize {
+        let setup = &self.setup.pools[pool];
+        let taken = self.members(pool).filter(|machine| machine.is_reserved).count();
+        ((setup.nodes + setup.spares) as usize).saturating_sub(taken)
+    }
+
+    fn has_room(&self, pool: usize, zone: &str, is_reserved: bool) -> bool {
+        if is_reserved {
+            return zone == self.reserved_zone() && self.free_slots(pool) > 0;
+        }
+        let Some(site) = &self.setup.site else { return true };
+        let taken = self.live().filter(|one| one.zone == zone && !one.is_reserved).count();
+        site.zone_names().iter().zip(&site.zones).any(|(name, size)| name == zone && taken < *size)
+    }
+
+    fn has_room_anywhere(&self, pool: usize) -> bool {
+        let (Some(site), is_reserved) = (&self.setup.site, self.setup.pools[pool].reserved) else {
+            return false;
+        };
+        (is_reserved && self.free_slots(pool) > 0)
+            || ((site.falls_back || !is_reserved)
+                && site.zone_names().iter().any(|zone| self.has_room(pool, zone, false)))
     }
 
     fn reboot(&mut self, id: &str, act: Act, takes: u64) -> Result<Restart, ProviderError> {
@@ -104,7 +141,7 @@ impl World {
             idempotency_key: instance,
             instance_type: INSTANCE_TYPE.to_owned(),
             region: "eu".to_owned(),
-            zone: String::new(),
+            zone: machine.zone.clone(),
             state,
             ip: None,
             ssh_port: None,
@@ -179,6 +216,18 @@ impl Provider for SharedWorld {
             true => Ok(Restart::Begun),
             false => world.reboot(id, Act::Repair(Remedy::RepairHost), 20 * MINUTE),
         }
+    }
+
+    async fn reservations(&self, id: &str) -> Result<Vec<Reservation>, ProviderError> {
+        let world = self.lock();
+        let pool = id.strip_prefix("r-").and_then(|pool| pool.parse().ok());
+        let found = pool.filter(|_| world.setup.site.is_some()).map(|pool| {
+            let mut reservation = Reservation::default();
+            reservation.zone = world.reserved_zone();
+            reservation.free = u32::try_from(world.free_slots(pool)).ok();
+            reservation
+        });
+        Ok(found.into_iter().collect())
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {

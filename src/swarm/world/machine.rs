@@ -20,6 +20,9 @@ pub(crate) struct Machine {
     pub(crate) defect: Option<Defect>,
     pub(crate) launched_at: u64,
     pub(crate) terminated_at: Option<u64>,
+    pub(crate) zone: String,
+    /// Whether the machine takes a slot of its pool's reservation.
+    pub(crate) is_reserved: bool,
     /// When the current boot finishes.
     pub(crate) up_at: u64,
     pub(crate) boots: u32,

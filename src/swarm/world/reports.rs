@@ -3,9 +3,10 @@
 use navarch_fleet::{AGENT_LABEL, PROGRAMS_LABEL, REPAIR_LABEL};
 use navarch_proto::api::{
     GpuInfo, GpuMetrics, HealthCheckResult, HealthEvent, HealthEventType, HealthStatus,
-    NodeMetadata, NodeMetrics, NoticeSet, RegisterNodeRequest, ReportHealthRequest,
+    MachineChecks, NodeMetadata, NodeMetrics, NoticeSet, RegisterNodeRequest, ReportHealthRequest,
 };
 use navarch_provider::labels;
+use navarch_reports::machine_checks::{Rule, problem};
 
 use super::{
     ANNOUNCEMENT, FLAWED_UPGRADE, MAINTENANCE_WINDOW, Machine, Notice, UPGRADE, machine::GPUS,
@@ -63,8 +64,11 @@ impl Machine {
 
     /// Builds a health report. XIDs and notices are events, which are sent once. A new agent also
     /// lists all current notices.
-    pub(super) fn report(&mut self, now: u64) -> ReportHealthRequest {
-        let fails = self.fails_check(now);
+    pub(super) fn report(&mut self, now: u64, is_level_2: bool) -> ReportHealthRequest {
+        let checks_machine = is_level_2 && !self.has_old_agent && self.number % 2 == 1;
+        let mut results = if checks_machine { self.machine_checks(now) } else { Vec::new() };
+        let fails =
+            if checks_machine { self.driver_unloaded_until > now } else { self.fails_check(now) };
         let status = if fails { HealthStatus::Unhealthy } else { HealthStatus::Healthy };
         let check = HealthCheckResult {
             check_name: "nvml".to_owned(),
@@ -97,7 +101,28 @@ impl Machine {
         }
         (self.reported_at, self.has_news) = (now, false);
         let notices = (!self.has_old_agent).then_some(NoticeSet { events: notices });
-        ReportHealthRequest { node_id: self.id.clone(), results: vec![check], events, notices }
+        results.push(check);
+        ReportHealthRequest {
+            node_id: self.id.clone(),
+            results,
+            events,
+            notices,
+            ..Default::default()
+        }
+    }
+
+    /// On every second machine, a failing check is a port that is down, and a full disk is reported.
+    fn machine_checks(&self, now: u64) -> Vec<HealthCheckResult> {
+        let of_check = |name: &str| Rule::of(name, &MachineChecks::default());
+        let port = self.faults.iter().find(|fault| fault.xid.is_none()).map(|fault| {
+            let rule = of_check("port-down");
+            let waits = fault.reported_at.is_none_or(|at| now < at + rule.hold_for_ms);
+            problem(("port-down", "mlx5_0/1"), "a port is down", rule.action, waits)
+        });
+        let disk = (self.disk_full_until > now).then(|| {
+            problem(("disk-full", "/"), "a disk is full", of_check("disk-full").action, false)
+        });
+        port.into_iter().chain(disk).collect()
     }
 }
 

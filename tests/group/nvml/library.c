@@ -6,6 +6,11 @@
  *   busy GPU COUNT        the number of processes that use the GPU
  *   hot GPU               the GPU is thermally throttled
  *   hidden GPU            the GPU provides no metrics and no process list, like a MIG or virtual GPU
+ *   links GPU COUNT       the GPU has 18 NVLinks, of which this many are active
+ *   mig GPU               the GPU is partitioned
+ *   fabric GPU STATE      the state of the GPU's fabric registration; `status` and `mask` set its other fields
+ *   throttle GPU REASONS  the GPU's throttle reasons
+ *   load GPU PERCENT      the GPU's utilization
  *   init 0 RESULT         initialization fails with this result
  *
  * While a process has the library open, a file exists with the state file's name and the suffix .open.
@@ -17,7 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SUCCESS = 0, NOT_SUPPORTED = 3, NO_PERMISSION = 4, INSUFFICIENT_SIZE = 7, TIMEOUT = 10, GPU_IS_LOST = 15 };
+enum { SUCCESS = 0, INVALID_ARGUMENT = 2, NOT_SUPPORTED = 3, NO_PERMISSION = 4, INSUFFICIENT_SIZE = 7, TIMEOUT = 10, GPU_IS_LOST = 15, VERSION_MISMATCH = 25 };
 enum { GPUS = 3, FIELD_RECOVERY_ACTION = 230, TYPE_UNSIGNED_INT = 1 };
 enum { EVENT_XID = 8, REASON_HW_THERMAL_SLOWDOWN = 0x40 };
 
@@ -25,6 +30,7 @@ struct pci { char legacy[16]; unsigned domain, bus, device, id, subsystem; char 
 struct memory { unsigned version; unsigned long long total, reserved, free, used; };
 struct utilization { unsigned gpu, memory; };
 struct event { void *device; unsigned long long type, data; unsigned gpu_instance, compute_instance; };
+struct fabric { unsigned version; unsigned char cluster[16]; unsigned status, clique; unsigned char state; unsigned mask; };
 struct field {
     unsigned id, scope;
     long long timestamp, latency;
@@ -54,6 +60,7 @@ static int state(const char *word, int gpu)
 }
 
 static int of(void *device) { return *(int *)device; }
+static unsigned or_zero(const char *word, void *device) { int value = state(word, of(device)); return value < 0 ? 0 : (unsigned)value; }
 static int answers(void *device) { return state("lost", of(device)) < 0 ? SUCCESS : GPU_IS_LOST; }
 static int unless_hidden(void *device, int refusal) { return state("hidden", of(device)) < 0 ? answers(device) : refusal; }
 
@@ -118,12 +125,12 @@ int nvmlDeviceGetTemperatureThreshold(void *device, unsigned kind, unsigned *deg
 
 int nvmlDeviceGetCurrentClocksThrottleReasons(void *device, unsigned long long *reasons)
 {
-    *reasons = state("hot", of(device)) < 0 ? 0 : REASON_HW_THERMAL_SLOWDOWN;
+    *reasons = state("hot", of(device)) < 0 ? or_zero("throttle", device) : REASON_HW_THERMAL_SLOWDOWN;
     return answers(device);
 }
 
 int nvmlDeviceGetPowerUsage(void *device, unsigned *milliwatts) { *milliwatts = 90000; return unless_hidden(device, NOT_SUPPORTED); }
-int nvmlDeviceGetUtilizationRates(void *device, struct utilization *rates) { rates->gpu = rates->memory = 0; return unless_hidden(device, NOT_SUPPORTED); }
+int nvmlDeviceGetUtilizationRates(void *device, struct utilization *rates) { rates->gpu = rates->memory = or_zero("load", device); return unless_hidden(device, NOT_SUPPORTED); }
 
 int nvmlDeviceGetComputeRunningProcesses_v3(void *device, unsigned *count, void *processes)
 {
@@ -143,6 +150,23 @@ int nvmlDeviceGetFieldValues(void *device, int count, struct field *fields)
         fields[index].result = fields[index].id == FIELD_RECOVERY_ACTION ? SUCCESS : NOT_SUPPORTED;
         fields[index].value.u = action < 0 ? 0 : (unsigned)action;
     }
+    return answers(device);
+}
+
+int nvmlDeviceGetVbiosVersion(void *device, char *text, unsigned length) { snprintf(text, length, "96.00.74.00.01"); return answers(device); }
+int nvmlDeviceGetMigMode(void *device, unsigned *current, unsigned *pending) { *current = *pending = or_zero("mig", device); return answers(device); }
+
+int nvmlDeviceGetNvLinkState(void *device, unsigned link, unsigned *is_active)
+{
+    *is_active = link < or_zero("links", device);
+    return link >= 18 ? INVALID_ARGUMENT : state("links", of(device)) < 0 ? NOT_SUPPORTED : answers(device);
+}
+
+int nvmlDeviceGetGpuFabricInfoV(void *device, struct fabric *info)
+{
+    if (info->version != (sizeof *info | 2 << 24))
+        return VERSION_MISMATCH;
+    *info = (struct fabric){info->version, {1}, or_zero("status", device), 7, (unsigned char)or_zero("fabric", device), or_zero("mask", device)};
     return answers(device);
 }
 

@@ -137,6 +137,8 @@ async fn reports(cli: &Cli<'_>) {
     cli.shows("status", json!({"pools": [{"name": "a", "running": 3}]})).await;
     cli.shows("top --once", json!("jobs")).await;
     cli.shows("cost", json!({"costs": [{"name": "jobs", "machines": 1}]})).await;
+    cli.shows("drift --pool jobs", json!([{"component": "driver", "share": "all"}])).await;
+    cli.shows("agent check --fake-gpus 2 --expect driver=*", json!({"status": "ok"})).await;
     let paused = json!([{"kind": "pool-paused", "subject": "pool/a"}]);
     cli.shows("events --kind pool-paused", paused.clone()).await;
     cli.shows("audit", paused).await;

@@ -39,7 +39,7 @@ impl VerbTree {
             let Some(child) = self.edges.get(&(command.to_owned(), word.to_owned())) else { break };
             command = child;
         }
-        assert!(self.children(command).next().is_none(), "`{line}` starts with no known verb");
+        assert!(self.is_runnable(command), "`{line}` starts with no known verb");
         self.run.borrow_mut().insert(command.to_owned());
     }
 
@@ -47,16 +47,24 @@ impl VerbTree {
     pub(super) fn without_a_run(&self) -> Vec<String> {
         let (mut missing, mut open) = (Vec::new(), vec![(ROOT, ROOT.to_owned())]);
         while let Some((command, typed)) = open.pop() {
-            let before = open.len();
             // Clap repeats the whole command tree below each `help` subcommand, so all `help`
             // subcommands count as a single command.
             let children = self.children(command).filter(|(word, _)| *word != "help");
             open.extend(children.map(|(word, child)| (child, format!("{typed} {word}"))));
-            if open.len() == before && !self.run.borrow().contains(command) {
+            if self.is_runnable(command) && !self.run.borrow().contains(command) {
                 missing.push(typed);
             }
         }
         missing
+    }
+
+    /// `agent` is the only command that has a subcommand and also runs without one.
+    fn is_runnable(&self, command: &str) -> bool {
+        self.children(command).next().is_none()
+            || self
+                .edges
+                .get(&(ROOT.to_owned(), "agent".to_owned()))
+                .is_some_and(|one| one == command)
     }
 
     fn children<'a>(&'a self, command: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {

@@ -56,8 +56,8 @@ pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option
 
 fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> String {
     let reports = match one.count {
-        // Repeats of an advisory are not recorded.
-        _ if one.class == ConditionClass::Advisory => String::new(),
+        // Repeats of an advisory or a hold are not recorded.
+        _ if one.class <= ConditionClass::Hold => String::new(),
         0 => ", not reported since the maintenance ended".to_owned(),
         1 => ", reported once".to_owned(),
         count => format!(", reported {count} times"),
@@ -88,6 +88,14 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
         let until = until.unwrap_or_default();
         parts.push(format!("an operator overrode it {}{until}", relative(at, now)));
     }
+    if one.is_hold() && !one.is_unknown {
+        parts.push(match one.repair {
+            Some(repair) => {
+                format!("if it lasts, it becomes a fault that needs: {}", repair.name())
+            }
+            None => "running jobs continue, and nothing is repaired or launched".to_owned(),
+        });
+    }
     parts.extend(one.is_fault().then(|| confirmation(fleet, node, one, now)));
     parts.extend(one.tried.map(|tried| format!("{} was already tried", tried.name())));
     parts.push(format!("it clears {}", clears(node, one)));
@@ -116,8 +124,9 @@ fn clears(node: &Node, one: &Condition) -> String {
             "when the node registers without this problem".to_owned()
         }
         (ConditionSource::Scheduler, _) => "when the scheduler can use the node".to_owned(),
+        (ConditionSource::Provider, _) => "only if the provider reports a later end".to_owned(),
         (ConditionSource::Notice, _) => "when the notice is withdrawn or expires".to_owned(),
-        (ConditionSource::Event, ConditionClass::Advisory) => {
+        (ConditionSource::Event, ConditionClass::Advisory | ConditionClass::Hold) => {
             "with a health report that no longer has this event".to_owned()
         }
         (ConditionSource::Event, ConditionClass::Interruption) => {

@@ -6,6 +6,7 @@ mod instance;
 mod node;
 mod operation;
 mod pool;
+mod pool_launches;
 mod pool_operations;
 mod pool_workload;
 mod repair;

@@ -1,15 +1,13 @@
-use navarch_fleet::{
-    BackoffKey, BreakerKey, Cooldown, FleetState, LaunchFailures, LogTime, Pool, PoolCounts,
-};
+use navarch_fleet::{BreakerKey, Cooldown, FleetState, LogTime, Pool, PoolCounts};
 use navarch_proto::{
     api::{ExplainResponse, Finding},
-    fleet::{DecisionInputs, FailureKind, LastDecision, PoolProvider, PoolSpec},
+    fleet::{DecisionInputs, LastDecision, PoolSpec},
 };
-use navarch_provider::drift::{Drift, instance_type, known_types};
+use navarch_provider::drift::Drift;
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use tonic::Status;
 
-use super::{breakers, finding, pool_operations, pool_workload, when};
+use super::{breakers, finding, pool_launches, pool_operations, pool_workload, when};
 use crate::operator::get_pool::pool_info;
 
 /// Explains a pool's size and target.
@@ -42,8 +40,8 @@ pub(super) fn explain(
         ));
     }
     findings.extend(drift(fleet, spec));
-    findings.extend(launches(fleet, pool, now));
-    findings.extend(backoffs(fleet, spec, now));
+    findings.extend(pool_launches::launches(fleet, pool, now));
+    findings.extend(pool_launches::backoffs(fleet, spec, now));
     findings.extend(breakers(fleet, breakers_of(fleet, name), now));
     findings.extend(pool_workload::nodes(fleet, spec, now));
     findings.extend(pool_operations::findings(fleet, pool, now));
@@ -236,81 +234,15 @@ fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
         ),
     };
     let text = format!(
-        "{} of the pool's instances differ from the current configuration, starting with {} \
+        "{} of the pool's instances {} from the current configuration, starting with {} \
          ({}) in its {}{remedy}",
         drifted.len(),
+        if drifted.len() == 1 { "differs" } else { "differ" },
         first.id,
         first.launch_place(),
         drift.difference(first)?,
     );
     Some(finding("drift", text))
-}
-
-/// Reports locations where instances never became ready, with troubleshooting hints.
-fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
-    let settings = fleet.settings();
-    let full = fleet.node_count() >= settings.max_registered_nodes as usize;
-    let hint = if full {
-        "no more nodes may register: raise server.max_registered_nodes, or forget nodes that are gone"
-    } else {
-        "if the machine booted, check its image, the agent's log, the agent's token and the \
-         firewall"
-    };
-    let to_finding = |failures: &LaunchFailures| {
-        let LaunchFailures { place, until, last, reason, .. } = failures;
-        let machines = failures.in_a_row();
-        let next = if *until > now {
-            format!("the next launch is {}", when(*until, now))
-        } else {
-            "the next launch there is a single trial instance".to_owned()
-        };
-        let hint = match fleet.instance(last.as_str()).map(|one| one.failure) {
-            Some(FailureKind::NotJoined) => {
-                "check how the image and the user data join the machine to the scheduler"
-            }
-            _ => hint,
-        };
-        let text = format!(
-            "{machines} never became ready ({place}); {next}. The most recent failure was \
-             {last}: {reason}; {hint}. To retry immediately, run `navarch pool retry {}`",
-            pool.name
-        );
-        finding("purchases", text)
-    };
-    pool.launch_failures.iter().map(to_finding).collect()
-}
-
-/// Reports the pool's locations that are in backoff after a provider refused a launch.
-fn backoffs(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec<Finding> {
-    let providers = fleet.spec().map_or(&[][..], |spec| &spec.providers);
-    let is_launched = |entry: &PoolProvider, launched: &str| {
-        let provider = providers.iter().find(|one| one.name == entry.name);
-        let native = provider.and_then(|provider| instance_type(spec, entry, provider).ok());
-        native.is_none_or(|native| known_types(entry, native, 0).iter().any(|one| one == launched))
-    };
-    let of_pool = |key: &BackoffKey| {
-        let mut entries = spec.providers.iter().filter(|entry| entry.name == key.provider.as_str());
-        entries.any(|entry| is_launched(entry, &key.instance_type))
-    };
-    let open = fleet.backoffs().filter(|(key, backoff)| of_pool(key) && backoff.until > now);
-    open.map(|(key, backoff)| {
-        let provider_message =
-            fleet.last_refusal(key).map(|words| format!("; provider message: {words}"));
-        let times = match backoff.failures {
-            1 => "once".to_owned(),
-            failures => format!("{failures} times in a row"),
-        };
-        let text = format!(
-            "{} had no capacity for {key}, {times}; retrying {}, or immediately after `navarch \
-             pool retry {}`{}",
-            key.provider,
-            when(backoff.until, now),
-            spec.name,
-            provider_message.unwrap_or_default()
-        );
-        finding("capacity", text)
-    })
-    .collect()
 }
 
 /// Reports whether a custom autoscaler manages the pool on this replica, or made the last decision.

@@ -303,7 +303,7 @@ fn explanation_reports_instances_that_drifted_from_the_configuration() {
         &store,
         Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() }),
     );
-    let text = "1 of the pool's instances differ from the current configuration, starting with i-1 \
+    let text = "1 of the pool's instances differs from the current configuration, starting with i-1 \
          (h100 of cloud in eu) in its provider, type or location; `navarch rollout start --pool a \
          --drifted --action replace` replaces them";
     assert_eq!(reported(&store.view().fleet), (1, Some(text.to_owned())));

@@ -191,6 +191,7 @@ impl control::ControlPlaneService for Stub {
             success: true,
             message: "registered".to_owned(),
             config: Some(api::NodeConfig {
+                machine_checks_digest: 0,
                 health_check_interval_seconds: 60,
                 heartbeat_interval_seconds: 30,
                 enabled_health_checks: vec!["boot".to_owned(), "nvml".to_owned()],

@@ -72,6 +72,7 @@ impl ControlPlaneService for Replica {
             success: true,
             message: String::new(),
             config: Some(api::NodeConfig {
+                machine_checks_digest: 0,
                 health_check_interval_seconds: 60,
                 heartbeat_interval_seconds: 30,
                 enabled_health_checks: vec!["boot".to_owned()],

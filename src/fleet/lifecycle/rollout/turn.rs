@@ -140,7 +140,13 @@ impl FleetState {
         let instance = self.instance(member.successor.as_ref()?.as_str())?;
         let failed = |why: &str| Some(Err(format!("replacement {} failed: {why}", instance.id)));
         match instance.failure {
-            FailureKind::Invalid => return failed("the provider rejected the launch request"),
+            FailureKind::Invalid => {
+                let cause = &instance.status_message;
+                let separator = if cause.is_empty() { "" } else { ": " };
+                return failed(&format!(
+                    "the provider rejected the launch request{separator}{cause}"
+                ));
+            }
             FailureKind::Stale => return failed("it did not become ready in time"),
             FailureKind::Preflight => return failed("it did not pass its preflight check"),
             FailureKind::NotJoined => {

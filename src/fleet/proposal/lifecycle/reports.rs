@@ -4,21 +4,27 @@ use std::sync::Arc;
 
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus},
-    fleet::{Observation, RecordVerdict, not_ready::Verdict},
+    fleet::{Accepted, Observation, RecordMachineEnd, RecordVerdict, not_ready::Verdict},
 };
 
 use super::{Note, edit, settle_from};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     lifecycle::{Condition, ConditionClass, ConditionSource, Lifecycle, Operation, Step},
-    limits::{MAX_CONDITIONS, MAX_REASON_BYTES},
+    limits::{MAX_CONDITIONS, MAX_ID_BYTES, MAX_REASON_BYTES},
+    machine_facts,
     model::{Health, HealthFinding, Node, kept_event, verdict_word},
+    outcome::Refusal,
     proposal::{gpu_records, launch_failures, shared},
     readiness::SCHEDULER_RULE,
+    repairs::RepairAction,
     state::FleetState,
-    text::stored,
+    text::{cut, stored},
     time::LogTime,
 };
+
+/// The name of the condition for the end of a machine.
+const END_RULE: &str = "capacity-end";
 
 /// Records a health report. The caller has validated it.
 pub(in crate::proposal) fn record(
@@ -38,12 +44,18 @@ pub(in crate::proposal) fn record(
     let seen: Vec<Condition> =
         seen.into_iter().map(|one| with_past(state, node, one, now)).collect();
     let follows_repair = follows_repair(state, node);
+    if let Some(facts) = &proposal.machine_facts {
+        let facts = state.texts.share(cut(facts, machine_facts::MAX_BYTES));
+        state.nodes.update(id, |record| record.machine_facts = facts);
+    }
     edit(state, id, |lifecycle| {
         // A source that reports its whole state withdraws what it leaves out.
         lifecycle.conditions.retain(|known| {
             let is_listed = match known.class {
-                ConditionClass::Interruption => proposal.lists_notices,
-                ConditionClass::Advisory => lists_checks,
+                ConditionClass::Interruption => {
+                    proposal.lists_notices && known.source != ConditionSource::Provider
+                }
+                ConditionClass::Advisory | ConditionClass::Hold => lists_checks,
                 ConditionClass::Fault => lists_checks && known.source == ConditionSource::Check,
             };
             !is_listed || seen.iter().any(|one| one.is_same(known))
@@ -121,6 +133,36 @@ pub(in crate::proposal) fn follow_readiness(
         Some(fault) => merge(lifecycle, fault),
         None => lifecycle.conditions.retain(|one| one.source != ConditionSource::Scheduler),
     });
+    follow_conditions(state, context, node);
+}
+
+/// Replaces or withdraws the end of a node's machine.
+pub(in crate::proposal) fn record_end(
+    proposal: &RecordMachineEnd,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let (node, now) = (shared::node(state, &proposal.node_id)?, context.now);
+    let at = LogTime::optional(proposal.at_ms);
+    if node.machine_end() != at && state.instance_of(&node).is_some_and(|one| one.is_live()) {
+        let end = at.map(|at| {
+            let leaves_at = Some(at.to_timestamp());
+            let event = DecidingEvent { gpu_index: -1, leaves_at, ..DecidingEvent::default() };
+            let finding = finding(END_RULE, &proposal.reason, Some(&event), now);
+            Condition::new(ConditionSource::Provider, ConditionClass::Interruption, finding)
+        });
+        edit(state, node.id.as_str(), |lifecycle| {
+            lifecycle.conditions.retain(|one| one.source != ConditionSource::Provider);
+            end.into_iter().for_each(|end| merge(lifecycle, end));
+        });
+        follow_conditions(state, context, &node);
+    }
+    Ok(Accepted::default())
+}
+
+/// Updates the health of a node whose conditions may have changed since it was `node`.
+fn follow_conditions(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
+    let (id, now) = (node.id.as_str(), context.now);
     match state.nodes.get(id).filter(|one| one.lifecycle != node.lifecycle).cloned() {
         Some(edited) => {
             let health = state.health_of(&edited, now);
@@ -207,6 +249,7 @@ fn condition(observation: &Observation, is_listed: bool, now: LogTime) -> Option
         HealthStatus::Unhealthy if event.is_some_and(|one| one.leaves_at.is_some()) => {
             ConditionClass::Interruption
         }
+        HealthStatus::Unhealthy if observation.only_holds => ConditionClass::Hold,
         HealthStatus::Unhealthy => ConditionClass::Fault,
     };
     let source = match event {
@@ -217,6 +260,8 @@ fn condition(observation: &Observation, is_listed: bool, now: LogTime) -> Option
     let condition = Condition {
         is_unknown: observation.status() == HealthStatus::Unknown,
         is_reboot: observation.is_reboot,
+        component: stored(&observation.component, MAX_ID_BYTES),
+        repair: RepairAction::named(&observation.repair),
         window_end: LogTime::optional(observation.window_end_ms),
         ..Condition::new(
             source,
@@ -256,21 +301,27 @@ pub(super) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
     };
     match (known.class, seen.class) {
         // A check with an unknown result has not passed.
-        (ConditionClass::Fault, _) if seen.is_unknown => known.is_unknown = true,
+        (ConditionClass::Hold | ConditionClass::Fault, _) if seen.is_unknown => {
+            known.is_unknown = true
+        }
         // An event that is milder than before does not undo the earlier one.
         (ConditionClass::Fault, ConditionClass::Advisory) if known.event.is_some() => {}
         (before, now) if before != now => {
-            *known = Condition { tried: known.tried.max(seen.tried), ..seen }
+            // An operator who overrode a hold has also decided against the repair that follows it.
+            let overridden_at =
+                known.overridden_at.filter(|_| before.min(now) == ConditionClass::Hold);
+            *known = Condition { tried: known.tried.max(seen.tried), overridden_at, ..seen }
         }
-        (_, ConditionClass::Advisory) => {
-            (known.message, known.is_unknown) = (seen.message, seen.is_unknown)
+        (_, ConditionClass::Advisory | ConditionClass::Hold) => {
+            (known.message, known.is_unknown) = (seen.message, seen.is_unknown);
+            known.repair = seen.repair;
         }
         _ => {
             (known.last_seen, known.count) = (seen.last_seen, known.count.saturating_add(1));
             (known.is_unknown, known.window_end) = (false, seen.window_end);
             known.source = known.source.max(seen.source);
             if known.event.is_none() {
-                known.message = seen.message;
+                (known.message, known.repair) = (seen.message, seen.repair);
             }
         }
     }

@@ -88,6 +88,7 @@ impl ControlPlaneService for Service {
             state.nodes.push(request.get_ref().node_id.clone());
             state.registrations.push(request.into_inner());
             NodeConfig {
+                machine_checks_digest: 0,
                 health_check_interval_seconds: state.check_interval,
                 heartbeat_interval_seconds: state.heartbeat_interval,
                 enabled_health_checks: ["boot", "nvml", "xid"].map(str::to_owned).to_vec(),
@@ -125,6 +126,7 @@ impl ControlPlaneService for Service {
             return Err(Status::internal("the answer is lost"));
         }
         self.answer(ReportHealthResponse {
+            machine_checks_digest: 0,
             acknowledged: true,
             node_status: NodeStatus::Active.into(),
         })

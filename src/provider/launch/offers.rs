@@ -4,7 +4,8 @@ use std::{
 };
 
 use navarch_host::{Clock, Instant};
-use navarch_provider::{InstanceType, ProviderError};
+
+use crate::{InstanceType, ProviderError};
 
 /// Minimum interval between queries for a provider's instance types, whether or not the last query
 /// succeeded.
@@ -16,7 +17,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A cache of one provider's instance types and prices.
 #[derive(Default)]
-pub(crate) struct Offerings {
+pub struct Offers {
     cache: Mutex<Cache>,
 }
 
@@ -28,18 +29,18 @@ struct Cache {
 
 /// The known price and availability of one instance type.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Offering {
+pub struct Offer {
     /// The price in US dollars per hour, if known.
-    pub(crate) price_per_hour: Option<f64>,
+    pub price_per_hour: Option<f64>,
     /// Whether the provider has capacity, if known.
-    pub(crate) available: Option<bool>,
+    pub available: Option<bool>,
 }
 
-impl Offerings {
+impl Offers {
     /// Refreshes the cache by awaiting `query`, unless the cache was refreshed recently. A failed
     /// query also counts as a refresh, so that an unresponsive provider does not delay every run of
     /// a controller.
-    pub(crate) async fn refresh(
+    pub async fn refresh(
         &self,
         clock: &Clock,
         query: impl Future<Output = Result<Vec<InstanceType>, ProviderError>>,
@@ -64,19 +65,19 @@ impl Offerings {
 
     /// Returns the price of `instance_type` and its availability in any of `regions`. An empty
     /// region matches every region.
-    pub(crate) fn of(&self, instance_type: &str, regions: &[String], now: Instant) -> Offering {
+    pub fn of(&self, instance_type: &str, regions: &[String], now: Instant) -> Offer {
         let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let answer = cache.answer.as_ref().filter(|(at, _)| now.since(*at) <= STALE);
-        let Some((_, types)) = answer else { return Offering::default() };
+        let Some((_, types)) = answer else { return Offer::default() };
         let Some(found) = types.iter().find(|one| one.name == instance_type) else {
-            return Offering { price_per_hour: None, available: Some(false) };
+            return Offer { price_per_hour: None, available: Some(false) };
         };
         let is_offered_in = |region: &String| {
             region.is_empty() || found.regions.is_empty() || found.regions.contains(region)
         };
         let price = Some(found.price_per_hour).filter(|price| price.is_finite() && *price > 0.0);
         let available = found.available && regions.iter().any(is_offered_in);
-        Offering { price_per_hour: price, available: Some(available) }
+        Offer { price_per_hour: price, available: Some(available) }
     }
 }
 
@@ -103,12 +104,12 @@ mod tests {
             (h100(2.5, &["us"], true), Some(2.5), false),
             (h100(2.5, &["eu"], false), Some(2.5), false),
         ];
-        for (offering, price_per_hour, available) in table {
-            let offerings = Offerings::default();
-            offerings.refresh(&clock, async { Ok(vec![offering]) }).await;
-            let seen = offerings.of("h100", &["eu".to_owned()], clock.now());
-            assert_eq!(seen, Offering { price_per_hour, available: Some(available) });
-            assert_eq!(offerings.of("l4", &[], clock.now()).available, Some(false));
+        for (offer, price_per_hour, available) in table {
+            let offers = Offers::default();
+            offers.refresh(&clock, async { Ok(vec![offer]) }).await;
+            let seen = offers.of("h100", &["eu".to_owned()], clock.now());
+            assert_eq!(seen, Offer { price_per_hour, available: Some(available) });
+            assert_eq!(offers.of("l4", &[], clock.now()).available, Some(false));
         }
     }
 
@@ -116,16 +117,16 @@ mod tests {
     async fn cached_provider_prices_and_availability_are_refreshed_once_a_minute_and_expire() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
-        let offerings = Offerings::default();
+        let offers = Offers::default();
         let refuse = || async { Err(ProviderError::Unanswered("down".to_owned())) };
-        offerings.refresh(&clock, refuse()).await;
-        assert_eq!(offerings.of("h100", &[], clock.now()), Offering::default());
-        offerings.refresh(&clock, async { Ok(vec![h100(1.0, &[], true)]) }).await;
-        assert_eq!(offerings.of("h100", &[], clock.now()), Offering::default(), "too soon");
+        offers.refresh(&clock, refuse()).await;
+        assert_eq!(offers.of("h100", &[], clock.now()), Offer::default());
+        offers.refresh(&clock, async { Ok(vec![h100(1.0, &[], true)]) }).await;
+        assert_eq!(offers.of("h100", &[], clock.now()), Offer::default(), "too soon");
         fake.advance(REFRESH_INTERVAL).await;
-        offerings.refresh(&clock, async { Ok(vec![h100(1.0, &[], true)]) }).await;
-        assert_eq!(offerings.of("h100", &[String::new()], clock.now()).available, Some(true));
+        offers.refresh(&clock, async { Ok(vec![h100(1.0, &[], true)]) }).await;
+        assert_eq!(offers.of("h100", &[String::new()], clock.now()).available, Some(true));
         fake.advance(STALE + Duration::from_secs(1)).await;
-        assert_eq!(offerings.of("h100", &[String::new()], clock.now()), Offering::default());
+        assert_eq!(offers.of("h100", &[String::new()], clock.now()), Offer::default());
     }
 }

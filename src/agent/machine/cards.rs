@@ -1,0 +1,143 @@
+//! Finds the cards of the fabric in `/sys/class/infiniband`. Source: the kernel's
+//! `Documentation/ABI/stable/sysfs-class-infiniband`.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use super::{
+    files::{Files, Reading},
+    scan::Scan,
+};
+
+/// A card with more ports is in switchdev mode, in which all but the first stand for virtual
+/// functions that come and go.
+const MAX_PORTS: usize = 4;
+/// Drivers that hand a device to a virtual machine or to a program.
+const LENDING_DRIVERS: [&str; 3] = ["vfio-pci", "uio_pci_generic", "igb_uio"];
+
+#[derive(Clone, Debug)]
+pub(super) struct Card {
+    pub(super) name: String,
+    /// The PCI address, which stays when the name changes. Without one, the name.
+    pub(super) address: String,
+    pub(super) path: PathBuf,
+    pub(super) ports: Vec<String>,
+    /// The card's network interfaces.
+    pub(super) interfaces: Vec<String>,
+}
+
+pub(super) fn is_pci_address(text: &str) -> bool {
+    let is_part = |part: &str| !part.is_empty() && part.chars().all(|one| one.is_ascii_hexdigit());
+    text.matches(':').count() == 2 && text.contains('.') && text.split([':', '.']).all(is_part)
+}
+
+/// Returns the PCI address of the `device` of an entry in `/sys/class`.
+pub(super) fn address(files: &mut Files, entry: &Path) -> Option<String> {
+    let slot = |text: &str| {
+        text.lines().find_map(|line| line.strip_prefix("PCI_SLOT_NAME=")).map(str::to_owned)
+    };
+    let linked = files.link_name(&entry.join("device")).filter(|name| is_pci_address(name));
+    linked.or_else(|| files.parsed(&entry.join("device/uevent"), slot).ok())
+}
+
+/// Returns whether a device that has left `/sys/class/CLASS` was lent to a virtual machine, a
+/// program or another network namespace. In the last case, its folder for the class looks empty.
+pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str) -> bool {
+    let device = sys.join("bus/pci/devices").join(address);
+    let Some(driver) = files.link_name(&device.join("driver")) else { return false };
+    let is_empty = |path: &Path| Ok(fs::read_dir(path)?.next().is_none());
+    LENDING_DRIVERS.contains(&&*driver)
+        || (class == "infiniband" && files.access(&device.join(class), is_empty) == Ok(true))
+}
+
+/// Lists the cards. `known` are those of the last scan, and `ignored` the names of other devices.
+pub(super) fn list(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    known: &[Card],
+    ignored: &mut BTreeSet<String>,
+) -> Reading<Vec<Card>> {
+    let class = sys.join("class/infiniband");
+    let names = scan.files.names(&class)?;
+    ignored.retain(|name| names.contains(name));
+    let mut cards = Vec::new();
+    for name in names {
+        let path = class.join(&name);
+        if let Some(card) = known.iter().find(|card| card.name == name && !card.ports.is_empty()) {
+            cards.push(card.clone());
+        } else if ignored.contains(&name) || !is_of_fabric(scan.files, &path) {
+            ignored.insert(name);
+        } else {
+            let mut ports = scan.files.names(&path.join("ports")).unwrap_or_default();
+            if ports.len() > MAX_PORTS {
+                ports.truncate(1);
+            }
+            let interfaces = scan.files.names(&path.join("device/net")).unwrap_or_default();
+            let address = address(scan.files, &path).unwrap_or_else(|| name.clone());
+            cards.push(Card { name, address, path, ports, interfaces });
+        }
+    }
+    Ok(cards)
+}
+
+/// Leaves out a host's virtual functions and subfunctions, and the devices that manage NVSwitches
+/// (source: NVIDIA's Fabric Manager guide).
+fn is_of_fabric(files: &mut Files, path: &Path) -> bool {
+    !(files.exists(&path.join("device/physfn"))
+        || files.exists(&path.join("device/sfnum"))
+        || files.text(&path.join("device/vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG")))
+}
+
+/// Remembers the cards under the default route. They serve the machine's own traffic, whose loss
+/// shows as missing heartbeats. Source of the formats: proc_pid_net(5).
+pub(super) fn note_default_routes(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
+    let mut interfaces = Vec::new();
+    for (file, destination, mask, interface) in [("route", 1, 7, 0), ("ipv6_route", 0, 1, 9)] {
+        let table = scan.files.text(&scan.proc_dir.join("net").join(file)).unwrap_or_default();
+        interfaces.extend(table.lines().filter_map(|line| {
+            let fields: Vec<_> = line.split_ascii_whitespace().collect();
+            let is_zero =
+                |at: usize| fields.get(at).is_none_or(|one| one.bytes().all(|digit| digit == b'0'));
+            let name = fields.get(interface)?;
+            (is_zero(destination) && is_zero(mask)).then(|| (*name).to_owned())
+        }));
+    }
+    // A bond, a bridge or a VLAN leads to the interfaces below it.
+    let mut seen = BTreeSet::new();
+    while let Some(name) = interfaces.pop() {
+        if seen.insert(name.clone()) {
+            let entries = scan.files.names(&sys.join("class/net").join(name)).unwrap_or_default();
+            let lower = entries.iter().filter_map(|entry| entry.strip_prefix("lower_"));
+            interfaces.extend(lower.map(str::to_owned));
+        }
+    }
+    let routed = cards.iter().filter(|card| card.interfaces.iter().any(|one| seen.contains(one)));
+    scan.memory.default_routes.extend(routed.map(|card| card.address.clone()));
+}
+
+impl Card {
+    /// Returns the ID and the name of a port.
+    pub(super) fn port(&self, number: &str) -> (String, String) {
+        (format!("{}/{number}", self.address), format!("{}/{number}", self.name))
+    }
+
+    /// Returns the network interface of a RoCE port.
+    pub(super) fn interface(&self, files: &mut Files, number: &str) -> Option<&str> {
+        let layer = files.text(&self.path.join("ports").join(number).join("link_layer")).ok()?;
+        let is_certain = layer == "Ethernet" && self.interfaces.len() == self.ports.len();
+        let position = self.ports.iter().position(|one| one == number).filter(|_| is_certain)?;
+        Some(&self.interfaces[position])
+    }
+
+    /// Returns whether an administrator has set the interface of a RoCE port down.
+    pub(super) fn is_turned_off(&self, files: &mut Files, sys: &Path, number: &str) -> bool {
+        const IFF_UP: u32 = 1;
+        let Some(interface) = self.interface(files, number) else { return false };
+        let flags = |text: &str| u32::from_str_radix(text.strip_prefix("0x")?, 16).ok();
+        let flags = files.parsed(&sys.join("class/net").join(interface).join("flags"), flags);
+        flags.is_ok_and(|flags| flags & IFF_UP == 0)
+    }
+}

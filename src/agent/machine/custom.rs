@@ -1,0 +1,100 @@
+//! The operator's own checks. Source of the exit codes: the Monitoring Plugins development
+//! guidelines.
+
+use std::time::Duration;
+
+use navarch_host::Clock;
+use navarch_proto::api::{GetMachineChecksResponse, MachineCheckSettings};
+
+use super::scan::{Sign, State};
+use crate::{Diagnostic, command_history::Outcome};
+
+const INTERVAL: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// A first failure is confirmed after this time at the latest.
+pub(super) const CONFIRM_AFTER: Duration = Duration::from_secs(30);
+const MAX_MESSAGE_BYTES: usize = 256;
+
+pub(super) fn settings(all: &GetMachineChecksResponse, name: &str) -> MachineCheckSettings {
+    all.checks.as_ref().and_then(|all| all.checks.get(name)).cloned().unwrap_or_default()
+}
+
+pub(super) fn interval(settings: &MachineCheckSettings) -> Duration {
+    settings.interval_ms.map_or(INTERVAL, Duration::from_millis).max(Duration::from_secs(1))
+}
+
+/// Runs a check once.
+pub(super) async fn run(
+    (name, program): (&str, &Diagnostic),
+    settings: &MachineCheckSettings,
+    clock: &Clock,
+) -> Sign {
+    let limit = settings.timeout_ms.map_or(TIMEOUT, Duration::from_millis);
+    let outcome = program.run(name, clock, limit, "").await;
+    let (state, message) = read(&outcome, settings.nonzero_fails);
+    let (check, id, component) = (name.to_owned(), String::new(), String::new());
+    Sign { check, id, component, state, message, at_ms: 0 }
+}
+
+fn read(outcome: &Outcome, nonzero_fails: bool) -> (State, String) {
+    // The error of a program that ended is `exit status: N` or, from a socket, `exit status N`.
+    let status =
+        outcome.error.strip_prefix("exit status").map(|rest| rest.trim_start_matches([':', ' ']));
+    let code: Option<u8> = status.and_then(|rest| rest.split(':').next()?.parse().ok());
+    let state = match code {
+        _ if outcome.succeeded => State::Good,
+        // These are the shell's codes for a program that it cannot run.
+        Some(126 | 127) | None => State::Unknown,
+        Some(_) if nonzero_fails => State::Bad,
+        Some(1) => State::Warning,
+        Some(2) => State::Bad,
+        Some(_) => State::Unknown,
+    };
+    let output = if code.is_some() || outcome.succeeded { &*outcome.output } else { "" };
+    let first = output.lines().chain(outcome.error.lines()).find(|line| !line.trim().is_empty());
+    // Performance data follows a bar.
+    let line = first.and_then(|line| line.split('|').next()).unwrap_or("passed").trim();
+    let line = line[..line.floor_char_boundary(MAX_MESSAGE_BYTES)]
+        .replace(navarch_outbound::is_unprintable, " ");
+    (state, line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn exit_code_and_first_line_make_the_result() {
+        let long = "x".repeat(MAX_MESSAGE_BYTES);
+        for (script, nonzero_fails, state, message) in [
+            ("echo 'OK - fine | used=3'; echo more", false, State::Good, "OK - fine"),
+            ("echo low; exit 1", false, State::Warning, "low"),
+            ("echo low; exit 1", true, State::Bad, "low"),
+            ("printf 'a\\033[2Jb'; exit 2", false, State::Bad, "a [2Jb"),
+            ("head -c 999999 /dev/zero | tr '\\0' x; exit 2", false, State::Bad, &long),
+            ("echo why >&2; exit 3", false, State::Unknown, "exit status: 3: why"),
+            ("kill -KILL $$", true, State::Unknown, "signal: 9 (SIGKILL)"),
+            ("exit 127", true, State::Unknown, "exit status: 127"),
+        ] {
+            let program = Diagnostic {
+                program: "/bin/sh".into(),
+                arguments: vec!["-c".into(), script.into()],
+            };
+            let settings = MachineCheckSettings { nonzero_fails, ..Default::default() };
+            let sign = run(("mine", &program), &settings, &Clock::system()).await;
+            assert_eq!((sign.state, &*sign.message), (state, message), "{script}");
+        }
+    }
+
+    #[tokio::test]
+    async fn check_that_hangs_is_unknown() {
+        let settings = MachineCheckSettings {
+            timeout_ms: Some(50),
+            nonzero_fails: true,
+            ..Default::default()
+        };
+        let sign =
+            run(("mine", &"/bin/sleep 60".parse().unwrap()), &settings, &Clock::system()).await;
+        assert_eq!(sign.state, State::Unknown);
+    }
+}

@@ -1,0 +1,151 @@
+//! File access that survives a driver or a file server that never answers.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    fs::{self, File},
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    sync::{
+        Arc, Weak,
+        mpsc::{Sender, channel},
+    },
+    time::Duration,
+};
+
+use navarch_host::Spawner;
+
+/// How long one access may take.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The most threads that may hang. With more, nothing is read until one returns.
+const MAX_HUNG: usize = 16;
+/// The most bytes that are read from one file.
+const MAX_BYTES: u64 = 16 << 20;
+
+/// Why there is no value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Unread {
+    Missing,
+    Hung,
+    Failed(String),
+}
+
+impl fmt::Display for Unread {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Missing => "it does not exist",
+            Self::Hung => "it does not respond",
+            Self::Failed(why) => why,
+        })
+    }
+}
+
+pub(super) type Reading<T> = Result<T, Unread>;
+type Job = Box<dyn FnOnce() + Send>;
+
+/// Performs one access at a time on another thread. A thread that hangs is left behind, and its
+/// path is skipped until it returns.
+pub(super) struct Files {
+    spawner: Arc<dyn Spawner>,
+    worker: Option<Sender<Job>>,
+    /// For each path, a marker that lives as long as its access.
+    hung: BTreeMap<PathBuf, Weak<()>>,
+}
+
+impl Files {
+    pub(super) fn new(spawner: Arc<dyn Spawner>) -> Self {
+        Self { spawner, worker: None, hung: BTreeMap::new() }
+    }
+
+    pub(super) fn access<T: Send + 'static>(
+        &mut self,
+        path: &Path,
+        access: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Reading<T> {
+        self.hung.retain(|_, marker| marker.strong_count() > 0);
+        if self.hung.contains_key(path) {
+            return Err(Unread::Hung);
+        }
+        if self.hung.len() >= MAX_HUNG {
+            return Err(Unread::Failed(format!("{MAX_HUNG} other files do not respond")));
+        }
+        let ((sender, answer), marker, owned) = (channel(), Arc::new(()), path.to_owned());
+        let is_running = Arc::downgrade(&marker);
+        let job = move || {
+            // The caller may have given up.
+            let _ = sender.send(access(&owned));
+            drop(marker);
+        };
+        // If the thread has ended, the answer's sender is dropped with the job.
+        let _ = self.worker()?.send(Box::new(job));
+        match answer.recv_timeout(TIMEOUT) {
+            Ok(Ok(value)) => Ok(value),
+            Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => Err(Unread::Missing),
+            Ok(Err(error)) => Err(Unread::Failed(error.to_string())),
+            Err(_) => {
+                self.worker = None;
+                self.hung.insert(path.to_owned(), is_running);
+                Err(Unread::Hung)
+            }
+        }
+    }
+
+    fn worker(&mut self) -> Reading<&Sender<Job>> {
+        let worker = match self.worker.take() {
+            Some(worker) => worker,
+            None => {
+                let (worker, jobs) = channel::<Job>();
+                let body = move || jobs.into_iter().for_each(|job| job());
+                let started = self.spawner.thread("machine files", Box::new(body));
+                started.map_err(|error| Unread::Failed(error.to_string()))?;
+                worker
+            }
+        };
+        Ok(self.worker.insert(worker))
+    }
+
+    /// Returns a file's text without the space around it.
+    pub(super) fn text(&mut self, path: &Path) -> Reading<String> {
+        self.access(path, |path| {
+            let mut bytes = Vec::with_capacity(64);
+            File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+            Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
+        })
+    }
+
+    /// Returns what `parse` finds in a file.
+    pub(super) fn parsed<T>(&mut self, path: &Path, parse: fn(&str) -> Option<T>) -> Reading<T> {
+        let text = self.text(path)?;
+        parse(&text).ok_or_else(|| {
+            Unread::Failed(format!("it contains {:?}", &text[..text.floor_char_boundary(40)]))
+        })
+    }
+
+    pub(super) fn number(&mut self, path: &Path) -> Reading<u64> {
+        self.parsed(path, |text| text.parse().ok())
+    }
+
+    /// Returns the sorted names in a folder. A missing folder is empty.
+    pub(super) fn names(&mut self, path: &Path) -> Reading<Vec<String>> {
+        let names = self.access(path, |path| {
+            let name = |entry: io::Result<fs::DirEntry>| {
+                Ok(entry?.file_name().to_string_lossy().into_owned())
+            };
+            fs::read_dir(path)?.map(name).collect::<io::Result<Vec<_>>>()
+        });
+        let mut names = if names == Err(Unread::Missing) { Vec::new() } else { names? };
+        names.sort();
+        Ok(names)
+    }
+
+    /// Returns whether there is an entry at `path`, even a link that leads nowhere.
+    pub(super) fn exists(&mut self, path: &Path) -> bool {
+        self.access(path, |path| fs::symlink_metadata(path)).is_ok()
+    }
+
+    /// Returns the last part of a link's target.
+    pub(super) fn link_name(&mut self, path: &Path) -> Option<String> {
+        let target = self.access(path, |path| fs::read_link(path)).ok()?;
+        Some(target.file_name()?.to_string_lossy().into_owned())
+    }
+}

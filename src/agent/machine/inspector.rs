@@ -1,0 +1,203 @@
+//! Runs the scans of a machine, and saves what they learn. Everything here may block.
+
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use navarch_host::Spawner;
+use navarch_proto::api::{GetMachineChecksResponse, HealthCheckResult};
+use prost::Message as _;
+
+use super::{
+    cards::{self, Card},
+    files::Files,
+    gpus, log_messages,
+    memory::Memory,
+    mounts::{self, Mount},
+    nvme, pci, port_counters, ports, ram, results,
+    scan::{Scan, Sign},
+    versions::{self, Facts},
+};
+use crate::{
+    gpu::{GpuError, GpuLinks},
+    kernel_log::LogTail,
+    system::boot_id,
+};
+
+/// States are read this often, and counters and GPUs at the slower rate.
+pub(super) const SCAN_MS: u64 = 5_000;
+pub(super) const SLOW_SCAN_MS: u64 = 30_000;
+/// The checks of the states in sysfs.
+const SYSFS_CHECKS: [&str; 7] = [
+    "port-down",
+    "port-missing",
+    "port-rate",
+    "nvme-down",
+    "nvme-missing",
+    "pcie-width",
+    "pcie-speed",
+];
+
+pub(super) struct Paths {
+    pub(super) sys_dir: Option<PathBuf>,
+    pub(super) proc_dir: PathBuf,
+    pub(super) kernel_log: Option<PathBuf>,
+    pub(super) state_file: Option<PathBuf>,
+}
+
+/// The inputs of one inspection.
+pub(super) struct Round {
+    pub(super) now_ms: u64,
+    /// What the driver says about the GPUs. Only a round that has this reads the counters.
+    pub(super) gpus: Option<Result<Vec<GpuLinks>, GpuError>>,
+    pub(super) custom: Vec<Sign>,
+    /// Whether problems wait for their delays. A single inspection cannot.
+    pub(super) waits: bool,
+}
+
+pub(super) struct Inspector {
+    paths: Paths,
+    files: Files,
+    memory: Memory,
+    pub(super) settings: GetMachineChecksResponse,
+    log: Option<LogTail>,
+    cards: Vec<Card>,
+    ignored_cards: BTreeSet<String>,
+    pci: pci::Devices,
+    slow_signs: Vec<Sign>,
+    facts: Facts,
+}
+
+/// Reads the saved state. If there is none that can be used, everything is learned again.
+fn load(path: &Path) -> Option<Memory> {
+    let bytes = fs::read(path).ok()?;
+    let unusable = |error: &serde_json::Error| {
+        tracing::warn!(path = %path.display(), %error, "ignoring the saved state of the machine checks");
+    };
+    serde_json::from_slice(&bytes).inspect_err(unusable).ok()
+}
+
+impl Inspector {
+    /// With `reads_old_log`, a first inspection also reads what the kernel has logged before.
+    pub(super) fn open(paths: Paths, spawner: Arc<dyn Spawner>, reads_old_log: bool) -> Self {
+        let memory = paths.state_file.as_deref().and_then(load).unwrap_or_default();
+        let memory = memory.in_boot(boot_id(&paths.proc_dir).unwrap_or_default());
+        let position = memory.log_position.clone().or(reads_old_log.then(Default::default));
+        let log =
+            paths.kernel_log.clone().map(|path| LogTail::new(path, &paths.proc_dir, position));
+        Self {
+            settings: GetMachineChecksResponse::decode(&*memory.settings).unwrap_or_default(),
+            paths,
+            files: Files::new(spawner),
+            memory,
+            log,
+            cards: Vec::new(),
+            ignored_cards: BTreeSet::new(),
+            pci: pci::Devices::default(),
+            slow_signs: Vec::new(),
+            facts: Facts::new(),
+        }
+    }
+
+    /// Returns the checks that have an open problem.
+    pub(super) fn open_checks(&self) -> BTreeSet<String> {
+        let open = self.memory.open.iter();
+        let open = open.filter(|(_, parts)| parts.values().any(|one| one.cleared_ms.is_none()));
+        open.map(|(check, _)| check.clone()).collect()
+    }
+
+    pub(super) fn inspect(&mut self, round: &Round) -> (Vec<HealthCheckResult>, Facts) {
+        let mut must_save = round.gpus.is_some();
+        let before =
+            (self.memory.open.clone(), self.memory.lasting.clone(), self.memory.ports.len());
+        let signs = self.scan(round);
+        let signs = signs.iter().chain(&self.slow_signs).chain(&round.custom);
+        let results =
+            results::conclude(&mut self.memory, &self.settings, signs, (round.now_ms, round.waits));
+        for name in ["ports", "gbps", "nvme", "nvlinks"] {
+            self.facts.extend(
+                self.memory.best.get(name).map(|count| (name.to_owned(), count.to_string())),
+            );
+        }
+        must_save |= (&before.0, &before.1, before.2)
+            != (&self.memory.open, &self.memory.lasting, self.memory.ports.len());
+        if must_save {
+            self.save();
+        }
+        (results, self.facts.clone())
+    }
+
+    fn scan(&mut self, round: &Round) -> Vec<Sign> {
+        let Self { paths, files, memory, settings, cards, .. } = self;
+        let (sys, proc_dir) = (paths.sys_dir.as_deref(), &*paths.proc_dir);
+        let mut scan =
+            Scan { files, memory, settings, proc_dir, now_ms: round.now_ms, signs: Vec::new() };
+        let (mut drives, mounts): (_, Vec<Mount>) =
+            (Vec::new(), mounts::check(&mut scan, sys.is_some()));
+        // A container can lose its mount of sysfs, and then every part would seem to be missing.
+        let is_gone = sys.is_some_and(|sys| scan.files.names(sys).is_ok_and(|all| all.is_empty()));
+        let has_parts = !scan.memory.ports.is_empty() || !scan.memory.drives.is_empty();
+        let expects = scan.configured().is_some() || scan.settings.majority.is_some();
+        if is_gone && (has_parts || expects) {
+            scan.note_unknown(&SYSFS_CHECKS, "--sys-dir is empty or missing");
+        }
+        let watches_root = sys.is_some();
+        let sys = sys.filter(|_| !is_gone);
+        if let Some(sys) = sys {
+            let known = if round.gpus.is_some() { &[] } else { &cards[..] };
+            match cards::list(&mut scan, sys, known, &mut self.ignored_cards) {
+                Ok(found) => {
+                    *cards = found;
+                    if round.gpus.is_some() && !cards.is_empty() {
+                        cards::note_default_routes(&mut scan, sys, cards);
+                    }
+                    ports::check(&mut scan, sys, cards);
+                }
+                Err(why) => scan
+                    .note_unknown(&ports::CHECKS, &format!("cannot list the fabric cards: {why}")),
+            }
+            drives = nvme::check(&mut scan, sys);
+        }
+        if let Some(log) = &mut self.log {
+            let sys = paths.sys_dir.as_deref().unwrap_or(Path::new("/sys"));
+            log.read(|line| log_messages::read(&mut scan, sys, &mounts, line));
+            scan.memory.log_position = log.position();
+        }
+        let signs = std::mem::take(&mut scan.signs);
+        let Some(links) = &round.gpus else { return signs };
+        match links {
+            Ok(links) => gpus::check(&mut scan, links),
+            // The checks of the GPUs report a driver that fails.
+            Err(_) if !gpus::CHECKS.iter().any(|one| scan.memory.open.contains_key(*one)) => {}
+            Err(error) => scan.note_unknown(&gpus::CHECKS, &error.to_string()),
+        }
+        let links = links.as_deref().unwrap_or_default();
+        if let Some(sys) = sys {
+            port_counters::check(&mut scan, sys, cards);
+            pci::check(&mut scan, sys, &mut self.pci, (cards, links));
+            ram::check(&mut scan, sys);
+        }
+        mounts::check_space(&mut scan, &mounts, watches_root);
+        versions::check(&mut scan, sys, (cards, &drives, links), &mut self.facts);
+        self.slow_signs = scan.signs;
+        signs
+    }
+
+    /// A failure is only logged, because the disk may be the problem that is being reported.
+    fn save(&mut self) {
+        let Some(path) = &self.paths.state_file else { return };
+        self.memory.settings = self.settings.encode_to_vec();
+        let bytes = serde_json::to_vec(&self.memory).map_err(io::Error::other);
+        let saved = self.files.access(path, move |path| {
+            let draft = path.with_extension("new");
+            fs::write(&draft, bytes?)?;
+            fs::rename(draft, path)
+        });
+        if let Err(why) = saved {
+            tracing::warn!(path = %path.display(), %why, "cannot save the state of the machine checks");
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Checks of the whole machine: fabric ports, NVLink, PCIe, memory, disks and custom programs.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | `monitor` | The agent's loop, and the settings from the group |
+//! | [`check_once`] (`once`) | One inspection without a group |
+//! | `inspector` | Runs the scans, and saves what they learn |
+//! | `scan`, `files` | What a scan has at hand, and reads that cannot hang it |
+//! | `memory`, `tally` | What is known about this boot, and the increases of counters |
+//! | `cards`, `ports`, `port_counters` | InfiniBand, RoCE and EFA |
+//! | `gpus`, `pci`, `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
+//! | `results` | Turns signs into results: delays, holds and their release |
+//! | `custom` | The operator's own checks |
+
+mod cards;
+mod custom;
+mod files;
+mod gpus;
+mod inspector;
+mod log_messages;
+mod memory;
+mod monitor;
+mod mounts;
+mod nvme;
+mod once;
+mod pci;
+mod port_counters;
+mod ports;
+mod ram;
+mod results;
+mod scan;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod versions;
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+pub(super) use gpus::missing_links;
+pub(super) use monitor::{Monitor, run};
+pub use once::{MachineReport, check_once};
+
+use super::Diagnostic;
+
+/// What an agent checks beside its GPUs.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct MachineOptions {
+    /// Mount point of sysfs. With `None`, only the GPUs, the pool's expected mounts and the custom
+    /// checks are inspected.
+    pub sys_dir: Option<PathBuf>,
+    /// The custom checks, by name.
+    pub checks: BTreeMap<String, Diagnostic>,
+}
+
+impl MachineOptions {
+    /// Returns options with these fields.
+    pub fn new(sys_dir: Option<PathBuf>, checks: BTreeMap<String, Diagnostic>) -> Self {
+        Self { sys_dir, checks }
+    }
+}

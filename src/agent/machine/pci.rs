@@ -1,0 +1,118 @@
+//! The PCIe links and errors of GPUs and fabric cards. Other devices have slow links by design.
+//! Source: the kernel's `Documentation/ABI/testing/sysfs-bus-pci` and `sysfs-bus-pci-devices-aer`.
+
+use std::{collections::BTreeMap, path::Path};
+
+use super::{
+    cards::Card,
+    files::{Reading, Unread},
+    scan::{Part, Scan, State},
+};
+use crate::gpu::{GpuLinks, PciAddress};
+
+/// A GPU slows its link when it is idle, so its speed is read only from this utilization on.
+const BUSY_PERCENT: u32 = 50;
+const ERRORS: [(&str, &str); 3] = [
+    ("aer_dev_fatal", "pcie-fatal"),
+    ("aer_dev_nonfatal", "pcie-errors"),
+    ("aer_dev_correctable", "pcie-errors"),
+];
+
+/// Whether each PCI device is an NVIDIA GPU, by address.
+#[derive(Default)]
+pub(super) struct Devices(BTreeMap<String, bool>);
+
+/// Guests report widths that no link has, such as 0 or 63.
+fn width(text: &str) -> Option<u32> {
+    text.parse().ok().filter(|width| [1, 2, 4, 8, 12, 16, 32].contains(width))
+}
+
+/// Parses `8.0 GT/s PCIe`, to whole GT/s.
+fn speed(text: &str) -> Option<u32> {
+    text.split_once(" GT/s")?.0.split('.').next()?.parse().ok()
+}
+
+fn error_total(text: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix("TOTAL_ERR_"))?.split(' ').nth(1)?.parse().ok()
+}
+
+pub(super) fn check(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    devices: &mut Devices,
+    (cards, gpus): (&[Card], &[GpuLinks]),
+) {
+    let bus = sys.join("bus/pci/devices");
+    let addresses = match scan.files.names(&bus) {
+        Ok(addresses) => addresses,
+        Err(why) => {
+            return scan.note_unknown(
+                &["pcie-width", "pcie-speed"],
+                &format!("cannot list {}: {why}", bus.display()),
+            );
+        }
+    };
+    for address in addresses {
+        let path = bus.join(&address);
+        let is_same = |gpu: &&GpuLinks| {
+            gpu.address.parse::<PciAddress>().is_ok_and(|one| Ok(one) == address.parse())
+        };
+        let gpu = gpus.iter().find(is_same).filter(|_| address.ends_with(".0"));
+        let is_gpu = *devices.0.entry(address.clone()).or_insert_with(|| {
+            scan.files.text(&path.join("vendor")).is_ok_and(|vendor| vendor == "0x10de")
+                && scan.files.text(&path.join("class")).is_ok_and(|class| class.starts_with("0x03"))
+        });
+        let is_used = |card: &&Card| {
+            let has_worked = |number: &String| scan.memory.ports.contains_key(&card.port(number).0);
+            card.address == address && card.ports.iter().any(has_worked)
+        };
+        let name = match cards.iter().find(is_used) {
+            Some(card) => format!("card {} ({address})", card.name),
+            None if is_gpu || gpu.is_some() => format!("GPU {address}"),
+            None => continue,
+        };
+        let part = (&*address, &*address);
+        check_link(scan, &path, part, &name, Measure::Width);
+        if gpu.is_some_and(|gpu| gpu.utilization >= Some(BUSY_PERCENT)) {
+            check_link(scan, &path, part, &name, Measure::Speed);
+        }
+        for (file, check) in ERRORS {
+            if let Ok(total) = scan.files.parsed(&path.join(file), error_total) {
+                scan.count(check, part, file, total);
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Measure {
+    Width,
+    Speed,
+}
+
+fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, measure: Measure) {
+    let (check, file, unit, parse): (_, _, _, fn(&str) -> Option<u32>) = match measure {
+        Measure::Width => ("pcie-width", "link_width", "lanes", width),
+        Measure::Speed => ("pcie-speed", "link_speed", "GT/s", speed),
+    };
+    let mut read = |name: String| -> Reading<u32> { scan.files.parsed(&path.join(name), parse) };
+    let (current, own, parent) = (
+        read(format!("current_{file}")),
+        read(format!("max_{file}")),
+        read(format!("../max_{file}")),
+    );
+    let key = format!("{} {file}", part.0);
+    let current = match current {
+        Ok(current) => current,
+        Err(why) if scan.memory.best.contains_key(&key) && why != Unread::Missing => {
+            let message = format!("cannot read the PCIe link of {name}: {why}");
+            return scan.note(check, part, State::Unknown, message);
+        }
+        Err(_) => return,
+    };
+    // Without the parent's maximum, the slot may be the limit.
+    let possible = own.ok().zip(parent.ok()).map_or(0, |(own, parent)| own.min(parent));
+    let wanted = scan.memory.best(&key, current).max(possible);
+    let message = format!("the PCIe link of {name} has {current} of {wanted} {unit}");
+    scan.note(check, part, if current < wanted { State::Bad } else { State::Good }, message);
+}

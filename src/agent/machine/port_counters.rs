@@ -1,0 +1,110 @@
+//! The error counters of fabric ports. Only ports that have been active are read, because reading
+//! others can flood the kernel log (leptonai/gpud 1164).
+
+use std::path::Path;
+
+use super::{
+    cards::Card,
+    files::Unread,
+    scan::{Part, Scan, State},
+};
+
+/// Each counter's check, and the value at which it sticks. Source: the widths in the kernel's
+/// `drivers/infiniband/core/sysfs.c`.
+const COUNTERS: [(&str, &str, u64); 5] = [
+    ("symbol_error", "port-symbol-errors", 0xffff),
+    ("local_link_integrity_errors", "port-link-errors", 0xf),
+    ("excessive_buffer_overrun_errors", "port-link-errors", 0xf),
+    ("link_error_recovery", "port-recoveries", 0xff),
+    ("port_rcv_errors", "port-receive-errors", 0xffff),
+];
+const LINK_DOWNED_STICKS_AT: u64 = 0xff;
+/// Source: aws/eks-node-monitoring-agent.
+const EFA_COUNTERS: [&str; 4] = [
+    "rx_drops",
+    "retrans_timeout_events",
+    "unresponsive_remote_events",
+    "impaired_remote_conn_events",
+];
+const FLAP_CHECKS: [&str; 3] = ["port-downed", "port-flaps", "port-flaps-daily"];
+
+pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
+    for card in cards {
+        let mut id = |name: &str| scan.files.text(&card.path.join("device").join(name));
+        let is_efa = id("vendor").is_ok_and(|vendor| vendor == "0x1d0f")
+            && id("device").is_ok_and(|device| device.starts_with("0xefa"));
+        for number in &card.ports {
+            let (id, name) = card.port(number);
+            if scan.memory.ports.contains_key(&id) {
+                check_port(scan, sys, (card, number), (&id, &name), is_efa);
+            }
+        }
+    }
+}
+
+fn check_port(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    (card, number): (&Card, &str),
+    part: Part<'_>,
+    is_efa: bool,
+) {
+    let (folder, mut unknown) = (card.path.join("ports").join(number), Vec::new());
+    let mut read = |scan: &mut Scan<'_>, path: &Path, sticks_at: u64| {
+        let name = path.file_name().unwrap_or_default().display();
+        match scan.files.number(path) {
+            Ok(value) if value != sticks_at && value != u64::MAX => return Some(value),
+            Ok(_) => unknown.push(format!("{name} is saturated")),
+            Err(Unread::Missing) => {}
+            Err(why) => unknown.push(format!("{name}: {why}")),
+        }
+        None
+    };
+    let efa = EFA_COUNTERS
+        .iter()
+        .filter(|_| is_efa)
+        .map(|name| ("hw_counters", (*name, "efa-errors", u64::MAX)));
+    for (subfolder, (name, check, sticks_at)) in
+        COUNTERS.map(|one| ("counters", one)).into_iter().chain(efa)
+    {
+        if let Some(value) = read(scan, &folder.join(subfolder).join(name), sticks_at) {
+            scan.count(check, part, name, value);
+        }
+    }
+    let downed = read(scan, &folder.join("counters/link_downed"), LINK_DOWNED_STICKS_AT);
+    let interface = card.interface(scan.files, number).map(|name| sys.join("class/net").join(name));
+    let carrier = interface.and_then(|path| read(scan, &path.join("carrier_down_count"), u64::MAX));
+    let is_on = !card.is_turned_off(scan.files, sys, number);
+    check_flaps(scan, part, [downed, carrier].map(|value| value.filter(|_| is_on)));
+    if !unknown.is_empty() {
+        let message =
+            format!("some counters of port {} are unknown: {}", part.1, unknown.join("; "));
+        scan.note("port-counters", part, State::Unknown, message);
+    }
+}
+
+/// Counts how often a port went down. Two counters and the scans of its state see the same events,
+/// and each can miss some, so the highest count applies.
+fn check_flaps(scan: &mut Scan<'_>, part: Part<'_>, [downed, carrier]: [Option<u64>; 2]) {
+    let windows = FLAP_CHECKS.map(|check| scan.rule(check).window_ms);
+    let (keep_ms, now_ms) = (windows.into_iter().max().unwrap_or(0), scan.now_ms);
+    let mut counts = [0; 3];
+    for (name, value) in [("link_downed", downed), ("carrier", carrier), ("state", None)] {
+        let tally = scan.memory.tallies.entry(format!("{} {name}", part.0)).or_default();
+        match value {
+            Some(value) => tally.read(value, now_ms, keep_ms),
+            None => tally.restart(),
+        }
+        tally.forget(now_ms, keep_ms);
+        for (count, window_ms) in counts.iter_mut().zip(windows) {
+            *count = tally.within(window_ms, now_ms).max(*count);
+        }
+    }
+    for (check, count) in FLAP_CHECKS.into_iter().zip(counts) {
+        let (key, kept) = (format!("{} {check}", part.0), u32::try_from(count).unwrap_or(u32::MAX));
+        if scan.memory.best.insert(key, kept).unwrap_or(0) < kept {
+            let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
+            scan.limit(check, part, count, &format!("port {} went down {times}", part.1));
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The state and the rate of fabric ports. A port that was never up is no fault, unless the machine
+//! has fewer ports than expected.
+
+use std::{collections::BTreeSet, path::Path};
+
+use super::{
+    cards::{Card, is_lent},
+    memory::KnownPort,
+    scan::{MACHINE, Scan, State},
+};
+
+pub(super) const CHECKS: [&str; 3] = ["port-down", "port-missing", "port-rate"];
+
+/// The ports that work, or may work.
+#[derive(Default)]
+struct Working {
+    /// The rate of each active port in Gbit/s, if known.
+    rates: Vec<Option<u32>>,
+    /// The ports whose state is unknown, or that have a problem of their own.
+    others: u32,
+}
+
+/// Parses `4: ACTIVE`. `5: ACTIVE_DEFER` is an active port that is recovering from an error.
+fn state(text: &str) -> Option<(bool, String)> {
+    let (number, name) = text.split_once(':')?;
+    let number: u8 = number.parse().ok().filter(|number| (1..=5).contains(number))?;
+    Some((number >= 4, name.trim().chars().filter(char::is_ascii_graphic).take(16).collect()))
+}
+
+/// Parses `400 Gb/sec (4X NDR)` and `2.5 Gb/sec (1X SDR)`.
+fn gbps(text: &str) -> Option<u32> {
+    text.split_once(" Gb/sec")?.0.split('.').next()?.parse().ok().filter(|gbps| *gbps > 0)
+}
+
+pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
+    let (mut working, mut present) = (Working::default(), BTreeSet::new());
+    for card in cards {
+        for number in &card.ports {
+            present.insert(card.port(number).0);
+            check_port(scan, sys, (card, number), &mut working);
+        }
+    }
+    for (id, known) in scan.memory.ports.clone() {
+        if !present.contains(&id) {
+            working.others += 1;
+            check_missing(scan, sys, cards, (&id, &known.name));
+        }
+    }
+    check_expected(scan, &working);
+}
+
+fn check_port(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    (card, number): (&Card, &str),
+    working: &mut Working,
+) {
+    let ((id, name), folder) = (card.port(number), card.path.join("ports").join(number));
+    let (part, is_routed) = ((&*id, &*name), scan.memory.default_routes.contains(&card.address));
+    if is_routed {
+        scan.memory.ports.remove(&id);
+    }
+    let (is_up, state) = match scan.files.parsed(&folder.join("state"), state) {
+        Ok(state) => state,
+        Err(why) => {
+            working.others += 1;
+            let message = format!("cannot read the state of port {name}: {why}");
+            return scan.note("port-down", part, State::Unknown, message);
+        }
+    };
+    if !is_up {
+        let Some(known) = scan.memory.ports.get_mut(&id) else {
+            let message = format!("port {name} is {state}, and is not known to be in use");
+            return scan.note("port-down", part, State::Good, message);
+        };
+        working.others += 1;
+        let was_up = std::mem::take(&mut known.is_up);
+        if card.is_turned_off(scan.files, sys, number) {
+            let message = format!("port {name} is {state}, because its interface was set down");
+            return scan.note("port-down", part, State::TurnedOff, message);
+        }
+        if was_up {
+            scan.memory.tallies.entry(format!("{id} state")).or_default().add(1, scan.now_ms);
+        }
+        let physical = scan.files.parsed(&folder.join("phys_state"), |text| {
+            Some(text.split_once(": ")?.1.chars().take(32).collect::<String>())
+        });
+        let physical = physical.map(|one| format!(" ({one})")).unwrap_or_default();
+        let message = format!("port {name} is {state}{physical}, and was active earlier");
+        return scan.note("port-down", part, State::Bad, message);
+    }
+    let rate = scan.files.parsed(&folder.join("rate"), gbps);
+    let shown = rate.as_ref().map(|gbps| format!(" at {gbps} Gbit/s")).unwrap_or_default();
+    scan.note("port-down", part, State::Good, format!("port {name} is {state}{shown}"));
+    if is_routed {
+        return working.rates.push(rate.ok());
+    }
+    let known = scan.memory.ports.entry(id.clone()).or_default();
+    let best = known.gbps.max(rate.clone().unwrap_or(0));
+    *known = KnownPort { name: name.clone(), gbps: best, is_up };
+    // A configured rate is enough, even if the port has been faster.
+    let least = scan.configured().and_then(|one| one.gbps).map_or(best, |gbps| gbps.min(best));
+    match rate {
+        Ok(gbps) if gbps < least => {
+            working.others += 1;
+            let message = format!("port {name} runs at {gbps} Gbit/s, and ran at {best} earlier");
+            scan.note("port-rate", part, State::Bad, message);
+        }
+        Err(why) if best > 0 => {
+            working.rates.push(None);
+            let message = format!("cannot read the rate of port {name}: {why}");
+            scan.note("port-rate", part, State::Unknown, message);
+        }
+        rate => working.rates.push(rate.ok()),
+    }
+}
+
+fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&str, &str)) {
+    let address = id.rsplit_once('/').map_or(id, |(address, _)| address);
+    let slot = |address: &str| address.split('.').next().map(str::to_owned);
+    // The functions of a card merge into one device when their interfaces are bonded.
+    let is_bond = |card: &Card| card.name.contains("bond") && slot(&card.address) == slot(address);
+    let (state, what) = if cards.iter().any(is_bond) {
+        (State::Good, "has joined a bond")
+    } else if cards.iter().any(|card| card.address == address) {
+        (State::Unknown, "is not listed by its card")
+    } else if is_lent(scan.files, sys, address, "infiniband") {
+        (State::Unknown, "is in use by a virtual machine or a container")
+    } else {
+        (State::Bad, "has disappeared with its card")
+    };
+    scan.note("port-missing", (id, name), state, format!("port {name} ({address}) {what}"));
+}
+
+fn check_expected(scan: &mut Scan<'_>, working: &Working) {
+    let at_least = |gbps: u32| {
+        let fast = working.rates.iter().filter(|rate| rate.is_none_or(|rate| rate >= gbps));
+        u32::try_from(fast.count()).unwrap_or(u32::MAX)
+    };
+    let fastest = working.rates.iter().flatten().max().copied().unwrap_or(0);
+    let best = scan.memory.best("gbps", fastest);
+    // Slower ports serve another network, such as that of the storage.
+    let (before, count) = (scan.memory.best("gbps of ports", 0), at_least(best));
+    if best > before {
+        scan.memory.best.remove("ports");
+    }
+    scan.memory.best("gbps of ports", best);
+    scan.memory.best("ports", count);
+    let ports = scan.expected("ports", |one| one.ports, count);
+    let owes_ports = scan.memory.owed.contains_key("ports");
+    let mut rate = scan.expected("gbps", |one| one.gbps, if owes_ports { 0 } else { fastest });
+    // A configured count says nothing about the rate of its ports.
+    if scan.configured().is_some_and(|one| one.ports.is_some() && one.gbps.is_none()) {
+        rate = None;
+    }
+    let active = at_least(0);
+    let (check, message) = match (&ports, &rate) {
+        (Some(ports), _) if active + working.others < ports.count => (
+            "port-down",
+            format!(
+                "{active} fabric ports are active, but {} are expected, {}",
+                ports.count, ports.source
+            ),
+        ),
+        (_, Some(rate)) => {
+            let wanted = ports.as_ref().map_or(active.min(1), |ports| ports.count);
+            let (fast, gbps) = (at_least(rate.count), rate.count);
+            if fast + working.others >= wanted {
+                return;
+            }
+            let source = rate.source;
+            (
+                "port-rate",
+                format!(
+                    "{fast} fabric ports run at {gbps} Gbit/s, but {wanted} are expected, {source}"
+                ),
+            )
+        }
+        _ => return,
+    };
+    let state = scan.absent();
+    scan.note(check, MACHINE, state, message);
+}

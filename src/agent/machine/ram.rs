@@ -1,0 +1,38 @@
+//! Errors of the host's memory. Source: the kernel's `Documentation/admin-guide/RAS/main.rst`.
+
+use std::path::Path;
+
+use super::{
+    files::Unread,
+    scan::{MACHINE, Scan, State},
+};
+
+pub(super) fn check(scan: &mut Scan<'_>, sys: &Path) {
+    let folder = sys.join("devices/system/edac/mc");
+    let names = scan.files.names(&folder).unwrap_or_default();
+    for name in names.iter().filter(|name| name.starts_with("mc")) {
+        for (file, check) in
+            [("ue_count", "memory-uncorrectable"), ("ce_count", "memory-correctable")]
+        {
+            match scan.files.number(&folder.join(name).join(file)) {
+                Ok(value) => {
+                    scan.count(check, (name, name), file, value);
+                    let message = format!("{name} {file} is {value}; only an increase counts");
+                    scan.note(check, (name, name), State::Good, message);
+                }
+                Err(Unread::Missing) => {}
+                Err(why) => {
+                    let message = format!("cannot read {file} of {name}: {why}");
+                    scan.note(check, (name, name), State::Unknown, message);
+                }
+            }
+        }
+    }
+    let corrupted = |text: &str| {
+        let value = text.lines().find_map(|line| line.strip_prefix("HardwareCorrupted:"))?;
+        value.split_ascii_whitespace().next()?.parse().ok()
+    };
+    if let Ok(kilobytes) = scan.files.parsed(&scan.proc_dir.join("meminfo"), corrupted) {
+        scan.count("memory-warning", MACHINE, "HardwareCorrupted (kB)", kilobytes);
+    }
+}

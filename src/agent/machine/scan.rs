@@ -1,0 +1,178 @@
+//! What a scan has at hand, and what it finds.
+
+use std::{path::Path, time::Duration};
+
+use navarch_proto::api::{GetMachineChecksResponse, MachineChecks, MachineExpectations};
+use navarch_reports::machine_checks::{Action, Rule};
+
+use super::{
+    files::Files,
+    memory::{Lasting, Memory},
+};
+
+/// How long after a boot the parts of a machine may take to come up. Source: the fabric manager's
+/// grace period in NVIDIA/NVSentinel.
+const BOOT_GRACE: Duration = Duration::from_secs(300);
+pub(super) const DAY_MS: u64 = 86_400_000;
+/// How long a warning outlasts a counter's excess.
+const WARNING_LASTS_MS: u64 = 3_600_000;
+
+/// What a reading says about one check of one part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    Good,
+    Unknown,
+    /// A custom check warns, which does not take its action.
+    Warning,
+    Bad,
+    /// The part has not come up yet, and the machine has only just booted.
+    Starting,
+    /// A person has turned the part off, so no repair would help.
+    TurnedOff,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Sign {
+    pub(super) check: String,
+    /// Identifies the part within this boot.
+    pub(super) id: String,
+    /// The part's name for people.
+    pub(super) component: String,
+    pub(super) state: State,
+    pub(super) message: String,
+    pub(super) at_ms: u64,
+}
+
+/// The ID and the name of a part. Both are empty for the machine as a whole.
+pub(super) type Part<'a> = (&'a str, &'a str);
+pub(super) const MACHINE: Part<'static> = ("", "");
+
+/// A count that a machine must reach, and who says so.
+pub(super) struct Expected {
+    pub(super) count: u32,
+    pub(super) source: &'static str,
+}
+
+pub(super) struct Scan<'a> {
+    pub(super) files: &'a mut Files,
+    pub(super) memory: &'a mut Memory,
+    pub(super) settings: &'a GetMachineChecksResponse,
+    pub(super) proc_dir: &'a Path,
+    pub(super) now_ms: u64,
+    pub(super) signs: Vec<Sign>,
+}
+
+pub(super) fn rule(settings: &GetMachineChecksResponse, check: &str) -> Rule {
+    Rule::of(check, settings.checks.as_ref().unwrap_or(&MachineChecks::default()))
+}
+
+/// Formats a time for a message, such as `5 minutes`.
+pub(super) fn span(ms: u64) -> String {
+    let units = [(3_600_000, "hour"), (60_000, "minute")];
+    let (size, unit) = units
+        .into_iter()
+        .find(|(size, _)| ms >= *size && ms.is_multiple_of(*size))
+        .unwrap_or((1_000, "second"));
+    format!("{} {unit}{}", ms / size, if ms / size == 1 { "" } else { "s" })
+}
+
+impl<'a> Scan<'a> {
+    pub(super) fn rule(&self, check: &str) -> Rule {
+        rule(self.settings, check)
+    }
+
+    /// Returns the pool's `expect`.
+    pub(super) fn configured(&self) -> Option<&'a MachineExpectations> {
+        self.settings.checks.as_ref()?.expect.as_ref()
+    }
+
+    pub(super) fn note(&mut self, check: &str, part: Part<'_>, state: State, message: String) {
+        let (check, id, component) = (check.to_owned(), part.0.to_owned(), part.1.to_owned());
+        self.signs.push(Sign { check, id, component, state, message, at_ms: self.now_ms });
+    }
+
+    /// Records that several checks could not be made, so that their open problems stay.
+    pub(super) fn note_unknown(&mut self, checks: &[&str], message: &str) {
+        for (position, check) in checks.iter().enumerate() {
+            let mut parts = self.memory.open.get(*check).cloned().unwrap_or_default();
+            if position == 0 && parts.is_empty() {
+                parts.entry(String::new()).or_default();
+            }
+            for (id, open) in parts {
+                self.note(check, (&id, &open.component), State::Unknown, message.to_owned());
+            }
+        }
+    }
+
+    /// Returns the state of something that is expected, and has not worked in this boot.
+    pub(super) fn absent(&mut self) -> State {
+        let seconds = |text: &str| text.split_ascii_whitespace().next()?.parse::<f64>().ok();
+        match self.files.parsed(&self.proc_dir.join("uptime"), seconds) {
+            Ok(seconds) if seconds < BOOT_GRACE.as_secs_f64() => State::Starting,
+            _ => State::Bad,
+        }
+    }
+
+    /// Returns the count `name` that is expected of the machine, which has `actual`.
+    pub(super) fn expected(
+        &mut self,
+        name: &str,
+        field: fn(&MachineExpectations) -> Option<u32>,
+        actual: u32,
+    ) -> Option<Expected> {
+        self.memory.owed.retain(|owed, count| owed != name || actual < *count);
+        let sources = [
+            (self.configured().and_then(field), "as configured"),
+            (self.memory.owed.get(name).copied(), "as before the last reboot"),
+            (self.settings.majority.as_ref().and_then(field), "as on most nodes of the pool"),
+        ];
+        sources.into_iter().find_map(|(count, source)| Some(Expected { count: count?, source }))
+    }
+
+    /// Records a problem that stays for `lasts_ms`, or until the next boot.
+    pub(super) fn keep(&mut self, check: &str, part: Part<'_>, message: String, lasts_ms: u64) {
+        let (component, until_ms) = (part.1.to_owned(), self.now_ms.saturating_add(lasts_ms));
+        let parts = self.memory.lasting.entry(check.to_owned()).or_default();
+        if parts.len() < MAX_LASTING || parts.contains_key(part.0) {
+            parts.insert(
+                part.0.to_owned(),
+                Lasting { component, message, until_ms, increase: None },
+            );
+        }
+    }
+
+    /// Records a reading of the counter `name`, and applies the check's limit to its increase.
+    pub(super) fn count(&mut self, check: &str, part: Part<'_>, name: &str, value: u64) {
+        let window_ms = self.rule(check).window_ms;
+        let tally = self.memory.tallies.entry(format!("{} {name}", part.0)).or_default();
+        let before = tally.within(window_ms, self.now_ms);
+        tally.read(value, self.now_ms, window_ms);
+        let increase = tally.within(window_ms, self.now_ms);
+        if increase > before {
+            let subject = format!("{} {name}", part.1);
+            self.limit(check, part, increase, &format!("{} rose by {increase}", subject.trim()));
+        }
+    }
+
+    /// Records a problem if `increase`, which has just grown, exceeds the check's limit.
+    pub(super) fn limit(&mut self, check: &str, part: Part<'_>, increase: u64, what: &str) {
+        let Rule { action, limit, window_ms, .. } = self.rule(check);
+        let lasts_ms = match action {
+            Action::Off | Action::Warn => window_ms.max(WARNING_LASTS_MS),
+            Action::Hold => window_ms,
+            // The repair ends it, with a new boot.
+            Action::ResetGpu | Action::Reboot | Action::Replace => u64::MAX,
+        };
+        if limit.is_some_and(|limit| increase > limit.into()) {
+            self.keep(check, part, format!("{what} within {}", span(window_ms)), lasts_ms);
+            if let Some(kept) =
+                self.memory.lasting.get_mut(check).and_then(|all| all.get_mut(part.0))
+            {
+                kept.increase = Some(increase);
+            }
+        }
+    }
+}
+
+/// The most lasting problems of one check.
+const MAX_LASTING: usize = 64;

@@ -1,0 +1,44 @@
+//! The recent increases of a counter. Its total says nothing, because it may be years old.
+
+use serde::{Deserialize, Serialize};
+
+/// A reading may come this much later than planned, and its increase still counts as recent.
+const SLACK_MS: u64 = 10_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Tally {
+    /// The time and the value of the last reading.
+    last: Option<(u64, u64)>,
+    /// The earliest time at which each increase can have happened, and its size.
+    increases: Vec<(u64, u64)>,
+}
+
+impl Tally {
+    /// Records a reading. The first one is the baseline, and so is one after a reset.
+    pub(super) fn read(&mut self, value: u64, now_ms: u64, keep_ms: u64) {
+        if let Some((at_ms, before)) = self.last.replace((now_ms, value)) {
+            self.add(value.saturating_sub(before), at_ms);
+        }
+        self.forget(now_ms, keep_ms);
+    }
+
+    /// Makes the next reading the baseline.
+    pub(super) fn restart(&mut self) {
+        self.last = None;
+    }
+
+    pub(super) fn add(&mut self, increase: u64, at_ms: u64) {
+        self.increases.extend((increase > 0).then_some((at_ms, increase)));
+    }
+
+    pub(super) fn forget(&mut self, now_ms: u64, keep_ms: u64) {
+        self.increases.retain(|(at_ms, _)| at_ms + keep_ms + SLACK_MS >= now_ms);
+    }
+
+    /// Returns the increase that certainly happened in the last `window_ms`.
+    pub(super) fn within(&self, window_ms: u64, now_ms: u64) -> u64 {
+        let recent =
+            self.increases.iter().filter(|(at_ms, _)| at_ms + window_ms + SLACK_MS >= now_ms);
+        recent.fold(0, |sum, (_, increase)| sum.saturating_add(*increase))
+    }
+}

@@ -1,0 +1,231 @@
+//! Tests of what takes minutes or a reboot. `tests/peers/machine_checks.py` has one case for each
+//! check, under a running agent.
+
+use std::{fs, path::PathBuf};
+
+use navarch_host::SystemSpawner;
+use navarch_proto::api::{HealthStatus, MachineCheckSettings, MachineChecks, MachineExpectations};
+use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR};
+
+use super::inspector::{Inspector, Paths, Round};
+use crate::gpu::GpuLinks;
+
+const MINUTE: u64 = 60;
+
+struct Machine {
+    folder: tempfile::TempDir,
+    inspector: Option<Inspector>,
+    seconds: u64,
+    gpus: Vec<GpuLinks>,
+    majority: Option<MachineExpectations>,
+}
+
+impl Machine {
+    /// Returns an inspected machine with the active ports `a/1` and `b/1`.
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let mut machine =
+            Self { folder, inspector: None, seconds: 1_000_000, gpus: Vec::new(), majority: None };
+        for card in ["a", "b"] {
+            machine.port(card, "state", "4: ACTIVE");
+            machine.port(card, "rate", "400 Gb/sec (4X NDR)");
+            machine.port(card, "counters/link_downed", "3");
+        }
+        machine.boot("first", 1_000);
+        assert_eq!(machine.after(0), "");
+        machine
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    fn port(&self, card: &str, file: &str, text: &str) {
+        self.write(&format!("sys/class/infiniband/{card}/ports/1/{file}"), text);
+    }
+
+    fn boot(&mut self, id: &str, uptime: u64) {
+        self.write("proc/sys/kernel/random/boot_id", id);
+        self.write("proc/uptime", &format!("{uptime}.00 0.00"));
+        self.inspector = None;
+    }
+
+    /// Inspects the machine some seconds later, and describes its problems.
+    fn after(&mut self, seconds: u64) -> String {
+        self.seconds += seconds;
+        let (sys_dir, state_file) = (Some(self.path("sys")), Some(self.path("state")));
+        let paths = Paths { sys_dir, proc_dir: self.path("proc"), kernel_log: None, state_file };
+        let inspector = self
+            .inspector
+            .get_or_insert_with(|| Inspector::open(paths, SystemSpawner::current(), false));
+        inspector.settings.majority.clone_from(&self.majority);
+        let gpus = Some(Ok(self.gpus.clone()));
+        let round = Round { now_ms: self.seconds * 1_000, gpus, custom: Vec::new(), waits: true };
+        let problems = inspector
+            .inspect(&round)
+            .0
+            .into_iter()
+            .filter(|one| one.status() != HealthStatus::Healthy);
+        let lines = problems.map(|one| {
+            let other = if one.status() == HealthStatus::Unknown { "unknown" } else { "warn" };
+            let action =
+                one.details.get(HOLD).map(|_| HOLD).or(one.details.get(REPAIR).map(String::as_str));
+            format!("{}({}) {}", one.check_name, one.details[COMPONENT], action.unwrap_or(other))
+        });
+        lines.collect::<Vec<_>>().join(", ")
+    }
+}
+
+#[tokio::test]
+async fn port_is_held_for_four_minutes_and_released_ten_minutes_after_it_returns() {
+    let mut machine = Machine::new();
+    machine.port("a", "state", "1: DOWN");
+    assert!(machine.after(5).starts_with("port-down(a/1) hold"));
+    machine.inspector = None;
+    assert!(machine.after(4 * MINUTE - 1).starts_with("port-down(a/1) hold"));
+    assert!(machine.after(1).starts_with("port-down(a/1) reboot"));
+    machine.port("a", "state", "4: ACTIVE");
+    assert!(machine.after(5).starts_with("port-down(a/1) hold"));
+    assert!(machine.after(10 * MINUTE - 1).starts_with("port-down(a/1) hold"));
+    assert_eq!(machine.after(1), "port-downed(a/1) warn");
+}
+
+#[tokio::test]
+async fn unknown_state_neither_ends_a_problem_nor_counts_toward_its_repair() {
+    let mut machine = Machine::new();
+    for (state, expected) in
+        [("1: DOWN", "hold"), ("", "unknown"), ("1: DOWN", "hold"), ("1: DOWN", "reboot")]
+    {
+        machine.port("a", "state", state);
+        assert!(machine.after(5 * MINUTE).starts_with(&format!("port-down(a/1) {expected}")));
+    }
+}
+
+#[tokio::test]
+async fn port_that_stays_down_after_a_reboot_is_still_missed() {
+    let mut machine = Machine::new();
+    machine.port("a", "state", "1: DOWN");
+    machine.after(5);
+    machine.boot("second", 60);
+    assert_eq!(machine.after(60), "port-down() hold");
+    machine.boot("second", 400);
+    assert_eq!(machine.after(340), "port-down() reboot");
+    machine.port("a", "state", "4: ACTIVE");
+    machine.after(5);
+    assert_eq!(machine.after(10 * MINUTE), "");
+    machine.port("a", "state", "1: DOWN");
+    machine.boot("third", 400);
+    assert_eq!(machine.after(60), "", "the last boot ended without a problem");
+}
+
+#[tokio::test]
+async fn ports_that_come_up_during_the_boot_leave_no_hold() {
+    let mut machine = Machine::new();
+    machine.majority =
+        Some(MachineExpectations { ports: Some(2), gbps: Some(400), ..Default::default() });
+    machine.port("a", "state", "2: INIT");
+    machine.boot("second", 30);
+    assert_eq!(machine.after(60), "port-down() hold");
+    assert_eq!(machine.after(10 * MINUTE), "port-down() hold");
+    machine.port("a", "state", "4: ACTIVE");
+    assert_eq!(machine.after(5), "");
+}
+
+#[tokio::test]
+async fn flaps_count_only_within_their_window() {
+    let mut machine = Machine::new();
+    for downed in 4..8 {
+        machine.after(60 * MINUTE);
+        machine.port("a", "counters/link_downed", &downed.to_string());
+        assert_eq!(machine.after(30), "port-downed(a/1) warn");
+    }
+    machine.after(60 * MINUTE);
+    machine.port("a", "counters/link_downed", "8");
+    assert_eq!(machine.after(30), "port-downed(a/1) warn, port-flaps-daily(a/1) replace");
+}
+
+#[tokio::test]
+async fn increase_while_the_agent_was_stopped_is_not_taken_for_a_burst() {
+    let mut machine = Machine::new();
+    machine.inspector = None;
+    machine.port("a", "counters/link_downed", "5");
+    assert_eq!(machine.after(60 * MINUTE), "port-downed(a/1) warn");
+}
+
+fn gpus(links: &[u32]) -> Vec<GpuLinks> {
+    let gpu = |(index, links): (u32, &u32)| GpuLinks {
+        index,
+        uuid: index.to_string(),
+        nvlinks: Some(*links),
+        ..Default::default()
+    };
+    (0..).zip(links).map(gpu).collect()
+}
+
+#[test]
+fn gpu_without_a_bridge_does_not_miss_nvlinks() {
+    for (links, is_missed) in [
+        (&[18, 18, 17, 18][..], true),
+        (&[18, 18, 0, 18], true),
+        (&[0, 0], false),
+        (&[12, 12, 0], false),
+        (&[12, 12, 12, 12, 12, 12, 0, 0], false),
+    ] {
+        assert_eq!(super::missing_links(&gpus(links)).is_some(), is_missed, "{links:?}");
+    }
+}
+
+#[tokio::test]
+async fn slowdown_counts_from_six_of_ten_minutes() {
+    let mut machine = Machine::new();
+    machine.gpus = gpus(&[0]);
+    machine.gpus[0].is_slowed = true;
+    let readings: Vec<_> = (0..12).map(|_| machine.after(30)).collect();
+    assert_eq!([&*readings[10], &*readings[11]], ["", "gpu-slowdown(0) warn"]);
+    machine.gpus[0].is_slowed = false;
+    assert_eq!(machine.after(5 * MINUTE), "");
+}
+
+#[tokio::test]
+async fn read_that_hangs_is_tried_again_only_once_it_has_returned() {
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let mut files = super::files::Files::new(SystemSpawner::current());
+    let path = std::path::Path::new("/proc/uptime");
+    assert_eq!(files.access(path, move |_| Ok(released.recv())), Err(super::files::Unread::Hung));
+    assert_eq!(files.text(path), Err(super::files::Unread::Hung));
+    assert!(files.text(std::path::Path::new("/proc/meminfo")).is_ok());
+    drop(release);
+    while files.text(path).is_err() {
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn sysfs_that_vanishes_is_unknown_and_no_missing_card() {
+    let mut machine = Machine::new();
+    fs::rename(machine.path("sys"), machine.path("away")).unwrap();
+    for _ in 0..2 {
+        let found = machine.after(5 * MINUTE);
+        assert!(found.ends_with("unknown") && !found.contains("port-missing"), "{found}");
+    }
+    fs::rename(machine.path("away"), machine.path("sys")).unwrap();
+    assert_eq!(machine.after(5), "");
+}
+
+#[tokio::test]
+async fn raising_a_limit_withdraws_the_fault_of_a_counter_within_it() {
+    let mut machine = Machine::new();
+    machine.port("a", "counters/link_downed", "6");
+    assert!(machine.after(30).contains("replace"));
+    let raised = MachineCheckSettings { limit: Some(3), ..Default::default() };
+    let checks =
+        MachineChecks { checks: [("port-flaps".to_owned(), raised)].into(), ..Default::default() };
+    machine.inspector.as_mut().unwrap().settings.checks = Some(checks);
+    assert!(!machine.after(30).contains("replace"));
+    assert!(!machine.after(11 * MINUTE).contains("port-flaps"));
+}

@@ -1,0 +1,92 @@
+//! The machine's facts, and whether its versions are those that the pool expects.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use super::{
+    cards::Card,
+    scan::{Scan, State},
+};
+use crate::gpu::GpuLinks;
+
+pub(super) type Facts = BTreeMap<String, String>;
+
+/// Updates the versions. One that cannot be read keeps its last value, and is not compared.
+pub(super) fn check(
+    scan: &mut Scan<'_>,
+    sys: Option<&Path>,
+    (cards, drives, gpus): (&[Card], &[PathBuf], &[GpuLinks]),
+    facts: &mut Facts,
+) {
+    let mut read = |paths: Vec<PathBuf>| -> BTreeSet<String> {
+        paths.iter().filter_map(|path| scan.files.text(path).ok()).collect()
+    };
+    let found = [
+        ("driver", gpus.iter().map(|gpu| gpu.driver.clone()).collect()),
+        ("vbios", gpus.iter().map(|gpu| gpu.vbios.clone()).collect()),
+        ("kernel", read(vec![scan.proc_dir.join("sys/kernel/osrelease")])),
+        ("bios", read(sys.iter().map(|sys| sys.join("class/dmi/id/bios_version")).collect())),
+        ("card_firmware", read(cards.iter().map(|card| card.path.join("fw_ver")).collect())),
+        ("nvme_firmware", read(drives.iter().map(|drive| drive.join("firmware_rev")).collect())),
+    ];
+    for (name, values) in found {
+        let values: Vec<_> =
+            values.iter().map(String::as_str).filter(|one| !["", "N/A"].contains(one)).collect();
+        let actual = values.join(", ");
+        if !values.is_empty() {
+            facts.insert(name.to_owned(), actual.clone());
+        }
+        let Some(pattern) = scan.configured().and_then(|expect| expect.versions.get(name)) else {
+            continue;
+        };
+        let (state, message) = if values.is_empty() {
+            (State::Unknown, format!("the {name} version is unknown"))
+        } else if values.iter().all(|value| matches(pattern, value)) {
+            (State::Good, format!("the {name} version is {actual}"))
+        } else {
+            (State::Bad, format!("the {name} version is {actual}, but {pattern} is expected"))
+        };
+        scan.note("version", (name, name), state, message);
+    }
+    if let Some(domain) = gpus.iter().find_map(GpuLinks::domain) {
+        facts.insert("nvlink_domain".to_owned(), domain);
+    }
+}
+
+/// Returns whether `text` fits one of the comma-separated patterns, in which `*` is any text.
+fn matches(patterns: &str, text: &str) -> bool {
+    patterns.split(',').map(str::trim).any(|pattern| {
+        let Some((head, tail)) = pattern.split_once('*') else { return pattern == text };
+        let (middle, last) = tail.rsplit_once('*').unwrap_or(("", tail));
+        let inner = text.strip_prefix(head).and_then(|rest| rest.strip_suffix(last));
+        let after = |rest: &'_ str, part: &str| rest.find(part).map(|at| at + part.len());
+        inner.is_some_and(|inner| {
+            middle
+                .split('*')
+                .try_fold(0, |at, part| Some(at + after(&inner[at..], part)?))
+                .is_some()
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::matches;
+
+    #[test]
+    fn version_pattern_has_wildcards_and_alternatives() {
+        for (pattern, expected) in [
+            ("580.*", true),
+            ("580.65.06", true),
+            ("580", false),
+            ("58.*", false),
+            ("*.65.*", true),
+            ("5*06*06", false),
+            ("570.*, 580.*", true),
+        ] {
+            assert_eq!(matches(pattern, "580.65.06"), expected, "{pattern}");
+        }
+    }
+}

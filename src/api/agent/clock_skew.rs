@@ -1,0 +1,102 @@
+//! The `clock` check, which compares the time in a node's heartbeats with the leader's.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use navarch_proto::api::{HealthCheckResult, HealthStatus};
+use navarch_reports::machine_checks::{Action, Rule, problem, result};
+
+/// The name of the check.
+pub(super) const CLOCK: &str = "clock";
+/// A node's last heartbeats must agree, because a single one may have been delayed.
+const HEARTBEATS: u32 = 3;
+/// How long the record of a node without heartbeats is kept.
+const KEEP_MS: u64 = 600_000;
+
+/// The nodes whose last heartbeat was beyond the limit.
+#[derive(Default)]
+pub(crate) struct ClockSkews(Mutex<Skews>);
+
+#[derive(Default)]
+struct Skews {
+    by_node: BTreeMap<String, Skew>,
+    swept_ms: u64,
+}
+
+struct Skew {
+    is_ahead: bool,
+    ms: u64,
+    heartbeats: u32,
+    seen_ms: u64,
+}
+
+impl ClockSkews {
+    fn lock(&self) -> MutexGuard<'_, Skews> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a heartbeat that was sent at `own_ms` and received at `seen_ms`.
+    pub(super) fn note(&self, node_id: &str, (own_ms, seen_ms): (u64, u64), rule: Rule) {
+        let (ms, mut skews) = (own_ms.abs_diff(seen_ms), self.lock());
+        if seen_ms.abs_diff(skews.swept_ms) > KEEP_MS {
+            skews.by_node.retain(|_, one| seen_ms.abs_diff(one.seen_ms) < KEEP_MS);
+            skews.swept_ms = seen_ms;
+        }
+        let before = skews.by_node.remove(node_id).map_or(0, |one| one.heartbeats);
+        if rule.limit.is_some_and(|seconds| ms > u64::from(seconds) * 1_000) {
+            let heartbeats = before.saturating_add(1);
+            let skew = Skew { is_ahead: own_ms > seen_ms, ms, heartbeats, seen_ms };
+            skews.by_node.insert(node_id.to_owned(), skew);
+        }
+    }
+
+    /// Returns the result for one of the fleet's `nodes`, unless its clock is right.
+    pub(super) fn check(
+        &self,
+        node_id: &str,
+        nodes: usize,
+        rule: Rule,
+    ) -> Option<HealthCheckResult> {
+        let skews = self.lock();
+        let skew = skews.by_node.get(node_id);
+        let skew = skew.filter(|one| one.heartbeats >= HEARTBEATS && rule.action != Action::Off)?;
+        // The skew is rounded, so that the condition does not change with each report.
+        let seconds = (skew.ms + 500) / 1_000;
+        let way = if skew.is_ahead { "ahead of" } else { "behind" };
+        let text = format!("the node's clock is {seconds} s {way} the leader's");
+        Some(match skews.by_node.len() * 2 > nodes {
+            true => {
+                let text = format!("{text}; most nodes differ, so the leader's clock may be wrong");
+                result(CLOCK, "", HealthStatus::Unknown, &text)
+            }
+            false => problem((CLOCK, ""), &text, rule.action, false),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::api::MachineChecks;
+
+    use super::*;
+
+    #[test]
+    fn lasting_skew_degrades_a_node_unless_most_nodes_have_it() {
+        let (skews, rule) = (ClockSkews::default(), Rule::of(CLOCK, &MachineChecks::default()));
+        let status = || skews.check("a", 3, rule).map(|one| one.status());
+        for (node, own_ms, expected) in [
+            ("a", 94_000, None),
+            ("a", 95_000, None),
+            ("a", 94_000, None),
+            ("a", 94_000, None),
+            ("a", 94_000, Some(HealthStatus::Degraded)),
+            ("b", 94_000, Some(HealthStatus::Unknown)),
+            ("a", 100_000, None),
+        ] {
+            skews.note(node, (own_ms, 100_000), rule);
+            assert_eq!(status(), expected, "{node} {own_ms}");
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The settings of a node's machine checks: those of its pool, and what most of its peers have.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+};
+
+use navarch_fleet::{FleetState, Node};
+use navarch_proto::api::{
+    GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, MachineChecks,
+    MachineExpectations, ReportHealthRequest,
+};
+use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR, Rule};
+use prost::Message as _;
+use tonic::Status;
+
+use super::clock_skew::CLOCK;
+use crate::call::{Answer, Api, Call, require_node_id, unknown_node};
+
+/// How long a pool's majorities are reused, because they take a scan of the pool.
+const REUSE_MS: u64 = 10_000;
+/// A majority is this percentage of at least `LEAST_PEERS` nodes.
+const MAJORITY_PERCENT: usize = 80;
+const LEAST_PEERS: usize = 5;
+
+/// The majorities of each pool by [`kind`] of machine, and when they were counted.
+#[derive(Default)]
+pub(crate) struct Majorities(Mutex<BTreeMap<String, (u64, ByKind)>>);
+
+type ByKind = BTreeMap<String, MachineExpectations>;
+
+/// Returns the settings of a node's machine checks.
+pub(crate) async fn get_machine_checks(
+    call: Call,
+    request: GetMachineChecksRequest,
+) -> Result<Answer<GetMachineChecksResponse>, Status> {
+    require_node_id(&request.node_id)?;
+    let view = call.api.store.view();
+    let node = view.fleet.node(&request.node_id).ok_or_else(|| unknown_node(&request.node_id))?;
+    Ok(Answer { message: settings(&call.api, &view.fleet, node), index: view.index })
+}
+
+/// Returns the digest of a node's settings, or 0 if the group accepts no machine checks.
+pub(super) fn digest(api: &Api, node_id: &str) -> u64 {
+    let fleet = api.store.view().fleet;
+    fleet.node(node_id).map_or(0, |node| settings(api, &fleet, node).digest)
+}
+
+/// Returns the settings of the one check that the leader performs.
+pub(super) fn clock_rule(fleet: &FleetState, node: &Node) -> Rule {
+    Rule::of(CLOCK, of_pool(fleet, node).unwrap_or(&MachineChecks::default()))
+}
+
+/// Adds the leader's own check to a report of machine checks. Below feature level 2, removes their
+/// results instead, because a hold would count as a fault.
+pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
+    let fleet = api.store.view().fleet;
+    if !fleet.has_operations() {
+        let is_machine_check = |one: &HealthCheckResult| {
+            [HOLD, REPAIR].iter().any(|key| one.details.contains_key(*key))
+                && one.details.contains_key(COMPONENT)
+        };
+        report.results.retain(|one| !is_machine_check(one));
+    } else if let Some(node) =
+        fleet.node(&report.node_id).filter(|_| !report.machine_facts.is_empty())
+    {
+        let rule = clock_rule(&fleet, node);
+        report.results.extend(api.clock_skews.check(&report.node_id, fleet.node_count(), rule));
+    }
+}
+
+/// Returns the settings that the node's pool configures.
+fn of_pool<'a>(fleet: &'a FleetState, node: &Node) -> Option<&'a MachineChecks> {
+    fleet.pool_spec(node.pool.as_ref()?.as_str())?.machine_checks.as_ref()
+}
+
+fn settings(api: &Api, fleet: &FleetState, node: &Node) -> GetMachineChecksResponse {
+    if !fleet.has_operations() {
+        return GetMachineChecksResponse::default();
+    }
+    let majority = api.majorities.of(fleet, node, api.store.log_time_ms());
+    let mut settings =
+        GetMachineChecksResponse { checks: of_pool(fleet, node).cloned(), majority, digest: 0 };
+    let hash = blake3::hash(&settings.encode_to_vec());
+    settings.digest = hash.as_bytes().first_chunk().map_or(0, |head| u64::from_le_bytes(*head)) | 1;
+    settings
+}
+
+impl Majorities {
+    fn of(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<MachineExpectations> {
+        let pool = node.pool.as_ref().filter(|_| node.machine_facts().next().is_some())?.as_str();
+        let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if pools.get(pool).is_none_or(|(at_ms, _)| now_ms.abs_diff(*at_ms) >= REUSE_MS) {
+            pools.retain(|_, (at_ms, _)| now_ms.abs_diff(*at_ms) < REUSE_MS);
+            pools.insert(pool.to_owned(), (now_ms, count(fleet, pool)));
+        }
+        pools.get(pool)?.1.get(&kind(fleet, node)).cloned()
+    }
+}
+
+/// Identifies the nodes of a pool that should have the same parts. A machine that was launched with
+/// other settings, such as without EFA, is of another kind.
+fn kind(fleet: &FleetState, node: &Node) -> String {
+    let settings = fleet.instance_of(node).and_then(|one| one.launched_with.as_deref());
+    format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
+}
+
+fn count(fleet: &FleetState, pool: &str) -> ByKind {
+    let mut kinds: BTreeMap<String, Vec<&Node>> = BTreeMap::new();
+    for node in fleet.nodes_in_pool(pool).filter(|node| !node.is_gone()) {
+        kinds.entry(kind(fleet, node)).or_default().push(node);
+    }
+    let of_kind = |(kind, nodes): (String, Vec<&Node>)| {
+        let values = |name: &str| -> Vec<u32> {
+            let value =
+                |node: &&Node| node.machine_facts().find(|(key, _)| *key == name)?.1.parse().ok();
+            nodes.iter().filter_map(value).collect()
+        };
+        let [ports, gbps, nvme, nvlinks] =
+            ["ports", "gbps", "nvme", "nvlinks"].map(|name| majority(values(name)));
+        (kind, MachineExpectations { ports, gbps, nvme, nvlinks, ..Default::default() })
+    };
+    kinds
+        .into_iter()
+        .map(of_kind)
+        .filter(|(_, one)| *one != MachineExpectations::default())
+        .collect()
+}
+
+/// Returns the highest value above 0 that a majority reaches.
+fn majority(mut values: Vec<u32>) -> Option<u32> {
+    values.sort_unstable();
+    let minority = values.len() - (values.len() * MAJORITY_PERCENT).div_ceil(100);
+    values.get(minority).copied().filter(|value| *value > 0 && values.len() >= LEAST_PEERS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn majority_is_what_80_percent_of_at_least_five_nodes_have() {
+        for (values, expected) in [
+            (vec![8, 8, 8, 8], None),
+            (vec![8, 8, 7, 8, 8], Some(8)),
+            (vec![8, 7, 7, 8, 8], Some(7)),
+            (vec![8, 8, 8, 8, 9], Some(8)),
+            (vec![8, 8, 8, 0, 0], None),
+        ] {
+            assert_eq!(majority(values.clone()), expected, "{values:?}");
+        }
+    }
+}

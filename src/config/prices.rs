@@ -1,0 +1,73 @@
+//! A provider's `prices`, which are stored as the options `prices.TYPE` and `prices.TYPE:MARKET`.
+
+use std::collections::BTreeMap;
+
+use navarch_proto::fleet::ProviderSpec;
+
+use super::{document::Value, pools::MARKETS, section::Section};
+
+/// Returns the market that bills a machine. Empty means on demand.
+pub fn market_of<'a>(market: &'a str, reservation: &str) -> &'a str {
+    match market {
+        "" | "on-demand" if reservation.is_empty() => "",
+        "" | "on-demand" => "reserved",
+        market => market,
+    }
+}
+
+/// Returns the configured price of an instance type on a market, in US dollars per hour.
+pub fn price(spec: &ProviderSpec, instance_type: &str, market: &str) -> Option<f64> {
+    spec.options.get(&key(instance_type, market))?.parse().ok()
+}
+
+fn key(instance_type: &str, market: &str) -> String {
+    match market {
+        "" | "on-demand" => format!("prices.{instance_type}"),
+        market => format!("prices.{instance_type}:{market}"),
+    }
+}
+
+/// Reads `prices`. The value for a type is its on-demand price, or a block with a price by market.
+pub(super) fn read(provider: &Section<'_>) -> BTreeMap<String, String> {
+    let Some(types) = provider.free_section("prices") else { return BTreeMap::new() };
+    let mut prices = BTreeMap::new();
+    let mut add = |section: &Section<'_>, name: &str, key: String| {
+        let text = section.text(name).unwrap_or_default();
+        if !text.parse().is_ok_and(|price: f64| price.is_finite() && price > 0.0) {
+            section.problem(name, format!("`{text}`: expected US dollars per hour, such as 12.5"));
+        }
+        prices.insert(key, text);
+    };
+    for entry in types.entries() {
+        let name = entry.key.as_str();
+        if !matches!(entry.node.value, Value::Map(_)) {
+            add(&types, name, key(name, ""));
+        } else if let Some(markets) = types.section(name, &MARKETS) {
+            for market in markets.entries() {
+                add(&markets, &market.key, key(name, &market.key));
+            }
+        }
+    }
+    prices
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse;
+
+    #[test]
+    fn price_of_one_market_does_not_apply_to_another() {
+        let text = "providers: {a: {type: aws, prices: {p5: {on-demand: 55, spot: 20}, g5: 1}}}";
+        let spec = parse(text, "f.yaml").unwrap().fleet.providers.remove(0);
+        for (name, market, expected) in [
+            ("p5", "", Some(55.0)),
+            ("p5", "spot", Some(20.0)),
+            ("p5", market_of("", "cr-1"), None),
+            ("g5", "", Some(1.0)),
+            ("g5", "spot", None),
+        ] {
+            assert_eq!(price(&spec, name, market), expected, "{name} {market}");
+        }
+    }
+}

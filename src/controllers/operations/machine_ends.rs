@@ -1,0 +1,126 @@
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_fleet::{EventKind, FleetState, LogTime, launch_options};
+use navarch_host::Instant;
+use navarch_proto::fleet::{RecordMachineEnd, proposal::Kind};
+use navarch_provider::{MachineEnd, ProviderError, labels};
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
+use crate::Providers;
+
+/// The interval between queries, and the least one after a node has registered.
+const PERIOD: Duration = Duration::from_secs(60);
+const SHORTEST_PERIOD: Duration = Duration::from_secs(10);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The markets whose machines have a time limit.
+const LIMITED: [&str; 3] = ["capacity-block", "flex", "reservation-bound"];
+
+/// The controller that follows reservations, and records when providers will take machines whose
+/// capacity is limited in time. The end of such a machine is an interruption of its node.
+pub(crate) struct MachineEnds {
+    providers: Arc<Providers>,
+    queried_at: Option<Instant>,
+    /// Whether a node has registered since the last query.
+    is_behind: bool,
+}
+
+impl MachineEnds {
+    pub(crate) fn new(providers: Arc<Providers>) -> Self {
+        Self { providers, queried_at: None, is_behind: false }
+    }
+
+    async fn read(
+        &self,
+        leader: &LeaderSession,
+        name: &str,
+    ) -> Result<Vec<MachineEnd>, ProviderError> {
+        let provider = self.providers.get(&leader.view().fleet, name);
+        let provider = provider.map_err(ProviderError::Unreachable)?;
+        let label = (labels::CLUSTER, self.providers.cluster_id());
+        let query = async { provider.acquire().await.machine_ends(label).await };
+        let answer = leader.store().clock().timeout(QUERY_TIMEOUT, query).await;
+        let late = |_| Err(ProviderError::Unanswered("the query timed out".to_owned()));
+        provider.record_retry_after(answer.unwrap_or_else(late))
+    }
+}
+
+/// Returns the providers that may have machines with a time limit. A template can set one, too.
+fn limited_providers(fleet: &FleetState) -> BTreeSet<&str> {
+    let mut names = BTreeSet::new();
+    for pool in fleet.spec().into_iter().flat_map(|spec| &spec.pools) {
+        for entry in &pool.providers {
+            let Some(provider) = fleet.provider_spec(&entry.name) else { continue };
+            let has_template =
+                launch_options(pool, entry, provider).keys().any(|key| key.ends_with("_template"));
+            let is_limited = has_template || LIMITED.contains(&entry.market.as_str());
+            names.extend(is_limited.then_some(entry.name.as_str()));
+        }
+        // A machine outlives its entry in the configuration.
+        let live = fleet.instances_in_pool(&pool.name).filter(|one| one.is_live());
+        let limited = live.filter(|one| LIMITED.contains(&&*one.market));
+        names.extend(limited.map(|one| one.provider.as_str()));
+    }
+    names.retain(|name| fleet.has_operations() && fleet.machines_at(name) > 0);
+    names
+}
+
+/// Returns the proposal that records an end, unless it is recorded or has passed.
+fn record(fleet: &FleetState, provider: &str, end: &MachineEnd, now: LogTime) -> Option<Kind> {
+    let instance = fleet.instance_by_ref(provider, &end.machine).filter(|one| one.is_live())?;
+    let node = fleet.node_of_instance(instance.id.as_str())?;
+    let at = end.at_ms.map(LogTime::from_ms);
+    if node.machine_end() == at || at.is_some_and(|at| at <= now) {
+        return None;
+    }
+    let reason = at.map(|at| {
+        format!("the cloud will terminate the machine at {}: {} ends", at.to_timestamp(), end.cause)
+    });
+    Some(Kind::RecordMachineEnd(RecordMachineEnd {
+        node_id: node.id.to_string(),
+        at_ms: end.at_ms.unwrap_or(0),
+        reason: reason.unwrap_or_default(),
+    }))
+}
+
+#[async_trait]
+impl Controller for MachineEnds {
+    fn name(&self) -> &'static str {
+        "machine-ends"
+    }
+
+    fn period(&self, _: &FleetState, _: u64) -> Duration {
+        if self.is_behind { SHORTEST_PERIOD } else { PERIOD }
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::InstanceRunning]
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let (mut report, started) = (Report::default(), leader.store().clock().now());
+        self.is_behind = self.queried_at.is_some_and(|at| started.since(at) < SHORTEST_PERIOD);
+        if self.is_behind {
+            return report;
+        }
+        self.queried_at = Some(started);
+        let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+        // The launch of a replacement does not wait for a reading.
+        self.providers.refresh_reservations(&fleet, |_| true, now).await;
+        for name in limited_providers(&fleet) {
+            match self.read(leader, name).await {
+                Ok(ends) => {
+                    let fleet = leader.view().fleet;
+                    let steps: Vec<_> =
+                        ends.iter().filter_map(|end| record(&fleet, name, end, now)).collect();
+                    let _ = leader.apply_steps(steps, &mut report).await;
+                }
+                // The ends that are recorded stay in force.
+                Err(error) => {
+                    report.fail(format!("cannot read when {name}'s machines end: {error}"))
+                }
+            }
+        }
+        report
+    }
+}

@@ -1,0 +1,135 @@
+//! Which offerings a provider's refusals have closed.
+
+use std::sync::Arc;
+
+use navarch_proto::fleet::FailureKind;
+
+use crate::{
+    model::{Backoff, BackoffKey, Instance, InstanceState, Offering},
+    state::FleetState,
+    time::LogTime,
+};
+
+impl Instance {
+    pub(crate) fn backoff_key(&self) -> BackoffKey {
+        BackoffKey {
+            provider: self.provider.clone(),
+            region: Arc::clone(&self.region),
+            instance_type: Arc::clone(&self.instance_type),
+        }
+    }
+}
+
+impl FleetState {
+    /// Returns the offering that an instance's launch request asked for.
+    pub fn offering_of(&self, instance: &Instance) -> Offering {
+        if !self.has_operations() {
+            return instance.backoff_key().into();
+        }
+        let place = instance.launch_place();
+        Offering {
+            key: BackoffKey { region: place.region, ..instance.backoff_key() },
+            zone: place.zone,
+            market: Arc::clone(&instance.market),
+            reservation: Arc::clone(&instance.reservation),
+            pool: instance.pool.as_str().into(),
+        }
+    }
+
+    /// Returns the offering that is closed when an instance fails with `kind`.
+    pub(crate) fn closed_by(&self, instance: &Instance, kind: FailureKind) -> Offering {
+        let (asked, any) = (self.offering_of(instance), Arc::default);
+        match kind {
+            FailureKind::BadGpu => instance.backoff_key().into(),
+            // The fault may be in the pool's own settings, such as its image or its template.
+            FailureKind::Invalid => asked,
+            // Quotas and credentials are the same in every zone.
+            FailureKind::Quota | FailureKind::Refused => {
+                Offering { zone: any(), pool: any(), ..asked }
+            }
+            _ => Offering { pool: any(), ..asked },
+        }
+    }
+
+    /// Returns the backoff that holds an offering the longest, with the offering that was refused.
+    /// It may have expired. A machine with a quarantined GPU closes every offering of its type in
+    /// its region, and those that leave the region to the provider.
+    pub fn backoff_of(&self, offering: &Offering) -> Option<(&Offering, Backoff)> {
+        let key = &offering.key;
+        let applies = |(closed, backoff): &(&Offering, Backoff)| {
+            let is_alike = (&closed.key.provider, &closed.key.instance_type)
+                == (&key.provider, &key.instance_type)
+                && (key.region.is_empty() || key.region == closed.key.region);
+            match backoff.bad_gpu {
+                true => is_alike,
+                false if self.has_operations() => closed.covers(offering),
+                false => closed.key == *key,
+            }
+        };
+        // Of two backoffs that end together, the one under the exact key is returned.
+        let rank = |(closed, backoff): &(&Offering, Backoff)| (backoff.until, closed.key == *key);
+        self.offering_backoffs().filter(applies).max_by_key(rank)
+    }
+
+    /// Returns all capacity backoffs, including expired ones.
+    pub fn offering_backoffs(&self) -> impl Iterator<Item = (&Offering, Backoff)> {
+        self.backoffs.iter().map(|(offering, backoff)| (offering, *backoff))
+    }
+
+    /// Returns the last launch whose refusal closed an offering, while that record is retained.
+    fn last_refused(&self, closed: &Offering) -> Option<&Arc<Instance>> {
+        let is_refused = |one: &&Arc<Instance>| {
+            one.provider_ref.is_none()
+                && one.provider == closed.key.provider
+                && self.closed_by(one, one.failure) == *closed
+        };
+        let refused = self.instances_in_state(InstanceState::Failed).filter(is_refused);
+        refused.max_by_key(|one| one.state_since)
+    }
+
+    /// Returns the provider's message for the refusal that closed an offering, if it is retained.
+    pub fn refusal_of(&self, closed: &Offering) -> Option<&str> {
+        let refused = self.last_refused(closed).map(|one| &*one.status_message);
+        refused.filter(|words| !words.is_empty())
+    }
+
+    /// Returns the kind of the refusal that closed an offering, if it is retained.
+    pub fn refusal_kind(&self, closed: &Offering) -> Option<FailureKind> {
+        self.last_refused(closed).map(|one| one.failure)
+    }
+
+    /// Returns whether launches of an offering are in backoff for lack of capacity or quota.
+    pub fn lacks_capacity(&self, offering: &Offering, now: LogTime) -> bool {
+        let held = self.backoff_of(offering).filter(|(_, backoff)| backoff.until > now);
+        let kind = held.and_then(|(closed, _)| self.refusal_kind(closed));
+        matches!(kind, Some(FailureKind::Capacity | FailureKind::Quota))
+    }
+
+    /// Like [`Self::backoff_of`], for on-demand launches that name no zone.
+    pub fn backoff(&self, key: &BackoffKey) -> Option<Backoff> {
+        self.backoff_of(&key.clone().into()).map(|(_, backoff)| backoff)
+    }
+
+    /// Like [`Self::offering_backoffs`], without zones, markets and reservations.
+    pub fn backoffs(&self) -> impl Iterator<Item = (&BackoffKey, Backoff)> {
+        self.offering_backoffs().map(|(offering, backoff)| (&offering.key, backoff))
+    }
+
+    /// Like [`Self::refusal_of`], for on-demand launches that name no zone.
+    pub fn last_refusal(&self, key: &BackoffKey) -> Option<&str> {
+        self.refusal_of(&key.clone().into())
+    }
+
+    /// Like [`Self::lacks_capacity`], for on-demand launches that name no zone.
+    pub fn is_sold_out(&self, key: &BackoffKey, now: LogTime) -> bool {
+        self.lacks_capacity(&key.clone().into(), now)
+    }
+
+    /// Removes the backoffs that `is_over` selects.
+    pub(crate) fn clear_backoffs(&mut self, is_over: impl Fn(&Offering, Backoff) -> bool) {
+        let over = self.offering_backoffs().filter(|(closed, backoff)| is_over(closed, *backoff));
+        for closed in over.map(|(closed, _)| closed.clone()).collect::<Vec<_>>() {
+            self.backoffs.remove(&closed);
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! What a node's agent has found in its machine: versions, and counts of working parts. The facts
+//! are stored as one text, which all nodes with the same facts share.
+
+use std::collections::BTreeMap;
+
+use crate::{model::Node, text::cut};
+
+const MAX_FACTS: usize = 16;
+const MAX_KEY_BYTES: usize = 32;
+const MAX_VALUE_BYTES: usize = 128;
+/// The maximum size of the stored text.
+pub(crate) const MAX_BYTES: usize = MAX_FACTS * (MAX_KEY_BYTES + MAX_VALUE_BYTES + 2);
+
+impl Node {
+    /// Returns the names and values of the facts.
+    pub fn machine_facts(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.machine_facts.lines().filter_map(|line| line.split_once('='))
+    }
+
+    /// Returns the text to store for reported facts, unless the node has them already.
+    pub fn changed_machine_facts(&self, facts: &BTreeMap<String, String>) -> Option<String> {
+        let clean = |text, limit| cut(text, limit).replace(char::is_control, " ");
+        let lines = facts.iter().take(MAX_FACTS).map(|(key, value)| {
+            let key = clean(key, MAX_KEY_BYTES).replace('=', " ");
+            format!("{key}={}\n", clean(value, MAX_VALUE_BYTES))
+        });
+        Some(lines.collect::<String>()).filter(|text| **text != *self.machine_facts)
+    }
+}

@@ -1,0 +1,57 @@
+//! The network interfaces that give an instance type its full EFA bandwidth. Source: "Maximize
+//! network bandwidth on Amazon EC2 instances with multiple network cards", EC2 user guide.
+
+use super::{template::Card, wire::Network};
+use crate::ProviderError;
+
+/// Returns the interfaces for an instance type, without their subnet and security groups.
+pub(super) fn cards(instance_type: &str, network: &Network) -> Result<Vec<Card>, ProviderError> {
+    let card = |network_card_index, device_index, kind: &str| Card {
+        network_card_index,
+        device_index,
+        interface_type: kind.to_owned(),
+        ..Card::default()
+    };
+    let (cards, adapters) =
+        (network.maximum_network_cards, network.efa_info.maximum_efa_interfaces);
+    let indexes: Vec<u32> = match adapters {
+        0 => {
+            return Err(ProviderError::Invalid(format!(
+                "EC2 reports no EFA support for {instance_type}; remove `efa`, or choose another type"
+            )));
+        }
+        // With a single interface, the instance can still have a public address.
+        1 => return Ok(vec![card(0, 0, "efa")]),
+        // Four cards lead to each GPU, and one of them has all of its bandwidth.
+        _ if instance_type.starts_with("p6e-gb200") => (1..cards).step_by(4).collect(),
+        // A type with more cards than adapters has no EFA on its first card.
+        _ => (cards.saturating_sub(adapters)..cards).collect(),
+    };
+    let adapters = indexes.into_iter().map(|index| card(index, u32::from(index == 0), "efa-only"));
+    Ok([card(0, 0, "interface")].into_iter().chain(adapters).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn efa_interfaces_follow_the_cards_of_the_instance_type() {
+        let layout = |name: &str, count: u32, adapters: u32| {
+            let mut network = Network { maximum_network_cards: count, ..Network::default() };
+            network.efa_info.maximum_efa_interfaces = adapters;
+            let place = |one: Card| format!("{}.{}", one.network_card_index, one.device_index);
+            Ok::<_, ProviderError>(
+                cards(name, &network)?.into_iter().map(place).collect::<Vec<_>>(),
+            )
+        };
+        assert_eq!(layout("p4d.24xlarge", 4, 4).unwrap(), ["0.0", "0.1", "1.0", "2.0", "3.0"]);
+        assert_eq!(layout("p6-b300.48xlarge", 17, 16).unwrap()[..3], ["0.0", "1.0", "2.0"]);
+        assert_eq!(
+            layout("p6e-gb200.36xlarge", 17, 16).unwrap(),
+            ["0.0", "1.0", "5.0", "9.0", "13.0"]
+        );
+        assert_eq!(layout("g5.48xlarge", 1, 1).unwrap(), ["0.0"]);
+        assert!(layout("g5.xlarge", 1, 0).unwrap_err().to_string().contains("no EFA support"));
+    }
+}

@@ -1,0 +1,73 @@
+//! The credentials of the EC2 instance that this replica runs on.
+
+use aws_credential_types::Credentials;
+use reqwest::{Method, Url};
+use serde::Deserialize;
+
+use crate::{
+    ProviderError,
+    call_kind::{Kind, quote},
+    cloud::{Services, of_metadata},
+    timestamp,
+};
+
+/// URL of the instance metadata service. Source: "Use the Instance Metadata Service", EC2 user guide.
+pub(super) const METADATA: &str = "http://169.254.169.254";
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RoleKey {
+    access_key_id: String,
+    secret_access_key: String,
+    token: String,
+    #[serde(default, with = "timestamp::optional")]
+    expiration: Option<u64>,
+}
+
+/// Fetches the instance role's credentials with IMDSv2.
+pub(super) async fn load(
+    services: &Services,
+    metadata: &Url,
+) -> Result<Credentials, ProviderError> {
+    let api = services.local().api(metadata.as_str())?;
+    const ROLES: &str = "latest/meta-data/iam/security-credentials/";
+    let below = |path: &str| metadata.join(path).unwrap_or_else(|_| metadata.clone());
+    let send = async |request| -> Result<String, ProviderError> {
+        let reply = api.send(request, Kind::Read).await.map_err(of_metadata)?;
+        match reply.status.is_success() {
+            true => Ok(String::from_utf8_lossy(&reply.body).trim().to_owned()),
+            false => Err(ProviderError::Unauthorized(format!(
+                "the metadata service returned no role credentials for this machine ({}): {}; \
+                 attach an instance profile",
+                reply.status,
+                quote(&reply.body)
+            ))),
+        }
+    };
+    let token = api.request_to(Method::PUT, below("latest/api/token"));
+    let token = send(token.header("x-aws-ec2-metadata-token-ttl-seconds", 300)).await?;
+    let get = |path: &str| {
+        api.request_to(Method::GET, below(path)).header("x-aws-ec2-metadata-token", &token)
+    };
+    let role = send(get(ROLES)).await?;
+    let role = role.lines().next().unwrap_or_default();
+    let key = send(get(&format!("{ROLES}{role}"))).await?;
+    let key: RoleKey = serde_json::from_str(&key).map_err(|error| {
+        ProviderError::Unauthorized(format!(
+            "cannot parse the metadata service's credentials for role {role}: {error}"
+        ))
+    })?;
+    if key.expiration.is_some_and(|at| at <= api.clock.wall_ms()) {
+        return Err(ProviderError::Unauthorized(format!(
+            "the credentials for role {role} have expired"
+        )));
+    }
+    // Without an expiry, the key is read again every minute. EC2 rotates it early.
+    Ok(Credentials::new(
+        key.access_key_id,
+        key.secret_access_key,
+        Some(key.token),
+        None,
+        "instance",
+    ))
+}

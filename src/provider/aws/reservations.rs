@@ -1,0 +1,120 @@
+//! Capacity Reservations and Capacity Blocks. Source: `CapacityReservation`, EC2 API reference.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+
+use super::{
+    ec2::{Ec2, Purpose, parameters},
+    errors::has_code,
+    wire::{Instance, Items},
+};
+use crate::{MachineEnd, ProviderError, Reservation, timestamp};
+
+/// How long before the end of a Capacity Block EC2 terminates its instances, and those of an
+/// UltraServer. Source: "How Amazon EC2 Capacity Blocks work", EC2 user guide.
+const CLEAN_UP_MS: u64 = 1_800_000;
+const ULTRA_SERVER_CLEAN_UP_MS: u64 = 3_600_000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReservationList {
+    #[serde(default)]
+    capacity_reservation_set: Items<ReservationResource>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ReservationResource {
+    capacity_reservation_id: String,
+    instance_type: String,
+    availability_zone: String,
+    available_instance_count: String,
+    state: String,
+    start_date: String,
+    end_date: String,
+    end_date_type: String,
+    reservation_type: String,
+}
+
+/// Reads one reservation, or returns `None` if the region has none with this ID.
+pub(super) async fn read(
+    ec2: &Ec2,
+    region: &str,
+    id: &str,
+) -> Result<Option<Reservation>, ProviderError> {
+    let wanted = parameters([("CapacityReservationId.1", id)]);
+    match ec2.call(region, "DescribeCapacityReservations", &wanted, Purpose::Read).await {
+        Ok(ReservationList { capacity_reservation_set: found }) => {
+            let mut found = found.items.into_iter();
+            Ok(found
+                .find(|one| one.capacity_reservation_id == id)
+                .map(ReservationResource::into_reservation))
+        }
+        Err(error) if has_code(&error, &["InvalidCapacityReservationId"]) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the ends of the instances that run in a reservation.
+pub(super) async fn ends(
+    ec2: &Ec2,
+    region: &str,
+    instances: &[Instance],
+) -> Result<Vec<MachineEnd>, ProviderError> {
+    let ids: BTreeSet<_> = instances.iter().map(Instance::reservation).collect();
+    let mut ends = Vec::new();
+    for id in ids.into_iter().filter(|id| !id.is_empty()) {
+        let Some(reservation) = read(ec2, region, id).await? else { continue };
+        ends.extend(instances.iter().filter(|one| one.reservation() == id).map(|one| MachineEnd {
+            machine: one.instance_id.clone(),
+            at_ms: reservation.reclaimed_at_ms,
+            cause: format!("Capacity Block {id}"),
+        }));
+    }
+    Ok(ends)
+}
+
+impl ReservationResource {
+    fn into_reservation(self) -> Reservation {
+        let ends_at_ms =
+            timestamp::parse_ms(&self.end_date).ok().filter(|_| self.end_date_type != "unlimited");
+        let is_ultra_server =
+            ["p6e-", "u-p6e"].iter().any(|one| self.instance_type.starts_with(one));
+        let clean_up_ms = if is_ultra_server { ULTRA_SERVER_CLEAN_UP_MS } else { CLEAN_UP_MS };
+        // The instances of any other reservation keep running after its end.
+        let reclaimed = ends_at_ms.filter(|_| self.reservation_type == "capacity-block");
+        Reservation {
+            zone: self.availability_zone,
+            instance_type: self.instance_type,
+            free: self.available_instance_count.parse().ok(),
+            closed_state: Some(self.state).filter(|state| !["", "active"].contains(&&**state)),
+            starts_at_ms: timestamp::parse_ms(&self.start_date).ok(),
+            ends_at_ms,
+            reclaimed_at_ms: reclaimed.map(|at| at.saturating_sub(clean_up_ms)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_capacity_block_takes_its_instances_before_its_end() {
+        for (kind, instance_type, minutes) in [
+            ("capacity-block", "p5.48xlarge", Some(30)),
+            ("capacity-block", "p6e-gb200.36xlarge", Some(60)),
+            ("default", "p5.48xlarge", None),
+        ] {
+            let described = ReservationResource {
+                reservation_type: kind.into(),
+                instance_type: instance_type.into(),
+                end_date: "2027-01-01T11:30:00.000Z".into(),
+                ..ReservationResource::default()
+            };
+            let Reservation { ends_at_ms, reclaimed_at_ms, .. } = described.into_reservation();
+            assert_eq!(reclaimed_at_ms.map(|at| (ends_at_ms.unwrap() - at) / 60_000), minutes);
+        }
+    }
+}

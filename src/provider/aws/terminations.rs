@@ -1,0 +1,105 @@
+//! Sends terminations in batches, because EC2 limits the calls of the whole account ("Request
+//! throttling for the Amazon EC2 API").
+
+use std::sync::{Mutex, PoisonError};
+
+use tokio::sync::oneshot;
+
+use super::{
+    ec2::{Ec2, Purpose},
+    wire::Changed,
+};
+use crate::{MachineState, ProviderError, Termination};
+
+/// The most instance IDs in one call. EC2 recommends smaller batches than its limit of 1,000.
+const BATCH: usize = 100;
+
+type Outcome = Result<Termination, ProviderError>;
+
+/// Terminations that arrive while a call is under way share the next call.
+#[derive(Default)]
+pub(super) struct Terminations {
+    waiting: Mutex<Vec<Waiting>>,
+    calling: tokio::sync::Mutex<()>,
+}
+
+struct Waiting {
+    /// The region and the leader session. Only equal ones share a call.
+    group: (String, u64),
+    id: String,
+    outcome: oneshot::Sender<Outcome>,
+}
+
+impl Terminations {
+    pub(super) async fn terminate(
+        &self,
+        ec2: &Ec2,
+        region: &str,
+        id: &str,
+        session: u64,
+    ) -> Outcome {
+        let (outcome, mut shared) = oneshot::channel();
+        let group = (region.to_owned(), session);
+        self.waiting().push(Waiting { group: group.clone(), id: id.to_owned(), outcome });
+        {
+            let _calling = self.calling.lock().await;
+            if shared.is_empty() {
+                self.send_batch(ec2, &group).await;
+            }
+        }
+        match shared.try_recv() {
+            Ok(outcome) => outcome,
+            // One unknown or protected instance fails the whole call, so each is sent by itself.
+            Err(_) => {
+                drop(shared);
+                Ok(outcome_of(&send(ec2, &group, &[id]).await?, id))
+            }
+        }
+    }
+
+    fn waiting(&self) -> std::sync::MutexGuard<'_, Vec<Waiting>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn send_batch(&self, ec2: &Ec2, group: &(String, u64)) {
+        let batch: Vec<Waiting> = {
+            let mut waiting = self.waiting();
+            // A caller that has gone may have lost its leadership.
+            waiting.retain(|one| !one.outcome.is_closed());
+            waiting.extract_if(.., |one| one.group == *group).take(BATCH).collect()
+        };
+        let ids: Vec<&str> = batch.iter().map(|one| one.id.as_str()).collect();
+        if ids.is_empty() {
+            return;
+        }
+        let answer = send(ec2, group, &ids).await;
+        let may_be_one =
+            matches!(answer, Err(ProviderError::Invalid(_) | ProviderError::Unauthorized(_)));
+        if may_be_one && batch.len() > 1 {
+            return;
+        }
+        for Waiting { id, outcome, .. } in batch {
+            let result = answer.as_ref().map(|changed| outcome_of(changed, &id));
+            let _ = outcome.send(result.map_err(Clone::clone));
+        }
+    }
+}
+
+async fn send(
+    ec2: &Ec2,
+    (region, session): &(String, u64),
+    ids: &[&str],
+) -> Result<Changed, ProviderError> {
+    let named =
+        (1..).zip(ids).map(|(number, id)| (format!("InstanceId.{number}"), (*id).to_owned()));
+    let change = Purpose::Change { session: *session };
+    ec2.call(region, "TerminateInstances", &named.collect(), change).await
+}
+
+fn outcome_of(changed: &Changed, id: &str) -> Termination {
+    let own = changed.instances_set.items.iter().find(|one| one.instance_id == id);
+    match own.map(|one| one.current_state.state()) {
+        Some(MachineState::Terminated) => Termination::Gone,
+        _ => Termination::Accepted,
+    }
+}

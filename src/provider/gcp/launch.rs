@@ -1,0 +1,150 @@
+//! Sends an insert request and follows it to its end.
+
+use std::{sync::PoisonError, time::Duration};
+
+use reqwest::{Method, StatusCode};
+use uuid::Uuid;
+
+use super::{
+    GcpProvider,
+    errors::refused,
+    operation::Progress,
+    template,
+    wire::{Operation, region},
+};
+use crate::{
+    Machine, MachineState, Order, OrderTerms, ProviderError,
+    call_kind::{Kind, after_acceptance},
+    cloud::{CloudOptions, is_older},
+};
+
+/// Maximum age of a launch request that may be resent. Google does not document how long it keeps a
+/// `requestId`.
+const MAX_REQUEST_AGE: Duration = Duration::from_secs(3_600);
+
+/// The most unfinished insert operations that are remembered.
+const MAX_UNFINISHED: usize = 10_000;
+
+/// Converts an instance ID to the UUID that Google requires as an idempotency key.
+pub(super) fn request_id(instance_id: &str) -> Uuid {
+    let hex = instance_id.strip_prefix("i-").unwrap_or_default();
+    Uuid::try_parse(hex).unwrap_or_else(|_| {
+        let hash = blake3::hash(instance_id.as_bytes());
+        let mut bytes = [0; 16];
+        bytes.copy_from_slice(&hash.as_bytes()[..16]);
+        Uuid::from_bytes(bytes)
+    })
+}
+
+/// Returns the zone of a launch request.
+pub(super) fn zone_of(terms: &OrderTerms) -> Result<&str, ProviderError> {
+    let zone = terms.spec.zone.as_str();
+    if zone.is_empty() {
+        let message = "Google Cloud needs a region or a zone; set `region` or `zones` of the pool";
+        return Err(ProviderError::Invalid(message.to_owned()));
+    }
+    if !terms.spec.region.is_empty() && region(zone) != terms.spec.region {
+        let message = format!("zone {zone} is not in region {}", terms.spec.region);
+        return Err(ProviderError::Invalid(message));
+    }
+    Ok(zone)
+}
+
+impl GcpProvider {
+    pub(super) async fn launch(
+        &self,
+        order: &Order,
+        session: u64,
+    ) -> Result<Machine, ProviderError> {
+        let terms = OrderTerms::of(order)?;
+        let mut machine = self.insert(order, &terms, session).await?;
+        if !terms.billed_market().is_empty() {
+            let options = CloudOptions(&self.services.spec);
+            machine.price_per_hour =
+                options.price(&terms.spec.instance_type, terms.billed_market());
+        }
+        Ok(machine)
+    }
+
+    async fn insert(
+        &self,
+        order: &Order,
+        terms: &OrderTerms,
+        session: u64,
+    ) -> Result<Machine, ProviderError> {
+        let (zone, name) = (zone_of(terms)?, terms.spec.name.as_str());
+        if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.api.clock) {
+            return self.find_launched(zone, name, "the launch request is too old to resend").await;
+        }
+        let body = self.insert.body(terms, zone, &self.template(terms).await?)?;
+        let mut query = vec![("requestId", request_id(&order.instance_id).to_string())];
+        match terms.option("instance_template") {
+            "" => {}
+            given => query.push(("sourceInstanceTemplate", template::path(&self.project, given))),
+        }
+        let request = self.request(Method::POST, &["zones", zone, "instances"]).await?;
+        let request = self.api.with_session(request.query(&query).json(&body), session);
+        let reply = self.send(request, Kind::Change).await?;
+        let operation: Operation = match reply.status {
+            StatusCode::OK => Kind::Change.decode(&reply)?,
+            StatusCode::CONFLICT => {
+                let why = "a machine with that name was already launched";
+                return self.find_launched(zone, name, why).await;
+            }
+            _ => return Err(refused(Kind::Change, &reply)),
+        };
+        let unfinished = (zone.to_owned(), operation.name.clone());
+        match self.follow(zone, operation).await {
+            Ok(Progress::Done) => {
+                self.find_launched(zone, name, "the Compute Engine insert operation succeeded")
+                    .await
+            }
+            Ok(Progress::UnderWay) => {
+                const WHY: &str = "the Compute Engine insert operation is still running";
+                self.remember(name, unfinished);
+                let machine = self.find_launched(zone, name, WHY).await?;
+                // The operation can still fail for lack of capacity, so the request stays open. A
+                // flex-start request waits for hours, and is followed as a machine that boots.
+                let is_settled = machine.state == MachineState::Running || terms.market == "flex";
+                if is_settled { Ok(machine) } else { Err(ProviderError::Ambiguous(WHY.to_owned())) }
+            }
+            // The instance may exist although its operation failed or cannot be read.
+            Err(error) => {
+                let found = self.read(zone, name).await.map_err(after_acceptance)?;
+                found.filter(|one| one.state == MachineState::Running).ok_or(error)
+            }
+        }
+    }
+
+    fn remember(&self, machine: &str, operation: (String, String)) {
+        let mut unfinished = self.unfinished.lock().unwrap_or_else(PoisonError::into_inner);
+        unfinished.insert(machine.to_owned(), operation);
+        // Names sort by age.
+        if unfinished.len() > MAX_UNFINISHED {
+            unfinished.pop_first();
+        }
+    }
+
+    /// Returns the error of an insert operation that failed after this replica stopped waiting.
+    pub(super) async fn late_failure(&self, machine: &str) -> Option<ProviderError> {
+        let known =
+            self.unfinished.lock().unwrap_or_else(PoisonError::into_inner).get(machine).cloned();
+        let (zone, operation) = known?;
+        self.failure(&zone, &operation).await
+    }
+
+    /// Fetches the machine of a launch request without resending the request. If it is missing, the
+    /// result is ambiguous.
+    async fn find_launched(
+        &self,
+        zone: &str,
+        name: &str,
+        why: &str,
+    ) -> Result<Machine, ProviderError> {
+        let found = self.read(zone, name).await;
+        let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
+        found.ok_or_else(|| {
+            ProviderError::Ambiguous(format!("{why}, and there is no machine {name} yet"))
+        })
+    }
+}

@@ -1,0 +1,23 @@
+//! What the provisioner and `provider check` both need to know about a pool's launch requests.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `place.rs` | The places where a pool may launch, and the request for one of them |
+//! | `placement_state.rs` | A pool's distribution over zones and reservations |
+//! | `offers.rs`, `reservations.rs` | Caches of a provider's instance types and reservations |
+//! | `delivery.rs` | The addresses and the key with which new agents join |
+
+mod delivery;
+mod offers;
+mod place;
+mod placement_state;
+mod reservations;
+
+pub use self::{
+    delivery::{AgentDelivery, DeliveryFault},
+    offers::{Offer, Offers},
+    place::{NoPlace, Place, Places},
+    placement_state::PlacementState,
+    reservations::{Reading, Reservations, describe, obstacle},
+};
+pub(crate) use place::OPTIONAL_ZONE;

@@ -1,0 +1,110 @@
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use navarch_fleet::{LogTime, NEAR_MS};
+use navarch_host::Clock;
+use navarch_proto::fleet::PoolProvider;
+
+use crate::{ProviderError, Reservation};
+
+/// Minimum interval between queries for a reservation, whether or not the last one succeeded.
+const REFRESH_MS: u64 = 20_000;
+/// Age after which a reading is ignored.
+const STALE_MS: u64 = 600_000;
+/// Timeout for a query, during which launches wait.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The least time that a new machine must have to boot and to work before its drain begins.
+const LEAST_USE_MS: u64 = 1_800_000;
+
+/// What a provider said about the reservations with one ID.
+#[derive(Debug)]
+pub struct Reading {
+    /// When the query began.
+    pub at: LogTime,
+    /// One reservation for each zone.
+    pub found: Vec<Reservation>,
+}
+
+/// A cache of one provider's reservations, by ID.
+#[derive(Default)]
+pub struct Reservations(Mutex<BTreeMap<String, Cached>>);
+
+/// The time of the last query, and the last reading.
+type Cached = (LogTime, Option<Arc<Reading>>);
+
+impl Reservations {
+    /// Awaits `query`, unless the reservation was queried recently. A failure keeps the last
+    /// reading.
+    pub async fn refresh(
+        &self,
+        id: &str,
+        (clock, now): (&Clock, LogTime),
+        query: impl Future<Output = Result<Vec<Reservation>, ProviderError>>,
+    ) {
+        let cache = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        {
+            let mut cache = cache();
+            if cache.get(id).is_some_and(|(at, _)| now < at.plus_ms(REFRESH_MS)) {
+                return;
+            }
+            cache.entry(id.to_owned()).or_default().0 = now;
+        }
+        match clock.timeout(QUERY_TIMEOUT, query).await {
+            Ok(Ok(found)) => {
+                let reading = (!found.is_empty()).then(|| Arc::new(Reading { at: now, found }));
+                cache().insert(id.to_owned(), (now, reading));
+            }
+            Ok(Err(error)) => tracing::warn!(reservation = id, %error, "cannot read a reservation"),
+            Err(_) => tracing::warn!(reservation = id, "timed out reading a reservation"),
+        }
+    }
+
+    /// Returns the last reading of a reservation, unless it is too old.
+    pub fn get(&self, id: &str, now: LogTime) -> Option<Arc<Reading>> {
+        let cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.get(id)?.1.clone().filter(|reading| now < reading.at.plus_ms(STALE_MS))
+    }
+}
+
+fn time(ms: u64) -> impl std::fmt::Display {
+    LogTime::from_ms(ms).to_timestamp()
+}
+
+/// Returns why no machine of `instance_type` can be launched into an entry's reservation now.
+pub fn obstacle(
+    reservation: &Reservation,
+    entry: &PoolProvider,
+    instance_type: &str,
+    now: LogTime,
+) -> Option<String> {
+    let is_bound = entry.market == "reservation-bound";
+    let reclaimed = reservation.reclaimed_at_ms.or(reservation.ends_at_ms.filter(|_| is_bound));
+    let start = reservation.starts_at_ms.filter(|at| *at > now.as_ms());
+    let text = match (&reservation.closed_state, start, reclaimed) {
+        _ if !["", instance_type].contains(&reservation.instance_type.as_str()) => {
+            format!("is for {}, not for {instance_type}", reservation.instance_type)
+        }
+        (Some(state), Some(start), _) => format!("is {state}, and begins at {}", time(start)),
+        (Some(state), None, _) => format!("is {state}"),
+        (None, _, Some(at)) if at <= now.as_ms() + NEAR_MS + LEAST_USE_MS => {
+            format!("loses its machines at {}, which is too soon for a new one", time(at))
+        }
+        (None, ..) => return None,
+    };
+    Some(format!("reservation {} {text}", entry.reservation))
+}
+
+/// Describes a reservation for an operator.
+pub fn describe(reservation: &Reservation) -> String {
+    let Reservation { zone, free, ends_at_ms, reclaimed_at_ms, .. } = reservation;
+    let parts = [
+        Some(format!("in {zone}")),
+        free.map(|free| format!("{free} free")),
+        ends_at_ms.map(|at| format!("ends at {}", time(at))),
+        reclaimed_at_ms.map(|at| format!("loses its machines at {}", time(at))),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}

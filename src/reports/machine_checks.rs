@@ -1,0 +1,188 @@
+//! The checks of the whole machine: their names, default settings and results. `docs/checks.md`
+//! gives the source of each threshold.
+
+use navarch_proto::api::{HealthCheckResult, HealthStatus, MachineChecks};
+
+/// The detail of a result that names the part of the machine. Every machine check sets it.
+pub const COMPONENT: &str = "component";
+/// The detail of a result that names the repair.
+pub const REPAIR: &str = "repair";
+/// The detail of a result that keeps work away from the node, but starts no repair.
+pub const HOLD: &str = "hold";
+
+/// The machine facts that are versions.
+pub const VERSIONS: [&str; 6] =
+    ["driver", "kernel", "bios", "vbios", "card_firmware", "nvme_firmware"];
+/// The maximum number of custom checks of one node.
+pub const MAX_CUSTOM_CHECKS: usize = 32;
+
+const SECOND: u64 = 1_000;
+const MINUTE: u64 = 60 * SECOND;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+/// How long a hold outlasts its cause by default.
+pub const RELEASE_AFTER_MS: u64 = 10 * MINUTE;
+
+/// What Navarch does about a problem, from least to most disruptive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Action {
+    /// The problem is not reported.
+    Off,
+    /// The node is degraded, and keeps accepting work.
+    Warn,
+    /// The node accepts no new work, and nothing is repaired.
+    Hold,
+    /// The GPUs are reset.
+    ResetGpu,
+    /// The machine is rebooted.
+    Reboot,
+    /// The machine is replaced.
+    Replace,
+}
+
+impl Action {
+    /// All actions.
+    pub const ALL: [Self; 6] =
+        [Self::Off, Self::Warn, Self::Hold, Self::ResetGpu, Self::Reboot, Self::Replace];
+
+    /// Returns the name in the configuration.
+    pub fn name(self) -> &'static str {
+        ["off", "warn", "hold", "reset-gpu", "reboot", "replace"][self as usize]
+    }
+}
+
+/// The settings of one check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rule {
+    /// What a problem leads to.
+    pub action: Action,
+    /// How long a problem must last before it is reported.
+    pub after_ms: u64,
+    /// How long the node is only held before a repair starts.
+    pub hold_for_ms: u64,
+    /// The highest value that is not a problem, if the check has one.
+    pub limit: Option<u32>,
+    /// The time over which a counter's increase is summed, or 0 if the check reads no counter.
+    pub window_ms: u64,
+}
+
+const fn state(action: Action, after_ms: u64, hold_for_ms: u64) -> Rule {
+    Rule { action, after_ms, hold_for_ms, limit: None, window_ms: 0 }
+}
+
+const fn counter(action: Action, limit: u32, window_ms: u64) -> Rule {
+    Rule { limit: Some(limit), window_ms, ..state(action, 0, 0) }
+}
+
+/// The built-in checks and their default settings.
+pub const BUILT_IN: [(&str, Rule); 32] = [
+    ("port-down", state(Action::Reboot, 0, 4 * MINUTE)),
+    ("port-missing", state(Action::Reboot, 0, 10 * SECOND)),
+    ("port-rate", state(Action::Reboot, 0, MINUTE)),
+    ("port-downed", counter(Action::Warn, 0, DAY)),
+    ("port-flaps", counter(Action::Replace, 1, 5 * MINUTE)),
+    ("port-flaps-daily", counter(Action::Replace, 4, DAY)),
+    ("port-symbol-errors", counter(Action::Warn, 120, HOUR)),
+    ("port-link-errors", counter(Action::Warn, 0, DAY)),
+    ("port-recoveries", counter(Action::Warn, 5, MINUTE)),
+    ("port-receive-errors", counter(Action::Warn, 600, MINUTE)),
+    ("efa-errors", counter(Action::Warn, 160, MINUTE)),
+    ("card-fault", state(Action::Reboot, 0, MINUTE)),
+    ("card-warning", state(Action::Warn, 0, 0)),
+    ("nvlink-down", state(Action::ResetGpu, 0, MINUTE)),
+    ("nvlink-fabric", state(Action::Reboot, 0, MINUTE)),
+    ("nvlink-degraded", state(Action::Warn, 0, 0)),
+    ("gpu-slowdown", counter(Action::Warn, 359, 10 * MINUTE)),
+    ("pcie-width", state(Action::Reboot, 50 * SECOND, 0)),
+    ("pcie-speed", state(Action::Warn, 50 * SECOND, 0)),
+    ("pcie-fatal", counter(Action::Reboot, 0, DAY)),
+    ("pcie-errors", counter(Action::Warn, 99, HOUR)),
+    ("memory-uncorrectable", counter(Action::Replace, 0, DAY)),
+    ("memory-correctable", counter(Action::Warn, 9, DAY)),
+    ("memory-warning", counter(Action::Warn, 0, DAY)),
+    ("nvme-down", state(Action::Reboot, 2 * MINUTE, 0)),
+    ("nvme-missing", state(Action::Reboot, 0, 10 * SECOND)),
+    ("read-only", state(Action::Reboot, 0, MINUTE)),
+    ("mount-missing", state(Action::Hold, 0, 0)),
+    ("mount-hung", state(Action::Hold, 30 * SECOND, 0)),
+    ("disk-full", Rule { limit: Some(98), ..state(Action::Hold, 0, 0) }),
+    ("version", state(Action::Hold, 0, 0)),
+    ("clock", Rule { limit: Some(5), ..state(Action::Warn, 0, 0) }),
+];
+
+/// Returns the default settings of a built-in check.
+pub fn built_in(name: &str) -> Option<Rule> {
+    BUILT_IN.iter().find(|(known, _)| *known == name).map(|(_, rule)| *rule)
+}
+
+/// Checks the name of a custom check.
+///
+/// # Errors
+/// Returns what is wrong with the name, and the remedy.
+pub fn check_custom_name(name: &str) -> Result<(), String> {
+    const OF_GPUS: [&str; 4] = ["boot", "nvml", "xid", "gpu-driver"];
+    let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-_.".contains(one);
+    if built_in(name).is_some() || OF_GPUS.contains(&name) {
+        return Err(format!("{name:?} is a built-in check; choose another name"));
+    }
+    match (1..=63).contains(&name.len()) && name.chars().all(is_allowed) {
+        true => Ok(()),
+        false => Err(format!(
+            "{name:?} cannot name a check; use 1 to 63 letters, digits, `-`, `_` and `.`"
+        )),
+    }
+}
+
+impl Rule {
+    /// Returns the settings of a built-in or custom check in a pool.
+    pub fn of(name: &str, pool: &MachineChecks) -> Self {
+        let default = built_in(name).unwrap_or(state(Action::Hold, 0, 0));
+        let Some(set) = pool.checks.get(name) else { return default };
+        let action = Action::ALL.into_iter().find(|one| one.name() == set.action);
+        Self {
+            action: action.unwrap_or(default.action),
+            after_ms: set.after_ms.unwrap_or(default.after_ms),
+            hold_for_ms: set.hold_for_ms.unwrap_or(default.hold_for_ms),
+            limit: set.limit.or(default.limit),
+            window_ms: set.window_ms.unwrap_or(default.window_ms),
+        }
+    }
+}
+
+/// Returns a result that starts nothing.
+pub fn result(
+    check: &str,
+    component: &str,
+    status: HealthStatus,
+    message: &str,
+) -> HealthCheckResult {
+    HealthCheckResult {
+        check_name: check.to_owned(),
+        status: status.into(),
+        message: message.to_owned(),
+        timestamp: None,
+        details: [(COMPONENT.to_owned(), component.to_owned())].into(),
+    }
+}
+
+/// Returns the result for a problem. With `waits`, the node is held and its repair does not start.
+pub fn problem(
+    (check, component): (&str, &str),
+    message: &str,
+    action: Action,
+    waits: bool,
+) -> HealthCheckResult {
+    let status = match action {
+        Action::Off => HealthStatus::Healthy,
+        Action::Warn => HealthStatus::Degraded,
+        _ => HealthStatus::Unhealthy,
+    };
+    let mut problem = result(check, component, status, message);
+    if action > Action::Hold {
+        problem.details.insert(REPAIR.to_owned(), action.name().to_owned());
+    }
+    if action == Action::Hold || (action > Action::Hold && waits) {
+        problem.details.insert(HOLD.to_owned(), "true".to_owned());
+    }
+    problem
+}
