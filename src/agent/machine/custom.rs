@@ -6,7 +6,10 @@ use std::time::Duration;
 use navarch_host::Clock;
 use navarch_proto::api::{GetMachineChecksResponse, MachineCheckSettings};
 
-use super::scan::{Sign, State};
+use super::{
+    escapes,
+    scan::{Sign, State},
+};
 use crate::{Diagnostic, command_history::Outcome};
 
 const INTERVAL: Duration = Duration::from_secs(300);
@@ -51,7 +54,8 @@ fn read(outcome: &Outcome, nonzero_fails: bool) -> (State, String) {
         Some(_) => State::Unknown,
     };
     let output = if code.is_some() || outcome.succeeded { &*outcome.output } else { "" };
-    let first = output.lines().chain(outcome.error.lines()).find(|line| !line.trim().is_empty());
+    let (output, error) = (escapes::strip(output), escapes::strip(&outcome.error));
+    let first = output.lines().chain(error.lines()).find(|line| !line.trim().is_empty());
     // Performance data follows a bar.
     let line = first.and_then(|line| line.split('|').next()).unwrap_or("passed").trim();
     let line = line[..line.floor_char_boundary(MAX_MESSAGE_BYTES)]
@@ -70,7 +74,8 @@ mod tests {
             ("echo 'OK - fine | used=3'; echo more", false, State::Good, "OK - fine"),
             ("echo low; exit 1", false, State::Warning, "low"),
             ("echo low; exit 1", true, State::Bad, "low"),
-            ("printf 'a\\033[2Jb'; exit 2", false, State::Bad, "a [2Jb"),
+            ("printf 'a\\033[2Jb'; exit 2", false, State::Bad, "ab"),
+            ("printf '\\033[0m\\n\\033[31ma\\tb'; exit 2", false, State::Bad, "a b"),
             ("head -c 999999 /dev/zero | tr '\\0' x; exit 2", false, State::Bad, &long),
             ("echo why >&2; exit 3", false, State::Unknown, "exit status: 3: why"),
             ("kill -KILL $$", true, State::Unknown, "signal: 9 (SIGKILL)"),

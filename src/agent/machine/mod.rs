@@ -10,10 +10,11 @@
 //! | `cards`, `ports`, `port_counters` | InfiniBand, RoCE and EFA |
 //! | `gpus`, `pci`, `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
 //! | `results` | Turns signs into results: delays, holds and their release |
-//! | `custom` | The operator's own checks |
+//! | `custom`, `escapes` | The operator's own checks, and the cleaning of their output |
 
 mod cards;
 mod custom;
+mod escapes;
 mod files;
 mod gpus;
 mod inspector;
