@@ -22,6 +22,8 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 /// How long a hold outlasts its cause by default.
 pub const RELEASE_AFTER_MS: u64 = 10 * MINUTE;
+/// How long a warning outlasts a counter's excess, at least.
+pub const WARNING_LASTS_MS: u64 = HOUR;
 
 /// What Navarch does about a problem, from least to most disruptive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use navarch_proto::api::{GetMachineChecksResponse, MachineChecks, MachineExpectations};
-use navarch_reports::machine_checks::{Action, Rule};
+use navarch_reports::machine_checks::{Action, Rule, WARNING_LASTS_MS};
 
 use super::{
     files::Files,
@@ -14,15 +14,13 @@ use super::{
 /// grace period in NVIDIA/NVSentinel.
 const BOOT_GRACE: Duration = Duration::from_secs(300);
 pub(super) const DAY_MS: u64 = 86_400_000;
-/// How long a warning outlasts a counter's excess.
-const WARNING_LASTS_MS: u64 = 3_600_000;
 
 /// What a reading says about one check of one part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     Good,
     Unknown,
-    /// A custom check warns, which does not take its action.
+    /// The result is a warning, whatever the check's action.
     Warning,
     Bad,
     /// The part has not come up yet, and the machine has only just booted.

@@ -64,11 +64,9 @@ pub(super) fn wire_scope(scope: BreakerScope) -> fleet::BreakerScope {
 
 /// Summarizes a breaker in one line, such as `pool training is open: 6 silent of 9 ...`.
 pub(super) fn line(info: &BreakerInfo) -> String {
-    let name = match (info.scope.as_str(), info.name.as_str()) {
-        ("fleet", _) => "the fleet".to_owned(),
-        ("pool", "") => "the nodes without a pool".to_owned(),
-        (scope, name) => format!("{scope} {name}"),
-    };
+    let scope = BreakerScope::ALL.into_iter().find(|one| one.as_str() == info.scope);
+    let name =
+        BreakerKey { scope: scope.unwrap_or(BreakerScope::Fleet), name: Arc::from(&*info.name) };
     let state = if info.open { "open" } else { "closed" };
     if info.r#override.is_empty() {
         return format!("{name} is {state}: {}", info.reason);

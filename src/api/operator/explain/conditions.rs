@@ -1,15 +1,17 @@
 //! Describes a node's conditions and holds, from feature level 2 on.
 
+use std::collections::BTreeSet;
+
 use navarch_fleet::{Condition, ConditionClass, ConditionSource, FleetState, LogTime, Node};
 use navarch_proto::{
-    api::{Finding, NodeHold},
+    api::{Finding, MachineChecks, NodeHold},
     fleet::not_ready::Verdict,
 };
 
-use super::{finding, relative_to};
+use super::{check_clearing, finding, relative_to};
 use crate::durations::relative;
 
-/// Returns one finding for each of the node's conditions and holds.
+/// Returns one finding for each of the node's conditions and holds. The holds by conditions share one.
 pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
     let infos = fleet.conditions_info(node, now);
     // The stored conditions come first. The others are derived from the scheduler and heartbeats.
@@ -28,9 +30,22 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
         ),
     });
     let mut findings: Vec<_> = texts.map(|text| finding("condition", text)).collect();
-    let holds = fleet.holds_info(node, now);
+    let (by_conditions, holds): (Vec<_>, Vec<_>) =
+        fleet.holds_info(node, now).into_iter().partition(|one| one.owner == "condition");
+    findings.extend(held_by(&by_conditions).map(|text| finding("hold", text)));
     findings.extend(holds.iter().map(|one| finding("hold", hold(fleet, node, one, now))));
     findings
+}
+
+/// Names each rule once, although a check has a condition for each part that fails.
+fn held_by(conditions: &[NodeHold]) -> Option<String> {
+    let names: BTreeSet<_> = conditions.iter().map(|one| one.name.as_str()).collect();
+    let names = Vec::from_iter(names).join(", ");
+    match conditions.len() {
+        0 => None,
+        1 => Some(format!("by condition {names}, until it clears")),
+        count => Some(format!("by {count} conditions ({names}), until they clear")),
+    }
 }
 
 /// Describes a node that its scheduler cannot use, and that has no fault for it.
@@ -98,7 +113,7 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
     }
     parts.extend(one.is_fault().then(|| confirmation(fleet, node, one, now)));
     parts.extend(one.tried.map(|tried| format!("{} was already tried", tried.name())));
-    parts.push(format!("it clears {}", clears(node, one)));
+    parts.push(format!("it clears {}", clears(fleet, node, one)));
     parts.join("; ")
 }
 
@@ -117,9 +132,14 @@ fn confirmation(fleet: &FleetState, node: &Node, fault: &Condition, now: LogTime
     }
 }
 
-fn clears(node: &Node, one: &Condition) -> String {
+fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
     match (one.source, one.class) {
-        (ConditionSource::Check, _) => "when the check passes".to_owned(),
+        (ConditionSource::Check, _) => {
+            let spec = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
+            let (pool, default) =
+                (spec.and_then(|one| one.machine_checks.as_ref()), MachineChecks::default());
+            check_clearing::clears(&one.rule, (one.class, one.repair), pool.unwrap_or(&default))
+        }
         (ConditionSource::Inventory, _) => {
             "when the node registers without this problem".to_owned()
         }
@@ -149,7 +169,6 @@ fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String
             "it ends when the node is resumed in the scheduler".to_owned(),
         ),
         "operation" => return format!("by operation {name}, until it ends"),
-        "condition" => return format!("by condition {name}, until it clears"),
         _ => return "kept idle as a spare, until a pool needs the node".to_owned(),
     };
     let since = relative_to(one.since.as_ref(), now).map(|at| format!(", placed {at}"));

@@ -1,6 +1,7 @@
 //! Explains the state of a pool, node or instance. Uses only replicated state, so any replica can
 //! respond.
 
+mod check_clearing;
 mod conditions;
 mod instance;
 mod node;

@@ -1,0 +1,90 @@
+//! Describes what clears the condition of a failed check.
+
+use std::time::Duration;
+
+use navarch_fleet::{ConditionClass, RepairAction};
+use navarch_proto::api::MachineChecks;
+use navarch_reports::machine_checks::{
+    RELEASE_AFTER_MS, Rule, WARNING_LASTS_MS, built_in, check_custom_name,
+};
+
+use crate::durations::span;
+
+/// Completes "it clears" for a condition of `check`, in a pool with the settings `pool`.
+pub(super) fn clears(
+    check: &str,
+    (class, repair): (ConditionClass, Option<RepairAction>),
+    pool: &MachineChecks,
+) -> String {
+    let time = |ms| span(Duration::from_millis(ms));
+    let (window_ms, is_warning) =
+        (Rule::of(check, pool).window_ms, class == ConditionClass::Advisory);
+    let release = time(pool.release_after_ms.unwrap_or(RELEASE_AFTER_MS));
+    let hold = format!("the node is then held for up to {release} (`health.release_after`)");
+    let is_custom =
+        check_custom_name(check).is_ok() && (repair.is_some() || class == ConditionClass::Hold);
+    let is_counter = built_in(check).is_some_and(|rule| rule.window_ms > 0);
+    let passes = match check {
+        "card-warning" => "a day after the last such message in the kernel log".to_owned(),
+        "card-fault" => "when the card recovers or the machine reboots".to_owned(),
+        "read-only" | "nvme-missing" => {
+            "when the check passes, which takes a reboot if the kernel log reported the problem"
+                .to_owned()
+        }
+        "gpu-slowdown" => "when the check passes".to_owned(),
+        _ if is_counter && repair.is_some() => return counter("when the machine reboots", check),
+        // The kernel log also feeds these two, whatever their window.
+        "memory-uncorrectable" | "memory-warning" => {
+            let logged = if check == "memory-warning" { "a day" } else { "until the next boot" };
+            let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
+            format!(
+                "{lasts} after the counter's last increase (a message in the kernel log lasts {logged})"
+            )
+        }
+        _ if is_counter => {
+            let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
+            counter(&format!("{lasts} after the counter last rose beyond its limit"), check)
+        }
+        _ => "when the check passes".to_owned(),
+    };
+    // The leader makes the `clock` check, and delays no release.
+    let is_released_later = (built_in(check).is_some() && check != "clock") || is_custom;
+    if is_released_later && !is_warning { format!("{passes}, and {hold}") } else { passes }
+}
+
+fn counter(end: &str, check: &str) -> String {
+    format!("{end}, or if `health.checks.{check}.limit` is raised to the counter's increase")
+}
+
+#[cfg(test)]
+mod tests {
+    use ConditionClass::{Advisory, Fault, Hold};
+
+    use super::*;
+
+    #[test]
+    fn explanation_names_what_clears_each_kind_of_check() {
+        let (replace, held) =
+            (Some(RepairAction::Replace), "held for up to 10 min (`health.release_after`)");
+        for (check, kind, start, end) in [
+            (
+                "port-flaps",
+                (Fault, replace),
+                "when the machine reboots, or if `health.checks.port-flaps.limit`",
+                "increase",
+            ),
+            ("port-flaps", (Hold, None), "5 min after the counter last rose", held),
+            ("port-recoveries", (Advisory, None), "60 min after the counter last rose", "increase"),
+            ("memory-warning", (Advisory, None), "24 h after", "lasts a day)"),
+            ("card-fault", (Fault, replace), "when the card recovers", held),
+            ("port-down", (Hold, replace), "when the check passes", held),
+            ("mine", (Hold, None), "when the check passes", held),
+            ("gpu-slowdown", (Advisory, None), "when the check passes", "passes"),
+            ("clock", (Hold, None), "when the check passes", "passes"),
+            ("nvml", (Fault, None), "when the check passes", "passes"),
+        ] {
+            let text = clears(check, kind, &MachineChecks::default());
+            assert!(text.starts_with(start) && text.ends_with(end), "{check}: {text}");
+        }
+    }
+}
