@@ -54,10 +54,11 @@ pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str)
 }
 
 /// Lists the cards. `known` are those of the last scan, and `ignored` the names of other devices.
+/// With `refreshes`, the ports and interfaces of known cards are listed again.
 pub(super) fn list(
     scan: &mut Scan<'_>,
     sys: &Path,
-    known: &[Card],
+    (known, refreshes): (&[Card], bool),
     ignored: &mut BTreeSet<String>,
 ) -> Reading<Vec<Card>> {
     let class = sys.join("class/infiniband");
@@ -66,9 +67,17 @@ pub(super) fn list(
     let mut cards = Vec::new();
     for name in names {
         let path = class.join(&name);
-        if let Some(card) = known.iter().find(|card| card.name == name && !card.ports.is_empty()) {
+        let known = known.iter().find(|card| card.name == name && !card.ports.is_empty());
+        if let Some(card) = known.filter(|_| !refreshes) {
             cards.push(card.clone());
-        } else if ignored.contains(&name) || !is_of_fabric(scan.files, &path) {
+            continue;
+        }
+        if ignored.contains(&name) {
+            continue;
+        }
+        let address = address(scan.files, &path).unwrap_or_else(|| name.clone());
+        // A device does not change its kind, and reading its VPD is slow.
+        if known.is_none_or(|card| card.address != address) && !is_of_fabric(scan.files, &path) {
             ignored.insert(name);
         } else {
             let mut ports = scan.files.names(&path.join("ports")).unwrap_or_default();
@@ -76,7 +85,6 @@ pub(super) fn list(
                 ports.truncate(1);
             }
             let interfaces = scan.files.names(&path.join("device/net")).unwrap_or_default();
-            let address = address(scan.files, &path).unwrap_or_else(|| name.clone());
             cards.push(Card { name, address, path, ports, interfaces });
         }
     }

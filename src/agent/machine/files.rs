@@ -1,14 +1,15 @@
 //! File access that survives a driver or a file server that never answers.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, HashMap},
+    ffi::OsString,
     fmt,
     fs::{self, File},
     io::{self, Read as _},
     path::{Path, PathBuf},
     sync::{
-        Arc, Weak,
-        mpsc::{Sender, channel},
+        Arc, Mutex, PoisonError, Weak,
+        mpsc::{RecvTimeoutError, Sender, channel},
     },
     time::Duration,
 };
@@ -50,11 +51,80 @@ pub(super) struct Files {
     worker: Option<Sender<Job>>,
     /// For each path, a marker that lives as long as its access.
     hung: BTreeMap<PathBuf, Weak<()>>,
+    /// The texts that were read ahead for the current scan.
+    ahead: HashMap<OsString, Reading<String>>,
+    /// The files whose text the current scan has requested, in order.
+    requested: Vec<PathBuf>,
+}
+
+fn reading<T>(result: io::Result<T>) -> Reading<T> {
+    result.map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => Unread::Missing,
+        _ => Unread::Failed(error.to_string()),
+    })
+}
+
+fn read_text(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::with_capacity(64);
+    File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
 }
 
 impl Files {
     pub(super) fn new(spawner: Arc<dyn Spawner>) -> Self {
-        Self { spawner, worker: None, hung: BTreeMap::new() }
+        Self {
+            spawner,
+            worker: None,
+            hung: BTreeMap::new(),
+            ahead: HashMap::new(),
+            requested: Vec::new(),
+        }
+    }
+
+    /// Reads the files that a scan is likely to request, in one job, because a switch of threads
+    /// costs more than a read. It stops at a file that hangs, and the rest are read on request.
+    pub(super) fn begin_scan(&mut self, mut paths: Vec<PathBuf>) {
+        self.hung.retain(|_, marker| marker.strong_count() > 0);
+        paths.retain(|path| !self.hung.contains_key(path));
+        if paths.is_empty() || self.hung.len() >= MAX_HUNG {
+            return;
+        }
+        let (paths, texts) = (Arc::new(paths), Arc::new(Mutex::new(Some(Vec::new()))));
+        let ((sender, ended), marker) = (channel::<()>(), Arc::new(()));
+        let (is_running, own) = (Arc::downgrade(&marker), (Arc::clone(&paths), Arc::clone(&texts)));
+        let job = move || {
+            for path in own.0.iter() {
+                let text = reading(read_text(path));
+                // The texts are gone if the caller has given up.
+                match &mut *own.1.lock().unwrap_or_else(PoisonError::into_inner) {
+                    Some(texts) => texts.push(text),
+                    None => break,
+                }
+            }
+            drop((marker, sender));
+        };
+        let Ok(worker) = self.worker() else { return };
+        let _ = worker.send(Box::new(job));
+        let (lock, mut done) = (|| texts.lock().unwrap_or_else(PoisonError::into_inner), 0);
+        let texts = loop {
+            let has_ended = ended.recv_timeout(TIMEOUT) != Err(RecvTimeoutError::Timeout);
+            let mut texts = lock();
+            let before = std::mem::replace(&mut done, texts.as_ref().map_or(0, Vec::len));
+            if has_ended || done == before {
+                break texts.take().unwrap_or_default();
+            }
+        };
+        if let Some(path) = paths.get(texts.len()) {
+            self.worker = None;
+            self.hung.insert(path.clone(), is_running);
+        }
+        self.ahead = paths.iter().map(|path| path.as_os_str().to_owned()).zip(texts).collect();
+    }
+
+    /// Discards what was read ahead, and returns the files that the scan has requested.
+    pub(super) fn end_scan(&mut self) -> Vec<PathBuf> {
+        self.ahead.clear();
+        std::mem::take(&mut self.requested)
     }
 
     pub(super) fn access<T: Send + 'static>(
@@ -79,9 +149,7 @@ impl Files {
         // If the thread has ended, the answer's sender is dropped with the job.
         let _ = self.worker()?.send(Box::new(job));
         match answer.recv_timeout(TIMEOUT) {
-            Ok(Ok(value)) => Ok(value),
-            Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => Err(Unread::Missing),
-            Ok(Err(error)) => Err(Unread::Failed(error.to_string())),
+            Ok(result) => reading(result),
             Err(_) => {
                 self.worker = None;
                 self.hung.insert(path.to_owned(), is_running);
@@ -106,11 +174,9 @@ impl Files {
 
     /// Returns a file's text without the space around it.
     pub(super) fn text(&mut self, path: &Path) -> Reading<String> {
-        self.access(path, |path| {
-            let mut bytes = Vec::with_capacity(64);
-            File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
-            Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
-        })
+        self.requested.push(path.to_owned());
+        let ahead = self.ahead.get(path.as_os_str()).cloned();
+        ahead.unwrap_or_else(|| self.access(path, read_text))
     }
 
     /// Returns what `parse` finds in a file.

@@ -67,6 +67,9 @@ pub(super) struct Inspector {
     cards: Vec<Card>,
     ignored_cards: BTreeSet<String>,
     pci: pci::Devices,
+    drives: nvme::Drives,
+    /// The files that the last fast scan and the last slow scan have read.
+    last_read: [Vec<PathBuf>; 2],
     slow_signs: Vec<Sign>,
     facts: Facts,
 }
@@ -97,6 +100,8 @@ impl Inspector {
             cards: Vec::new(),
             ignored_cards: BTreeSet::new(),
             pci: pci::Devices::default(),
+            drives: nvme::Drives::new(),
+            last_read: Default::default(),
             slow_signs: Vec::new(),
             facts: Facts::new(),
         }
@@ -113,7 +118,10 @@ impl Inspector {
         let mut must_save = round.gpus.is_some();
         let before =
             (self.memory.open.clone(), self.memory.lasting.clone(), self.memory.ports.len());
+        let kind = usize::from(round.gpus.is_some());
+        self.files.begin_scan(std::mem::take(&mut self.last_read[kind]));
         let signs = self.scan(round);
+        self.last_read[kind] = self.files.end_scan();
         let signs = signs.iter().chain(&self.slow_signs).chain(&round.custom);
         let results =
             results::conclude(&mut self.memory, &self.settings, signs, (round.now_ms, round.waits));
@@ -147,8 +155,12 @@ impl Inspector {
         let watches_root = sys.is_some();
         let sys = sys.filter(|_| !is_gone);
         if let Some(sys) = sys {
-            let known = if round.gpus.is_some() { &[] } else { &cards[..] };
-            match cards::list(&mut scan, sys, known, &mut self.ignored_cards) {
+            match cards::list(
+                &mut scan,
+                sys,
+                (cards, round.gpus.is_some()),
+                &mut self.ignored_cards,
+            ) {
                 Ok(found) => {
                     *cards = found;
                     if round.gpus.is_some() && !cards.is_empty() {
@@ -159,7 +171,7 @@ impl Inspector {
                 Err(why) => scan
                     .note_unknown(&ports::CHECKS, &format!("cannot list the fabric cards: {why}")),
             }
-            drives = nvme::check(&mut scan, sys);
+            drives = nvme::check(&mut scan, sys, (&mut self.drives, round.gpus.is_some()));
         }
         if let Some(log) = &mut self.log {
             let sys = paths.sys_dir.as_deref().unwrap_or(Path::new("/sys"));
@@ -178,7 +190,8 @@ impl Inspector {
         if let Some(sys) = sys {
             port_counters::check(&mut scan, sys, cards);
             pci::check(&mut scan, sys, &mut self.pci, (cards, links));
-            ram::check(&mut scan, sys);
+            // A single inspection may have no earlier reading that would show an increase.
+            ram::check(&mut scan, sys, !round.waits);
         }
         mounts::check_space(&mut scan, &mounts, watches_root);
         versions::check(&mut scan, sys, (cards, &drives, links), &mut self.facts);

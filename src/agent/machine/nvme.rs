@@ -1,9 +1,13 @@
 //! Local NVMe drives. Source: the kernel's `Documentation/ABI/stable/sysfs-nvme`.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use super::{
     cards::{address, is_lent},
+    files::{Files, Reading},
     scan::{MACHINE, Scan, State},
 };
 
@@ -14,8 +18,16 @@ const NETWORK_VOLUMES: [&str; 3] =
 const NOT_LIVE: [&str; 6] =
     ["new", "resetting", "connecting", "deleting", "deleting (no IO)", "dead"];
 
-/// Returns the folders of the local drives.
-pub(super) fn check(scan: &mut Scan<'_>, sys: &Path) -> Vec<PathBuf> {
+/// The IDs of the local drives that were live in the last scan, by name.
+pub(super) type Drives = BTreeMap<String, String>;
+
+/// Returns the folders of the local drives. A `known` drive is identified again only with
+/// `refreshes`, or if it is not live, because another device may have taken its name.
+pub(super) fn check(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    (known, refreshes): (&mut Drives, bool),
+) -> Vec<PathBuf> {
     let class = sys.join("class/nvme");
     let names = match scan.files.names(&class) {
         Ok(names) => names,
@@ -28,16 +40,14 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path) -> Vec<PathBuf> {
         }
     };
     let (mut present, mut folders) = (Vec::new(), Vec::new());
+    let mut before = std::mem::take(known);
     for name in names {
         let path = class.join(&name);
-        let is_network = |model: String| NETWORK_VOLUMES.iter().any(|one| model.starts_with(one));
-        if scan.files.text(&path.join("transport")).is_ok_and(|one| !["pcie", ""].contains(&&*one))
-            || scan.files.text(&path.join("model")).is_ok_and(is_network)
-        {
-            continue;
-        }
-        let id = address(scan.files, &path).unwrap_or_else(|| name.clone());
-        check_state(scan, &path, (&id, &name));
+        let state = scan.files.parsed(&path.join("state"), state);
+        let id = before.remove(&name).filter(|_| !refreshes && state == Ok("live"));
+        let Some(id) = id.or_else(|| identify(scan.files, &path, &name)) else { continue };
+        known.extend((state == Ok("live")).then(|| (name.clone(), id.clone())));
+        check_state(scan, state, (&id, &name));
         present.push(id);
         folders.push(path);
     }
@@ -61,9 +71,21 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path) -> Vec<PathBuf> {
     folders
 }
 
-fn check_state(scan: &mut Scan<'_>, path: &Path, (id, name): (&str, &str)) {
-    let known = |text: &str| ["live"].into_iter().chain(NOT_LIVE).find(|one| *one == text);
-    let (state, message) = match scan.files.parsed(&path.join("state"), known) {
+/// Returns the ID of a local drive, or `None` for any other.
+fn identify(files: &mut Files, path: &Path, name: &str) -> Option<String> {
+    let is_network = |model: String| NETWORK_VOLUMES.iter().any(|one| model.starts_with(one));
+    let is_remote =
+        files.text(&path.join("transport")).is_ok_and(|one| !["pcie", ""].contains(&&*one))
+            || files.text(&path.join("model")).is_ok_and(is_network);
+    (!is_remote).then(|| address(files, path).unwrap_or_else(|| name.to_owned()))
+}
+
+fn state(text: &str) -> Option<&'static str> {
+    ["live"].into_iter().chain(NOT_LIVE).find(|one| *one == text)
+}
+
+fn check_state(scan: &mut Scan<'_>, state: Reading<&str>, (id, name): (&str, &str)) {
+    let (state, message) = match state {
         Ok("live") => {
             scan.memory.drives.insert(id.to_owned(), name.to_owned());
             (State::Good, format!("drive {name} is live"))

@@ -7,7 +7,8 @@ use super::{
     scan::{MACHINE, Scan, State},
 };
 
-pub(super) fn check(scan: &mut Scan<'_>, sys: &Path) {
+/// With `shows_totals`, uncorrectable errors from before the first reading are a warning.
+pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, shows_totals: bool) {
     let folder = sys.join("devices/system/edac/mc");
     let names = scan.files.names(&folder).unwrap_or_default();
     for name in names.iter().filter(|name| name.starts_with("mc")) {
@@ -17,8 +18,19 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path) {
             match scan.files.number(&folder.join(name).join(file)) {
                 Ok(value) => {
                     scan.count(check, (name, name), file, value);
-                    let message = format!("{name} {file} is {value}; only an increase counts");
-                    scan.note(check, (name, name), State::Good, message);
+                    let (state, meaning) = match shows_totals && file == "ue_count" && value > 0 {
+                        true => (
+                            State::Warning,
+                            "the memory has had uncorrectable errors since the machine booted",
+                        ),
+                        false => (State::Good, "only an increase counts"),
+                    };
+                    scan.note(
+                        check,
+                        (name, name),
+                        state,
+                        format!("{name} {file} is {value}; {meaning}"),
+                    );
                 }
                 Err(Unread::Missing) => {}
                 Err(why) => {
