@@ -18,7 +18,7 @@ def address(card: int) -> str:
 
 
 class Tree:
-    """Starts as a healthy machine with two ports, a GPU and a drive, whose counters are not zero."""
+    """Starts as a healthy machine with two ports, a GPU and a drive, whose counters of harmless errors are not zero."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         self.folder = folder
@@ -28,11 +28,13 @@ class Tree:
             "proc/uptime": "9000.00 1.00",
             "proc/meminfo": "MemTotal: 100 kB\nMemAvailable: 50 kB\nHardwareCorrupted:     4 kB",
             "proc/self/mountinfo": ROOT_MOUNT + DATA_MOUNT,
-            "sys/devices/system/edac/mc/mc0/ue_count": "2",
+            "sys/devices/system/edac/mc/mc0/ue_count": "0",
             "sys/devices/system/edac/mc/mc0/ce_count": "500",
             "sys/class/dmi/id/bios_version": "1.0",
             "gpus": "",
             "kmsg": "",
+            "skew": "0",
+            "check": "echo fine",
         }.items():
             self.write(name, text)
         self.card(0)

@@ -11,6 +11,7 @@
  *   fabric GPU STATE      the state of the GPU's fabric registration; `status` and `mask` set its other fields
  *   throttle GPU REASONS  the GPU's throttle reasons
  *   load GPU PERCENT      the GPU's utilization
+ *   count 0 COUNT         the machine has only this many GPUs
  *   init 0 RESULT         initialization fails with this result
  *
  * While a process has the library open, a file exists with the state file's name and the suffix .open.
@@ -89,7 +90,7 @@ int nvmlShutdown(void) { mark_open(0); return SUCCESS; }
 const char *nvmlErrorString(int result) { return result == GPU_IS_LOST ? "GPU is lost" : "an error"; }
 int nvmlSystemGetDriverVersion(char *text, unsigned length) { snprintf(text, length, "550.54.15"); return SUCCESS; }
 int nvmlSystemGetCudaDriverVersion_v2(int *version) { *version = 12040; return SUCCESS; }
-int nvmlDeviceGetCount_v2(unsigned *count) { *count = GPUS; return SUCCESS; }
+int nvmlDeviceGetCount_v2(unsigned *count) { int fewer = state("count", 0); *count = fewer < 0 ? GPUS : (unsigned)fewer; return SUCCESS; }
 
 int nvmlDeviceGetHandleByIndex_v2(unsigned index, void **device)
 {

@@ -41,7 +41,11 @@ impl Machine {
             "NVLINK system": {"value": "Failure", "overflow": [links.join(", ")]},
         });
         let gpu = json!({"value": "Failure", "children": {"Errors": {"children": systems}}});
-        let report = json!({"body": {"GPU": {"children": {"0": gpu}}}});
+        // An idle IMEX daemon is no fault.
+        let imex = json!({"NVLINK system": {"value": "Failure", "overflow": ["IMEX daemon status is -3"]}});
+        let none = json!({"value": "Failure", "children": {"Errors": {"children": imex}}});
+        let report =
+            json!({"body": {"GPU": {"children": {"0": gpu}}, "None": {"children": {"0": none}}}});
         fs::write(self.path("health"), report.to_string()).unwrap();
     }
 
