@@ -152,10 +152,15 @@ impl GroupStart {
     }
 
     /// Invites the other replicas and writes the initial membership to the empty log. A replica
-    /// that is killed between the two steps resumes from its plan.
+    /// that is killed before the membership is synced resumes from its plan.
     async fn initialize(&self, raft: &Group, plan: &Plan) -> Result<(), StartError> {
         formation::invite_all(&self.context, plan).await;
         raft.initialize(plan.members.clone()).await.map_err(raft_error)?;
+        // openraft returns before the membership is on disk. It writes its first vote after it, and
+        // reports only votes that are synced.
+        let synced = raft.wait(None);
+        let synced = synced.metrics(|now| now.vote.leader_id.term > 0, "the first vote is synced");
+        synced.await.map_err(raft_error)?;
         self.plans.remove();
         tracing::info!(cluster = %plan.cluster_id, replicas = plan.members.len(), "formed a group");
         Ok(())

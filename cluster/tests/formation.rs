@@ -5,7 +5,7 @@ mod common;
 use std::{collections::BTreeSet, time::Duration};
 
 use common::{ReplicaSetup, TestReplica, leader, setups, start_all, wipe, within};
-use navarch_cluster::{InitialReplica, StartError};
+use navarch_cluster::{InitialReplica, MemoryDisk, StartError, StorageKind};
 
 /// The number of formation attempts with kills. The release check runs the full set.
 const ROUNDS: u64 = 15;
@@ -41,6 +41,17 @@ async fn exactly_one_raft_group_forms_when_replicas_are_killed_during_bootstrap(
         let ids: BTreeSet<_> = replicas.iter().map(|it| it.replica.status().cluster_id).collect();
         assert_eq!(ids.len(), 1, "round {round}: more than one group");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn group_survives_a_kill_right_after_its_bootstrap_on_a_slow_disk() {
+    let (setup, disk) = (ReplicaSetup::new("solo"), MemoryDisk::default());
+    let mut config = setup.config();
+    (config.bootstrap, config.storage) = (true, StorageKind::Memory(disk.clone()));
+    disk.set_sync_time(Duration::from_millis(500));
+    setup.restart_with(config.clone()).await.kill();
+    disk.set_sync_time(Duration::ZERO);
+    leader(&[setup.restart_with(config).await]).await;
 }
 
 /// A replica that lost its disk has forgotten its votes and could vote twice under its old ID.

@@ -71,7 +71,10 @@ pub async fn formation(
         }
         let most = KILLS_PER_GROUP.min(options.kills - report.kills);
         let (kills, last_kill) = kill_repeatedly(host, &mut group, most).await?;
-        group.wait_all_ready(LIMIT).await?;
+        if let Err(error) = group.wait_all_ready(LIMIT).await {
+            eprintln!("the group's files are kept in {}", group.keep_files().display());
+            return Err(error);
+        }
         recoveries.push(host.clock.now().since(last_kill));
         report.kills += kills;
         report.groups += 1;
