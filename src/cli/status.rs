@@ -17,6 +17,9 @@ use super::{
 /// Refresh interval of `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How often `status` asks again during an election.
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
 /// Default timeout for `status`. It is short because the command is often run during an outage.
 const DEFAULT_STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -39,7 +42,7 @@ impl StatusArguments {
         if self.watch {
             return watch(&client, &options, invocation).await;
         }
-        match fetch_overview(&client, &options).await {
+        match fetch_with_leader(&client, &options, invocation).await {
             Ok(overview) => {
                 print(&overview, invocation)?;
                 overview.require_majority()
@@ -60,6 +63,25 @@ pub(crate) async fn fetch_overview(
         replica::fetch(client, options),
     );
     Ok(Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)? })
+}
+
+/// Fetches the status, and repeats that until the timeout while the group has no working leader. An
+/// election is then not reported as an outage.
+async fn fetch_with_leader(
+    client: &Client,
+    options: &CallOptions,
+    invocation: &Invocation,
+) -> Result<Overview, Failure> {
+    let (clock, mut overview) = (&invocation.clock, fetch_overview(client, options).await?);
+    let started = clock.now();
+    while !options.stale
+        && overview.require_majority().is_err()
+        && clock.now().since(started) < options.timeout
+    {
+        clock.sleep(ELECTION_POLL_INTERVAL).await;
+        overview = fetch_overview(client, options).await?;
+    }
+    Ok(overview)
 }
 
 /// If no leader is available, prints a replica's possibly stale status. Returns the failure to

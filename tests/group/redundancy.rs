@@ -142,6 +142,26 @@ async fn follower_without_a_leader_reports_failure_tolerance_as_unknown() {
 }
 
 #[tokio::test]
+async fn status_waits_for_an_election_until_its_timeout() {
+    let turn = Turn::take().await;
+    let host = &turn.host;
+    let mut group = Group::start(host, group()).await.unwrap();
+    let alone = (group.leader(LIMIT).await.unwrap() + 1) % 3;
+    for index in all_but(3, &[alone]) {
+        group.kill(index).await.unwrap();
+    }
+    let address = group.address(alone).to_owned();
+    page_with(host, &address, "/ui/replicas", "knows no leader").await;
+    let mut status = tokio::process::Command::new(env!("CARGO_BIN_EXE_navarch"));
+    let status = status.args(["-s", &address, "status", "--timeout", "60s"]).kill_on_drop(true);
+    let mut status = status.spawn().unwrap();
+    // The command's first answer comes from a replica without a leader.
+    host.clock.sleep(std::time::Duration::from_secs(3)).await;
+    group.start_replica((alone + 1) % 3).unwrap();
+    assert_eq!(status.wait().await.unwrap().code(), Some(0));
+}
+
+#[tokio::test]
 async fn time_without_a_leader_starts_when_the_leader_loses_its_majority() {
     let turn = Turn::take().await;
     let host = &turn.host;
