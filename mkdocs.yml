@@ -38,6 +38,8 @@ nav:
       - Scaling: scaling.md
       - Health policy: health-policy.md
       - Checks of the whole machine: checks.md
+      - Active checks: active-checks.md
+      - Topology: topology.md
       - Repairs and maintenance: repairs.md
       - Spares: spares.md
       - Mass failures: mass-failures.md

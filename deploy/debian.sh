@@ -85,6 +85,10 @@ add_file "$work/scripts/fish" usr/share/fish/vendor_completions.d/navarch.fish
 for example in replica reference two-pools; do
     add_file "$root/deploy/examples/$example.yaml" "usr/share/doc/navarch/examples/$example.yaml"
 done
+for example in nccl-all-reduce.sh torch-all-reduce.py tcp-exchange.py; do
+    install -D -m 755 "$root/deploy/checks/$example" "$document/examples/checks/$example"
+done
+add_file "$root/deploy/checks/README.md" usr/share/doc/navarch/examples/checks/README.md
 add_file "$root/deploy/systemd/README.md" usr/share/doc/navarch/systemd.md
 add_file "$root/docs/runbook.md" usr/share/doc/navarch/runbook.md
 add_file "$root/CHANGELOG.md" usr/share/doc/navarch/changelog

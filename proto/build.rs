@@ -9,13 +9,15 @@ use std::{
 
 use prost::Message as _;
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 16] = [
     "navarch/control_plane.proto",
+    "navarch/fabric.proto",
     "navarch/operator.proto",
     "navarch/replica.proto",
     "navarch/rollout.proto",
     "navarch/fleet/v1/spec.proto",
     "navarch/fleet/v1/demand.proto",
+    "navarch/fleet/v1/fabric.proto",
     "navarch/fleet/v1/lifecycle.proto",
     "navarch/fleet/v1/rollout.proto",
     "navarch/fleet/v1/proposal.proto",
@@ -70,6 +72,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.NodeShape", "#[derive(Eq)]")
         .type_attribute(".navarch.fleet.v1.RolloutSpec", "#[derive(Eq)]")
+        .type_attribute(".navarch.fleet.v1.TrackRecord", "#[derive(Eq)]")
         .type_attribute(".navarch.ScalePoolResponse", "#[derive(Eq, Hash)]")
         .compile_fds(descriptors)?;
     add_default_method_bodies(&out.join("navarch.rs"))

@@ -143,16 +143,18 @@ pub mod client {
     /// One type for each API method.
     pub mod rpc {
         pub use navarch_client::rpc::{
-            AckCommand, AddReplica, AdoptInstance, ApplyFleet, CancelOperation, ChangeLevel,
-            CheckProvider, ClearRuleVerdicts, CreateToken, EndAdoption, Explain, ForgetNode,
-            ForgiveGpu, GetCommand, GetCosts, GetFleetStatus, GetGpuHistory, GetInstance, GetLevel,
-            GetMachineChecks, GetNode, GetNodeCommands, GetNodeMetrics, GetOperation, GetPool,
-            Heartbeat, IssueCommand, ListBreakers, ListCommands, ListEvents, ListGivenUpGpus,
-            ListInstanceTypes, ListInstances, ListNodes, ListOperations, ListPools, ListReplicas,
-            ListTokens, OverrideBreaker, PausePool, PollCommands, PromoteReplica, RegisterNode,
-            RemoveReplica, RenewNode, RepairNode, ReportHealth, ReportPoolMetrics, ResetBreaker,
-            ResetNodeSecret, RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc, ScalePool,
-            SendHeartbeat, TerminateInstance, TerminateOrphans, TransferLeader, WhoAmI,
+            AckCommand, AddReplica, AdoptInstance, ApplyFleet, CancelOperation, CancelRollout,
+            CancelSweep, ChangeLevel, CheckProvider, ClearRuleVerdicts, CreateToken, EndAdoption,
+            Explain, ForgetNode, ForgiveGpu, GetCommand, GetCosts, GetFleetStatus, GetGpuHistory,
+            GetInstance, GetLevel, GetMachineChecks, GetNode, GetNodeCommands, GetNodeMetrics,
+            GetOperation, GetPool, GetRollout, GetSweep, Heartbeat, ImportTopology, IssueCommand,
+            ListBreakers, ListCommands, ListEvents, ListGivenUpGpus, ListInstanceTypes,
+            ListInstances, ListNodes, ListOperations, ListPools, ListReplicas, ListRollouts,
+            ListSuspects, ListSweeps, ListTokens, OverrideBreaker, PausePool, PauseRollout,
+            PollCommands, PromoteReplica, RegisterNode, RemoveReplica, RenewNode, RepairNode,
+            ReportHealth, ReportPoolMetrics, ResetBreaker, ResetNodeSecret, ResumeRollout,
+            RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc, ScalePool, SendHeartbeat,
+            StartRollout, StartSweep, TerminateInstance, TerminateOrphans, TransferLeader, WhoAmI,
         };
     }
 }

@@ -24,15 +24,27 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "api",
         &[
             "cluster", "config", "connect", "health", "notify", "outbound", "provider", "reports",
-            "rollout", "scaling", "store",
+            "rollout", "scaling", "store", "topology",
         ],
     ),
+    ("checks", &["reports", "store"]),
     ("client", &[]),
     ("config", &["reports"]),
     ("connect", &[]),
     (
         "controllers",
-        &["config", "notify", "provider", "reports", "rollout", "scaling", "scheduler", "store"],
+        &[
+            "checks",
+            "config",
+            "notify",
+            "provider",
+            "reports",
+            "rollout",
+            "scaling",
+            "scheduler",
+            "ssh",
+            "store",
+        ],
     ),
     ("fake-cloud", &["client", "provider"]),
     ("health", &["config", "reports"]),
@@ -73,6 +85,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "store",
         ],
     ),
+    ("ssh", &["config", "store"]),
     ("store", &["cluster", "config"]),
     (
         "swarm",
@@ -90,6 +103,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "store",
         ],
     ),
+    ("topology", &[]),
 ];
 const BASE: [&str; 3] = ["fleet", "host", "proto"];
 
@@ -97,7 +111,7 @@ const BASE: [&str; 3] = ["fleet", "host", "proto"];
 /// dependencies.
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("cluster", &["host", "proto"]),
-    ("fleet", &["proto"]),
+    ("fleet", &["proto", "wording"]),
     ("fleet-tests", &[]),
     ("fuzz", &["host"]),
     ("host", &[]),
@@ -106,6 +120,7 @@ const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("scheduler", &["host", "outbound", "proto"]),
     ("testing", &["proto"]),
+    ("wording", &[]),
 ];
 
 /// Libraries that only some crates may use, so that their types do not spread.

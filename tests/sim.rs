@@ -266,3 +266,113 @@ fn accounted_cost_of_a_month_matches_cloud_bill_to_the_cent() {
         "the cloud billed {bill}, the group accounted {accounted}"
     );
 }
+
+/// The faults of four machines, each with its start and end in days. The first machine's two faults
+/// overlap, and the last fault has no duration.
+const FAULTS: [(&str, f64, f64, &str); 6] = [
+    ("a", 0.25, 0.75, "Link Down"),
+    ("a", 0.5, 1.25, "GPU Lost"),
+    ("b", 2.0, 2.01, "GPU DBE(Double Bit ECC) > Threshold"),
+    ("c", 2.5, 3.0, "A fan rattles"),
+    ("d", 3.5, 3.51, "Kernel Panic"),
+    ("b", 4.0, 4.0, "GPU xid Error"),
+];
+
+/// Runs `navarch sim` on a scenario that has [`FAULTS`] in a file beside it.
+fn replay(scenario: &str, verb: &str, flags: &[&str]) -> Output {
+    let events = FAULTS.iter().flat_map(|(node, start, end, desc)| {
+        [("fault_start", start), ("fault_end", end)].map(|(edge, days)| {
+            serde_json::json!({
+                "node_id": node, "event_time": days, "event_type": edge,
+                "fault_type": { "Level": "Test", "Class": "Test", "Desc": desc },
+            })
+        })
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("replay.yaml");
+    fs::write(folder.path().join("fault_trace.json"), Value::from_iter(events).to_string())
+        .unwrap();
+    fs::write(&file, scenario).unwrap();
+    navarch(&[&["sim", verb, file.to_str().unwrap()], flags].concat())
+}
+
+/// Returns a scenario in which one job of 128 GPUs has `spares` more hosts than it needs.
+fn traced(spares: u32) -> String {
+    let hosts = format!("machines: {}}}\nspares: {spares}", 16 + spares);
+    let jobs = JOBS
+        .replace("machines: 18, host_repair_time: 1h}", &hosts)
+        .replace("count: 2, machines: 8", "machines: 16")
+        .replace("replace_per_hour_percent: 100", "host_repair_timeout: 72h");
+    format!("{jobs}duration: 100h\nfailures: {{trace: fault_trace.json, time_to_find: 2h}}\n")
+}
+
+#[test]
+fn trace_is_replayed_under_each_strategy_and_invisible_faults_wait_for_the_operator() {
+    let output = replay(&traced(1), "run", &["--compare", "-o", "json"]);
+    let summary = "6 (GPU 3, check 1, unreachable 1, invisible 1); outages: 5";
+    assert!(text(&output.stderr).contains(summary), "{}", text(&output.stderr));
+    let compared = json(&output);
+    let [by_hand, replacement, repair, spares] = &compared["runs"].as_array().unwrap()[..] else {
+        panic!("{compared}")
+    };
+    let hours = |run, cause| lost(run, cause) / 128.0;
+    for run in [by_hand, replacement, repair, spares] {
+        assert_eq!(run["jobs"]["failures"], 5, "{compared:#}");
+        assert!((2.0..2.1).contains(&hours(run, "detection")), "{compared:#}");
+        assert!((hours(run, "restart") - 0.5).abs() < 0.01, "{compared:#}");
+    }
+    let waiting = |run| ["decision", "purchase_or_repair", "boot"].map(|cause| hours(run, cause));
+    let waiting = |run| waiting(run).iter().sum::<f64>();
+    // The fault without a duration needs no repair, and each of the other four takes an hour.
+    assert!((waiting(by_hand) - 4.0).abs() < 0.1, "{compared:#}");
+    assert!(waiting(replacement).max(waiting(repair)) < 1.5, "{compared:#}");
+    assert!(waiting(spares) < 0.05, "{compared:#}");
+}
+
+#[test]
+fn without_a_free_host_every_strategy_waits_as_long_as_the_recorded_repairs() {
+    let compared = json(&replay(&traced(0), "run", &["--compare", "-o", "json"]));
+    let runs = compared["runs"].as_array().unwrap();
+    assert_eq!(runs.len(), 3, "{compared:#}");
+    for run in runs {
+        // The two outages that need new hardware last 24 and 12 hours.
+        let hours = lost(run, "purchase_or_repair") / 128.0;
+        assert!((35.9..37.5).contains(&hours), "{compared:#}");
+    }
+}
+
+#[test]
+fn spare_sweep_prints_the_number_with_the_lowest_sum_of_lost_and_paid_gpu_hours() {
+    let output = replay(&traced(1), "run", &["--sweep-spares", "3,0,1"]);
+    let table = text(&output.stdout);
+    assert!(table.ends_with("cheapest number of spares: 1\n"), "{table}{}", text(&output.stderr));
+    // A spare has 8 GPUs, and the job runs for 100 hours less a boot.
+    let paid = table.lines().skip(2).take(3).map(|row| row.split_whitespace().nth(2).unwrap());
+    assert_eq!(paid.collect::<Vec<_>>(), ["0", "799", "2398"], "{table}");
+    let output = navarch(&["sim", "run", "basic-fleet", "--sweep-spares"]);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output.stderr).contains("needs `jobs` and `failures`"));
+}
+
+#[test]
+fn documented_trace_scenario_is_valid_and_a_pool_smaller_than_the_trace_is_rejected() {
+    let page = include_str!("../docs/gpu-hours.md");
+    let documented = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+    let output = replay(documented, "validate", &[]);
+    assert!(text(&output.stdout).contains("faults in the trace: 6"), "{}", text(&output.stderr));
+    let small = traced(0).replace("min_nodes: 16", "min_nodes: 3").replace("nes: 16", "nes: 3");
+    let output = replay(&small, "validate", &[]);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output.stderr).contains("faults of 4 machines; raise `min_nodes`"));
+}
+
+#[test]
+fn trace_above_the_size_limit_is_rejected() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("replay.yaml");
+    fs::write(&file, traced(0)).unwrap();
+    let trace = fs::File::create(folder.path().join("fault_trace.json")).unwrap();
+    trace.set_len((16 << 20) + 1).unwrap();
+    let error = text(&navarch(&["sim", "validate", file.to_str().unwrap()]).stderr);
+    assert!(error.contains("fault_trace.json is larger than 16 MiB"), "{error}");
+}

@@ -20,7 +20,7 @@ metadata:
   name: navarch-scheduler
   labels: {app.kubernetes.io/name: navarch}
 rules:
-  # `patch` sets the taint that cordons a node. `delete` removes a node after its machine is terminated.
+  # `patch` sets the taint that cordons a node, and topology labels. `delete` removes a node after its machine is terminated.
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch, patch, delete]}
   # Required to set the NavarchHealthy condition.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}

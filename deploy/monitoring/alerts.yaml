@@ -22,7 +22,7 @@ groups:
       - alert: ManyNodesFail
         # Overridden breakers are excluded, because an operator already knows about them.
         expr: >-
-          max by (job, scope, name) (navarch_breaker_open{scope=~"fleet|pool"}) == 1
+          max by (job, scope, name) (navarch_breaker_open{scope=~"fleet|pool|domain"}) == 1
           unless max by (job, scope, name) (navarch_breaker_overridden) == 1
         for: 5m
         labels: {severity: critical}

@@ -9,6 +9,7 @@ use navarch_proto::api::{
 };
 
 use super::{
+    active_check,
     command_history::{CommandHistory, CommandStatus, Outcome},
     repair, rollout,
     shared::Shared,
@@ -207,6 +208,9 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
         );
     }
     match allowed.get(name) {
+        Some(program) if active_check::is_check(command) && repair::of(command).is_none() => {
+            Box::pin(active_check::run(shared, command, program)).await
+        }
         Some(program) if let Some(action) = repair::of(command) => {
             Box::pin(repair::execute(shared, command, action, program, elapsed)).await
         }

@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use navarch_client::{Balance, ClientOptions};
 use navarch_fleet::{
-    AGENT_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, RepairAction,
+    ACTIVE_CHECKS_LABEL, AGENT_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, RepairAction,
     limits::{MAX_LABEL_BYTES, MAX_LABELS},
 };
 use navarch_host::{Clock, Spawner};
@@ -91,8 +91,14 @@ impl AgentConfig {
         let names = self.diagnostics.keys().map(String::as_str);
         let programs: Vec<_> = names.filter(|name| RepairAction::named(name).is_none()).collect();
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        // These only enable rollouts, so they must not make a registration exceed a limit.
-        for (key, value) in [(AGENT_LABEL, version), (PROGRAMS_LABEL, programs.join(","))] {
+        let runs_checks = if programs.is_empty() { "" } else { "true" }.to_owned();
+        // These only enable rollouts and active checks, so they must not make a registration exceed a
+        // limit.
+        for (key, value) in [
+            (AGENT_LABEL, version),
+            (PROGRAMS_LABEL, programs.join(",")),
+            (ACTIVE_CHECKS_LABEL, runs_checks),
+        ] {
             let fits = labels.len() < MAX_LABELS && key.len() + value.len() <= MAX_LABEL_BYTES;
             if fits && !value.is_empty() {
                 labels.insert(key.to_owned(), value);

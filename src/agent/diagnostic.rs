@@ -15,6 +15,9 @@ const ID_VARIABLE: &str = "NAVARCH_COMMAND_ID";
 /// secret.
 const KEPT_VARIABLES: [&str; 6] = ["PATH", "HOME", "LANG", "LC_ALL", "TZ", "LD_LIBRARY_PATH"];
 
+/// The output of an active check that is read. `NCCL_DEBUG=INFO` prints a few megabytes.
+const MAX_CHECK_OUTPUT: usize = 64 << 20;
+
 /// A program that a `run_diagnostic` command may run. No part of the command becomes an argument,
 /// so the caller can only choose among the configured programs. The command ID is passed in
 /// `NAVARCH_COMMAND_ID`.
@@ -69,6 +72,41 @@ impl Diagnostic {
                 std::iter::once(name).chain(self.arguments.iter().map(String::as_str)).collect();
             return diagnostic_socket::request(&self.program, &words.join(" "), clock, limit).await;
         }
+        let program = self.program.display();
+        match run_program(clock, self.command(command_id), limit, MAX_TEXT).await {
+            Ok(Ok(ended)) => outcome(&ended),
+            Ok(Err(_)) => Outcome::could_not_run(format!(
+                "{program} ran longer than {limit:?} and was killed"
+            )),
+            Err(error) => Outcome::could_not_run(format!("cannot start {program}: {error}")),
+        }
+    }
+
+    /// Runs the program of an active check with further environment variables. Its result comes last,
+    /// so the end of a long output is kept too. Returns `None` if it was killed at the time limit.
+    pub(super) async fn run_check(
+        &self,
+        clock: &Clock,
+        limit: Duration,
+        command_id: &str,
+        environment: &[(&str, String)],
+    ) -> Option<Outcome> {
+        let mut command = self.command(command_id);
+        command.envs(environment.iter().cloned());
+        match run_program(clock, command, limit, MAX_CHECK_OUTPUT).await {
+            Ok(ended) => ended.ok().map(|mut ended| {
+                keep_both_ends(&mut ended.output);
+                keep_both_ends(&mut ended.errors);
+                outcome(&ended)
+            }),
+            Err(error) => Some(Outcome::could_not_run(format!(
+                "cannot start {}: {error}",
+                self.program.display()
+            ))),
+        }
+    }
+
+    fn command(&self, command_id: &str) -> Command {
         let kept = KEPT_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         let mut command = Command::new(&self.program);
         command
@@ -80,14 +118,17 @@ impl Diagnostic {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let program = self.program.display();
-        match run_program(clock, command, limit, MAX_TEXT).await {
-            Ok(Ok(ended)) => outcome(&ended),
-            Ok(Err(_)) => Outcome::could_not_run(format!(
-                "{program} ran longer than {limit:?} and was killed"
-            )),
-            Err(error) => Outcome::could_not_run(format!("cannot start {program}: {error}")),
-        }
+        command
+    }
+}
+
+/// Shortens an output to a quarter from its start and the rest from its end.
+fn keep_both_ends(output: &mut Vec<u8>) {
+    // Invalid UTF-8 grows when it is replaced, as it may be at the cuts.
+    const ROOM: usize = MAX_TEXT - 256;
+    if output.len() > ROOM {
+        let middle = ROOM / 4..output.len() - ROOM / 4 * 3;
+        output.splice(middle, *b"\n[...]\n");
     }
 }
 
@@ -140,6 +181,18 @@ mod tests {
         let outcome = shell("head -c 1000000 /dev/zero | tr '\\0' x; exit 0", LONG).await;
         assert!(outcome.succeeded, "{}", outcome.error);
         assert_eq!(outcome.output.len(), MAX_TEXT);
+    }
+
+    #[tokio::test]
+    async fn active_check_keeps_the_start_and_the_end_of_a_long_output() {
+        let script = "echo $NAVARCH_RANK; yes log | head -c 1000000; echo result";
+        let arguments = vec!["-c".to_owned(), script.to_owned()];
+        let check = Diagnostic { program: PathBuf::from("/bin/sh"), arguments };
+        let environment = [("NAVARCH_RANK", "1".to_owned())];
+        let output =
+            check.run_check(&Clock::system(), LONG, "c", &environment).await.unwrap().output;
+        assert!(output.starts_with("1\nlog\n") && output.ends_with("log\nresult\n"));
+        assert!(output.len() <= MAX_TEXT && output.contains("\n[...]\n"));
     }
 
     #[tokio::test]

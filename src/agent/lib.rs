@@ -27,6 +27,8 @@
 //! driver calls, kernel log reads, outbox writes) runs on dedicated threads, so that a hang is
 //! reported and does not stop heartbeats.
 
+mod active_check;
+mod adapter_guids;
 mod check_requests;
 mod checks;
 mod collector;

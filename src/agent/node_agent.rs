@@ -1,6 +1,7 @@
 use std::{path::PathBuf, sync::Arc};
 
 use navarch_client::Client;
+use navarch_fleet::{GUIDS_LABEL, limits::MAX_LABELS};
 use navarch_host::{Clock, Spawner};
 use tokio_util::sync::CancellationToken;
 
@@ -103,7 +104,12 @@ impl Agent {
         claim: Option<Arc<StateDir>>,
         stop: CancellationToken,
     ) -> Result<Shared, AgentError> {
-        let Self { config, client, clock, spawner, notices, dcgm, machine } = self;
+        let Self { mut config, client, clock, spawner, notices, dcgm, machine } = self;
+        let sys = machine.as_ref().and_then(|options| options.sys_dir.as_deref());
+        let guids = sys.map(crate::adapter_guids::read).filter(|guids| !guids.is_empty());
+        if let Some(guids) = guids.filter(|_| config.all_labels().len() < MAX_LABELS) {
+            config.labels.entry(GUIDS_LABEL.to_owned()).or_insert(guids);
+        }
         let origin = (clock.wall_ms(), clock.now());
         let machine = machine.map(|options| Monitor::new(options, Arc::clone(&spawner), origin));
         let source = Arc::clone(&config.gpus);

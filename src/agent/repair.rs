@@ -213,7 +213,7 @@ fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
 
 /// Returns whether the command is still pending. Returning the node to service cancels a repair,
 /// which must then not kill newly started workloads.
-async fn is_pending(shared: &Shared, command: &NodeCommand) -> bool {
+pub(super) async fn is_pending(shared: &Shared, command: &NodeCommand) -> bool {
     let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
     let options = CallOptions { tries: 1, ..CallOptions::within(PENDING_CHECK_TIMEOUT) };
     match shared.client().call::<PollCommands>(request, &options).await {

@@ -3,6 +3,7 @@ use std::{env, path::PathBuf, sync::Arc, time::Duration};
 use clap::{Args, Subcommand, ValueEnum};
 use navarch_agent::{Agent, AgentConfig, AgentError, Diagnostic, NoticeSource, OutboxBounds};
 use navarch_client::ClientOptions;
+use navarch_fleet::{NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name, check_path};
 use secrecy::SecretString;
 
 use super::{
@@ -50,6 +51,12 @@ pub(crate) struct AgentArguments {
     /// Label to set on this node; may be repeated
     #[arg(long = "label", value_name = "K=V", value_parser = parse_pair)]
     labels: Vec<(String, String)>,
+    /// Switches above this machine, from the top level to the nearest, such as spine-1/leaf-4
+    #[arg(long, value_name = "PATH", value_parser = |text: &str| check_path(text).map(|()| text.to_owned()))]
+    topology: Option<String>,
+    /// NVLink domain of this machine, if NVML reports none or another
+    #[arg(long, value_name = "NAME", value_parser = |text: &str| check_domain_name(text).map(|()| text.to_owned()))]
+    nvlink_domain: Option<String>,
     /// External IP address of this node
     #[arg(long, value_name = "IP")]
     external_ip: Option<String>,
@@ -144,13 +151,16 @@ impl AgentArguments {
 
     fn into_config(self, invocation: &Invocation) -> AgentConfig {
         let base = self.machine.config(self.node_id.unwrap_or_default(), invocation);
+        let location = [(TOPOLOGY_LABEL, self.topology), (NVLINK_LABEL, self.nvlink_domain)];
+        let location =
+            location.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
         AgentConfig {
             provider: self.provider,
             region: self.region,
             zone: self.zone,
             instance_type: self.instance_type,
             pool: self.pool,
-            labels: self.labels.into_iter().collect(),
+            labels: self.labels.into_iter().chain(location).collect(),
             external_ip: self.external_ip,
             diagnostics: self.diagnostics.into_iter().collect(),
             diagnostic_timeout: self.diagnostic_timeout,

@@ -2,9 +2,9 @@ use clap::{Parser, Subcommand};
 
 use super::{
     agent::AgentArguments, apply::ApplyArguments, audit::AuditArguments, bench::BenchCommand,
-    breaker::BreakerCommand, completion::CompletionArguments, config::ConfigCommand,
-    context::ContextCommand, cordon::CordonArguments, cost::CostArguments, dev::DevArguments,
-    drain::DrainArguments, drift::DriftArguments, events::EventsArguments,
+    breaker::BreakerCommand, check::CheckCommand, completion::CompletionArguments,
+    config::ConfigCommand, context::ContextCommand, cordon::CordonArguments, cost::CostArguments,
+    dev::DevArguments, drain::DrainArguments, drift::DriftArguments, events::EventsArguments,
     explain::ExplainArguments, failure::Failure, fake_cloud::FakeCloudArguments, get::GetArguments,
     gpu::GpuCommand, instance::InstanceCommand, invocation::Invocation, list::ListArguments,
     man_pages::ManPagesArguments, node::NodeCommand, node_command::CommandSubcommand,
@@ -12,7 +12,7 @@ use super::{
     provider::ProviderCommand, replica::ReplicaCommand, rollout::RolloutCommand,
     server::ServerArguments, settings::GlobalArguments, sim::SimCommand, snapshot::SnapshotCommand,
     status::StatusArguments, tls::TlsCommand, token::TokenCommand, top::TopArguments,
-    uncordon::UncordonArguments, version::VersionArguments,
+    topology::TopologyArguments, uncordon::UncordonArguments, version::VersionArguments,
 };
 
 /// A control plane for GPU fleets that survives the loss of any of its replicas.
@@ -55,6 +55,9 @@ pub(crate) enum Command {
     /// Replace, reboot or upgrade many nodes, a few at a time
     #[command(subcommand)]
     Rollout(RolloutCommand),
+    /// Run active checks that find slow or faulty nodes, and show their results
+    #[command(subcommand)]
+    Check(CheckCommand),
     /// Send commands to nodes
     #[command(name = "command", subcommand)]
     NodeCommands(CommandSubcommand),
@@ -71,6 +74,8 @@ pub(crate) enum Command {
     Top(TopArguments),
     /// Compare the driver, kernel and firmware versions of each pool's nodes
     Drift(DriftArguments),
+    /// Show the switches and NVLink domains of the nodes, or import or export them
+    Topology(TopologyArguments),
     /// Show instance costs
     Cost(CostArguments),
     /// List and override the breakers that pause node loss detection and replacement
@@ -141,12 +146,14 @@ impl Command {
             Self::Node(command) => command.run(invocation).await,
             Self::Operation(command) => command.run(invocation).await,
             Self::Rollout(command) => command.run(invocation).await,
+            Self::Check(command) => command.run(invocation).await,
             Self::NodeCommands(command) => command.run(invocation).await,
             Self::Instance(command) => command.run(invocation).await,
             Self::Gpu(command) => command.run(invocation).await,
             Self::Pool(command) => command.run(invocation).await,
             Self::Top(arguments) => arguments.run(invocation).await,
             Self::Drift(arguments) => arguments.run(invocation).await,
+            Self::Topology(arguments) => arguments.run(invocation).await,
             Self::Cost(arguments) => arguments.run(invocation).await,
             Self::Breaker(command) => command.run(invocation).await,
             Self::Provider(command) => command.run(invocation).await,
@@ -243,6 +250,9 @@ mod tests {
         "navarch -s A agent --node-id ID --sys-dir DIR --check a=/bin/true",
         "navarch agent check --sys-dir DIR --expect ports=8 -o json",
         "navarch drift --pool P",
+        "navarch topology --pool P",
+        "navarch topology export --format slurm-block --pool P --block-sizes 16,32",
+        "navarch breaker reset domain nvlink:NAME --reason because",
         "navarch fake-cloud --listen 127.0.0.1:0 --ledger FILE --agents-to A,B,C",
         "navarch -s A,B list --provider P --region R --status active --pool P --label k=v --label a=b",
         "navarch list --status UNHEALTHY -o wide",
@@ -315,6 +325,7 @@ mod tests {
         "navarch bench reads --clients 64 --consistency stale",
         "navarch sim run FILE FILE --report DIR --seed 7 -o json",
         "navarch sim run FILE --live --server A,B --longest 1h --force --cloud-host H --data-dir D",
+        "navarch sim run FILE --sweep-spares 0,8,16",
         "navarch sim list",
         "navarch sim show basic-fleet",
         "navarch sim validate FILE",

@@ -14,8 +14,8 @@ use super::{
 /// `navarch breaker ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum BreakerCommand {
-    /// List the fleet, pool and zone breakers; an open breaker pauses node loss detection and
-    /// replacement
+    /// List the breakers of the fleet, pools, zones and domains; an open breaker pauses node loss
+    /// detection and replacement
     List,
     /// Temporarily force a breaker closed, or open with --open
     Override(OverrideArguments),
@@ -33,10 +33,14 @@ pub(crate) enum BreakerCommand {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct BreakerTarget {
     /// Scope of the breaker
-    #[arg(value_parser = ["fleet", "pool", "zone"])]
+    #[arg(value_parser = ["fleet", "pool", "zone", "domain"])]
     scope: String,
-    /// Pool name, or zone as PROVIDER/REGION/ZONE; omit for the fleet
-    #[arg(required_if_eq_any = [("scope", "zone")], default_value_if("scope", "fleet", ""))]
+    /// Pool name, zone as PROVIDER/REGION/ZONE, or domain as a switch path or nvlink:NAME; omit for
+    /// the fleet
+    #[arg(
+        required_if_eq_any = [("scope", "zone"), ("scope", "domain")],
+        default_value_if("scope", "fleet", "")
+    )]
     name: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-use std::{str::FromStr, time::Duration};
+use std::{collections::BTreeMap, str::FromStr, time::Duration};
 
 use clap::{Args, ValueEnum};
 use navarch_client::rpc::GetCosts;
@@ -88,6 +88,9 @@ impl CostArguments {
                 .printer
                 .line(&format!("spares of {pool}: {}", navarch_fleet::spares_summary(info)))?;
         }
+        for line in check_lines(&answer.check_gpu_seconds) {
+            invocation.printer.line(&line)?;
+        }
         if total.machines_without_price > 0 {
             message(&format!(
                 "{} machines have no price; set `prices` in their provider's configuration",
@@ -98,9 +101,32 @@ impl CostArguments {
     }
 }
 
+/// Returns a line for each pool whose active checks have used GPUs, sorted by pool.
+fn check_lines<'a>(gpu_seconds: impl IntoIterator<Item = (&'a String, &'a u64)>) -> Vec<String> {
+    let used: BTreeMap<_, _> = gpu_seconds.into_iter().filter(|(_, used)| **used > 0).collect();
+    let line = |(pool, seconds): (&String, &u64)| {
+        let hours = match seconds {
+            ..360 => "less than 0.1".to_owned(),
+            _ => format!("{:.1}", *seconds as f64 / 3_600.0),
+        };
+        format!("active checks of {pool}: {hours} GPU-hours since the pool was created")
+    };
+    used.into_iter().map(line).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn gpu_time_of_checks_is_shown_for_pools_that_used_any() {
+        let used = [("c", 5_400), ("b", 0), ("a", 20)].map(|(pool, used)| (pool.to_owned(), used));
+        let expected = [
+            "active checks of a: less than 0.1 GPU-hours since the pool was created",
+            "active checks of c: 1.5 GPU-hours since the pool was created",
+        ];
+        assert_eq!(check_lines(&BTreeMap::from(used)), expected);
+    }
 
     #[test]
     fn since_flag_parses_durations_and_dates() {

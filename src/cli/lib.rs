@@ -13,10 +13,12 @@
 //! | `server`, `dev`, `agent`, `fake_cloud` | long-running commands |
 //! | `list`, `get`, `cordon`, `uncordon`, `drain`, `node`, `repair`, `gpu` | nodes and their GPUs |
 //! | `operation`, `rollout/`, `maintenance` | operations; rollouts; output about nodes in maintenance |
+//! | `check/` | active checks and their report |
 //! | `node_command`, `issue` | node commands |
 //! | `instance`, `terminate`, `pool`, `provider`, `breaker`, `apply`, `config`, `pool_check`, `policy/` | the fleet and its configuration |
 //! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the event log, the status screen, the group |
 //! | `top`, `explain`, `cost` | the live view, explanations of decisions, costs |
+//! | `topology/` | switches and NVLink domains: the tree, import and export |
 //! | `token` | API tokens |
 //! | `snapshot/` | saving the fleet state to a file and restoring a group from it |
 //! | `bench` | load generators |
@@ -31,6 +33,7 @@ mod audit;
 mod backup;
 mod bench;
 mod breaker;
+mod check;
 mod choices;
 mod completion;
 mod config;
@@ -84,6 +87,7 @@ mod terminate;
 mod tls;
 mod token;
 mod top;
+mod topology;
 mod uncordon;
 mod version;
 

@@ -1,11 +1,12 @@
 use clap::Subcommand;
-use navarch_client::rpc::{ForgetNode, ResetNodeSecret};
+use navarch_client::rpc::{ForgetNode, ListSuspects, ResetNodeSecret};
+use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 use serde_json::json;
 
 use super::{
     cordon::CordonArguments, drain::DrainArguments, failure::Failure, get, invocation::Invocation,
-    list::ListArguments, repair::RepairArguments, uncordon::UncordonArguments,
+    level, list::ListArguments, repair::RepairArguments, uncordon::UncordonArguments,
 };
 
 /// `navarch node ...`
@@ -28,6 +29,12 @@ pub(crate) enum NodeCommand {
     /// Reset the GPUs of nodes, reboot them or replace them; several nodes that are in service
     /// are repaired in a rollout
     Repair(RepairArguments),
+    /// List the nodes that have failed repeatedly in the last 28 days
+    Suspects {
+        /// Only list nodes in this pool
+        #[arg(long)]
+        pool: Option<String>,
+    },
     /// Clear a node's agent secret, so that the machine can register again after its disk is
     /// replaced
     Reset {
@@ -54,10 +61,18 @@ impl NodeCommand {
             Self::Uncordon(arguments) => arguments.run(invocation).await,
             Self::Drain(arguments) => arguments.run(invocation).await,
             Self::Repair(arguments) => arguments.run(invocation).await,
+            Self::Suspects { pool } => suspects(pool.unwrap_or_default(), invocation).await,
             Self::Reset { node_id, reason } => reset(&node_id, reason, invocation).await,
             Self::Forget { node_id } => forget(&node_id, invocation).await,
         }
     }
+}
+
+async fn suspects(pool: String, invocation: &mut Invocation) -> Result<(), Failure> {
+    level::require(LIFECYCLE_LEVEL, "`navarch node suspects`", invocation).await?;
+    let request = api::ListSuspectsRequest { pool };
+    let answer = invocation.call::<ListSuspects>("list the suspect nodes", request).await?;
+    invocation.printer.list(&answer.suspects, "no suspect nodes")
 }
 
 async fn reset(node_id: &str, reason: String, invocation: &mut Invocation) -> Result<(), Failure> {

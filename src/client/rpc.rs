@@ -86,6 +86,12 @@ methods! {
         PauseRollout(PauseRolloutRequest) -> PauseRolloutResponse: true, false;
         ResumeRollout(ResumeRolloutRequest) -> ResumeRolloutResponse: true, false;
         CancelRollout(CancelRolloutRequest) -> CancelRolloutResponse: true, false;
+        StartSweep(StartSweepRequest) -> StartSweepResponse: true, false;
+        ListSweeps(ListSweepsRequest) -> ListSweepsResponse: false, false;
+        GetSweep(GetSweepRequest) -> GetSweepResponse: false, false;
+        CancelSweep(CancelSweepRequest) -> CancelSweepResponse: true, false;
+        ListSuspects(ListSuspectsRequest) -> ListSuspectsResponse: false, false;
+        ImportTopology(ImportTopologyRequest) -> ImportTopologyResponse: true, false;
         ForgiveGpu(ForgiveGpuRequest) -> ForgiveGpuResponse: true, false;
         ListBreakers(ListBreakersRequest) -> ListBreakersResponse: false, false;
         OverrideBreaker(OverrideBreakerRequest) -> OverrideBreakerResponse: true, false;

@@ -269,6 +269,7 @@ fn pool_leaves(path: &str, spec: &PoolSpec) -> Leaves {
     }
     block_leaves(&mut leaves, path, spec);
     super::drift::add_leaves(&mut leaves, path, spec);
+    super::fabric::add_leaves(&mut leaves, path, spec);
     super::launch_options::add_leaves(&mut leaves, path, spec);
     leaves
 }

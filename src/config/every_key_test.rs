@@ -257,7 +257,10 @@ fn reference_config_is_valid_and_mentions_every_key() {
     const REFERENCE: &str = include_str!("../../deploy/examples/reference.yaml");
     let config = parse(REFERENCE, "reference.yaml").unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(config.warnings, Vec::<String>::new());
-    let lists: [&[&str]; 30] = [
+    let lists: [&[&str]; 33] = [
+        &crate::fabric::CHECK_KEYS,
+        &crate::fabric::TOPOLOGY_KEYS,
+        &crate::fabric::SPARES_KEYS,
         &crate::machine_checks::EXPECT_KEYS,
         &crate::machine_checks::CHECK_KEYS,
         &crate::machine_checks::CUSTOM_KEYS,

@@ -152,6 +152,7 @@ mod document;
 mod drift;
 mod duration;
 mod error;
+mod fabric;
 mod instance_types;
 mod launch_options;
 mod leaves;

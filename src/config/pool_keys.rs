@@ -1,6 +1,6 @@
 //! The keys of a pool, and of its entries in `providers`.
 
-pub(super) const KEYS: [&str; 47] = [
+pub(super) const KEYS: [&str; 49] = [
     "provider",
     "providers",
     "strategy",
@@ -33,6 +33,8 @@ pub(super) const KEYS: [&str; 47] = [
     "workload",
     "spares",
     "spares_from",
+    "active_checks",
+    "topology",
     "image",
     "disk_gb",
     "disk_type",

@@ -115,7 +115,6 @@ fn read_one(
         replace_per_hour_percent: health.replace_per_hour_percent,
         bootstrap: bootstrap(section, defaults),
         metrics,
-        retiring: false,
         max_repurchases_per_hour: section
             .whole("max_repurchases_per_hour", 1..=MAX_NODES)
             .unwrap_or(0),
@@ -123,7 +122,6 @@ fn read_one(
         agent_delivery: delivery(section),
         agent_package: package(section),
         budget: budget::read(section),
-        spares: section.whole("spares", 0..=MAX_NODES).unwrap_or(0),
         spares_from: section.text("spares_from").unwrap_or_default(),
         notifier: notifier::read_of_pool(section),
         workload: schedulers::read_workload(section),
@@ -131,8 +129,9 @@ fn read_one(
         maintenance_windows: windows::read(section),
         drift: drift::read(section),
         launch_options: launch_options::read(section),
-        single_zone: false,
+        ..PoolSpec::default()
     };
+    super::fabric::read(section, &mut pool);
     pool.single_zone = launch_options::single_zone(section, &pool, &providers.specs);
     for check in [cloud_needs::check, drift::check, launch_options::check] {
         check(section, &pool, &providers.specs);

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use navarch_fleet::{check_domain_name, check_path};
 use navarch_proto::fleet::StaticHost;
 
 use super::{address::Address, address::check_url, providers::variable, section::Section};
 
-pub(super) const KEYS: [&str; 11] = [
+pub(super) const KEYS: [&str; 13] = [
     "address",
     "ssh_port",
     "instance_type",
@@ -18,6 +19,8 @@ pub(super) const KEYS: [&str; 11] = [
     "bmc_password_env",
     "bmc_fingerprint",
     "out_of_service",
+    "topology",
+    "nvlink_domain",
 ];
 
 const SSH_PORT: u32 = 22;
@@ -60,6 +63,8 @@ fn read_one(section: &Section<'_>, max_gpus: u32) -> Option<StaticHost> {
         bmc_password_env: variable(section, "bmc_password_env"),
         bmc_fingerprint: fingerprint(section),
         out_of_service: section.flag("out_of_service").unwrap_or_default(),
+        topology: checked(section, "topology", check_path),
+        nvlink_domain: checked(section, "nvlink_domain", check_domain_name),
     };
     if !host.bmc_url.is_empty()
         && let Err(message) = check_url(&host.bmc_url)
@@ -75,6 +80,18 @@ fn read_one(section: &Section<'_>, max_gpus: u32) -> Option<StaticHost> {
         }
     }
     Some(host)
+}
+
+fn checked(
+    section: &Section<'_>,
+    key: &'static str,
+    check: fn(&str) -> Result<(), String>,
+) -> String {
+    let Some(text) = section.text(key) else { return String::new() };
+    if let Err(message) = check(&text) {
+        section.problem(key, message);
+    }
+    text
 }
 
 /// Reads a SHA-256 fingerprint, with or without colons, into lowercase hexadecimal digits.
@@ -107,6 +124,8 @@ pub(super) fn diff_entries(hosts: &[StaticHost]) -> Vec<(String, String)> {
         for (name, text) in [
             ("zone", host.zone.as_str()),
             ("gpu_count", &gpus),
+            ("topology", &host.topology),
+            ("nvlink_domain", &host.nvlink_domain),
             ("price_per_hour", &price),
             ("bmc_url", &host.bmc_url),
             ("bmc_user", &host.bmc_user),
@@ -135,13 +154,15 @@ mod tests {
     fn all_static_host_keys_are_parsed() {
         let text = rack(
             "{address: 10.0.0.7, instance_type: h100-8x}, {address: 'fd00::7', ssh_port: 2222, instance_type: h100-8x, zone: a, \
-             gpu_count: 8, price_per_hour: 12.5, bmc_url: 'https://10.1.0.7', bmc_user: navarch, bmc_password_env: BMC, out_of_service: true}",
+             gpu_count: 8, price_per_hour: 12.5, bmc_url: 'https://10.1.0.7', bmc_user: navarch, bmc_password_env: BMC, out_of_service: true, \
+             topology: spine-1/leaf-4, nvlink_domain: rack-7}",
         );
         let provider = parse(&text, "f.yaml").unwrap().fleet.providers.remove(0);
         let [plain, full] = &provider.hosts[..] else { panic!("{provider:?}") };
         assert_eq!((plain.address.as_str(), plain.ssh_port), ("10.0.0.7", 22));
         assert_eq!((full.ssh_port, full.gpu_count, full.out_of_service), (2222, 8, true));
         assert_eq!((full.zone.as_str(), full.price_per_hour), ("a", 12.5));
+        assert_eq!((&*full.topology, &*full.nvlink_domain), ("spine-1/leaf-4", "rack-7"));
         assert_eq!((full.bmc_user.as_str(), full.bmc_password_env.as_str()), ("navarch", "BMC"));
     }
 
@@ -154,6 +175,8 @@ mod tests {
             ("{address: '-oProxyCommand=x', instance_type: t}", "not a host name or IP address"),
             ("{address: a, instance_type: t}, {address: a, instance_type: t}", "twice"),
             ("{address: a, instance_type: t, bmc_user: u}", "bmc_url"),
+            ("{address: a, instance_type: t, topology: 'spine//leaf'}", "invalid path"),
+            ("{address: a, instance_type: t, nvlink_domain: 'rack 7'}", "not a valid name"),
             (
                 "{address: a, instance_type: t, bmc_url: 'https://b', bmc_password_env: 'p w'}",
                 "not the secret",
@@ -176,6 +199,10 @@ mod tests {
         assert_eq!(
             diff(&fleet(""), &fleet(", out_of_service: true")),
             ["providers.rack.hosts.a:22: t -> t, out_of_service true"]
+        );
+        assert_eq!(
+            diff(&fleet(""), &fleet(", topology: s/l, nvlink_domain: r")),
+            ["providers.rack.hosts.a:22: t -> t, topology s/l, nvlink_domain r"]
         );
     }
 }

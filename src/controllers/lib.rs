@@ -145,7 +145,14 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .with_schedulers(schedulers.clone()),
         ),
         Box::new(operations::machine_ends::MachineEnds::new(Arc::clone(providers))),
+        Box::new(cloud::locations::Locations::new(Arc::clone(providers))),
+        Box::new(scheduling::node_labels::NodeLabels(Arc::clone(notifiers), schedulers.clone())),
+        Box::new(scheduling::job_results::JobResults(Arc::clone(notifiers), schedulers.clone())),
         Box::new(operations::rollouts::Rollouts(Arc::clone(liveness))),
+        Box::new(navarch_checks::Checks::new(scheduling::workload::KnownWork(
+            Arc::clone(liveness),
+            schedulers.clone(),
+        ))),
         Box::new(operations::controller::Operations {
             providers: Arc::clone(providers),
             liveness: Arc::clone(liveness),

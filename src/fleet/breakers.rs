@@ -1,10 +1,11 @@
 //! Queries for the breakers that block an operation, and the API form of a breaker.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_proto::api::BreakerInfo;
 
 use crate::{
+    location::Domain,
     model::{Breaker, BreakerKey, BreakerScope, Instance, Node, Zone},
     state::FleetState,
     time::LogTime,
@@ -21,13 +22,27 @@ impl FleetState {
         self.breakers.iter()
     }
 
-    /// Returns the breakers that are open or overridden.
+    /// Returns the breakers that are open or overridden, but only the widest of nested domains.
     pub fn breakers_to_show(&self, now: LogTime) -> impl Iterator<Item = BreakerInfo> {
         let shown = self
             .breakers
             .iter()
             .filter(move |(_, one)| one.is_open(now) || one.force(now).is_some());
+        let shown = shown.filter(move |(key, _)| !self.is_part_of_open_domain(key, now));
         shown.map(move |(key, _)| self.breaker_info(key, now))
+    }
+
+    /// Returns whether the breaker belongs to a switch under another whose breaker is open.
+    pub fn is_part_of_open_domain(&self, key: &BreakerKey, now: LogTime) -> bool {
+        let wider = key.name.match_indices('/').map(|(at, _)| Domain::Switch(&key.name[..at]));
+        key.scope == BreakerScope::Domain
+            && self.first_open(wider.map(BreakerKey::domain), now).is_some()
+    }
+
+    /// Returns the keys of the breakers of all domains. This scans the nodes.
+    pub fn domain_breakers(&self) -> Vec<BreakerKey> {
+        let domains: BTreeSet<_> = self.nodes.iter().flat_map(|node| node.domains()).collect();
+        domains.into_iter().map(BreakerKey::domain).collect()
     }
 
     /// Returns every zone that has nodes, with its node count.
@@ -43,7 +58,7 @@ impl FleetState {
         let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
         let keys =
             [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&node.zone_key())];
-        self.first_open(keys, now)
+        self.first_open(keys.into_iter().chain(node.domains().map(BreakerKey::domain)), now)
     }
 
     /// Returns the open breaker that blocks replacing an instance, even if its node has not
@@ -67,9 +82,9 @@ impl FleetState {
         self.first_open([BreakerKey::fleet(), BreakerKey::pool(pool)], now)
     }
 
-    fn first_open<const N: usize>(
+    fn first_open(
         &self,
-        keys: [BreakerKey; N],
+        keys: impl IntoIterator<Item = BreakerKey>,
         now: LogTime,
     ) -> Option<(BreakerKey, &Arc<Breaker>)> {
         keys.into_iter().find_map(|key| {
@@ -97,7 +112,7 @@ impl FleetState {
     }
 
     /// Returns the number of registered nodes in a breaker's scope, or `None` for an unknown scope.
-    fn group_size(&self, key: &BreakerKey) -> Option<usize> {
+    pub(crate) fn group_size(&self, key: &BreakerKey) -> Option<usize> {
         match key.scope {
             BreakerScope::Fleet => key.name.is_empty().then(|| self.nodes.len()),
             BreakerScope::Pool if key.name.is_empty() => Some(self.nodes.without_pool()),
@@ -108,6 +123,12 @@ impl FleetState {
             BreakerScope::Zone => {
                 let mut zones = self.nodes.zones();
                 zones.find(|(zone, _)| zone.to_string() == *key.name).map(|(_, size)| size)
+            }
+            BreakerScope::Domain => {
+                let domain = Domain::named(&key.name);
+                let nodes = self.nodes.iter().filter(|node| !node.is_gone());
+                let members = nodes.filter(|node| node.domains().any(|own| own == domain));
+                Some(members.count()).filter(|size| *size > 0)
             }
         }
     }

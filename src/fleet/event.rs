@@ -227,6 +227,12 @@ event_kinds! {
     NodeNotReady = "node-not-ready";
     /// A node's scheduler can use it.
     NodeReady = "node-ready";
+    /// A node's switch path or NVLink domain changed.
+    NodeLocated = "node-located";
+    /// A sweep of an active check started.
+    CheckStarted = "check-started";
+    /// A sweep of an active check ended.
+    CheckFinished = "check-finished";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.
@@ -240,6 +246,7 @@ pub(crate) enum Subject<'a> {
     Gpu(&'a str),
     Rule(&'a str),
     Zone(&'a str),
+    Domain(&'a str),
     Token(&'a str),
     Replica(&'a str),
     /// A subject that is already formatted.
@@ -257,6 +264,7 @@ impl Subject<'_> {
             Self::Gpu(id) => ("gpu/", id),
             Self::Rule(id) => ("rule/", id),
             Self::Zone(id) => ("zone/", id),
+            Self::Domain(id) => ("domain/", id),
             Self::Token(name) => ("token/", name),
             Self::Replica(name) => ("replica/", name),
             Self::Text(text) => ("", text),

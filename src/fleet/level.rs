@@ -7,8 +7,8 @@
 //! everything new in that release.
 
 use navarch_proto::fleet::{
-    ApplyFleetSpec, Autoscaling, FailureKind, PoolProvider, PoolSpec, ProviderSpec, RecordVerdict,
-    RegisterNode, autoscaling::Strategy, proposal::Kind,
+    ApplyFleetSpec, Autoscaling, BreakerScope::Domain, FailureKind, PoolProvider, PoolSpec,
+    ProviderSpec, RecordVerdict, RegisterNode, autoscaling::Strategy, proposal::Kind,
 };
 
 use crate::machine_settings::LAUNCH_OPTIONS;
@@ -32,6 +32,8 @@ pub fn required_level(kind: &Kind) -> u32 {
         Kind::RecordOrphan(orphan) if !orphan.node_id.is_empty() => 2,
         Kind::RequestInstance(request) if request.spec_revision > 0 => 2,
         Kind::RequestInstance(one) if !one.market.is_empty() || !one.reservation.is_empty() => 2,
+        Kind::RecordBreaker(one) if one.scope() == Domain || !one.unreachable.is_empty() => 2,
+        Kind::OverrideBreaker(one) if one.scope() == Domain => 2,
         Kind::CordonNode(cordon) if cordon.until_ms > 0 => 2,
         Kind::AcknowledgeCommand(answer) if answer.could_not_run => 2,
         Kind::RecordVerdict(verdict)
@@ -126,6 +128,10 @@ pub fn required_level(kind: &Kind) -> u32 {
         | Kind::RetryOperation(_)
         | Kind::StartRollout(_)
         | Kind::AdvanceRollout(_)
+        | Kind::StartSweep(_)
+        | Kind::AdvanceSweep(_)
+        | Kind::RecordLocations(_)
+        | Kind::RecordJobResults(_)
         | Kind::ChangeRollout(_) => 2,
     }
 }
@@ -157,6 +163,9 @@ fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
             || pool.providers.iter().any(|entry| !entry.launch_options.is_empty())
             || !pool.launch_options.is_empty()
             || pool.single_zone
+            || pool.spares_per_nvlink_domain
+            || !pool.active_checks.is_empty()
+            || pool.topology.is_some()
             || pool.machine_checks.is_some()
             || !pool.maintenance_windows.is_empty()
             || pool.drift.is_some()
@@ -170,7 +179,10 @@ fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
     };
     let of_provider = |provider: &ProviderSpec| {
         provider.options.keys().any(is_new_option)
-            || provider.hosts.iter().any(|host| !host.bmc_fingerprint.is_empty())
+            || provider
+                .hosts
+                .iter()
+                .any(|host| [&host.bmc_fingerprint, &host.topology, &host.nvlink_domain] != [""; 3])
     };
     apply.spec.iter().flat_map(|spec| &spec.pools).any(of_pool)
         || apply.spec.iter().flat_map(|spec| &spec.providers).any(of_provider)

@@ -10,6 +10,8 @@
 //! | `tokens` | API token queries |
 //! | `spending` | instance costs |
 //! | `breakers` | breaker queries and their API form |
+//! | `location`, `outages` | switch paths and NVLink domains; nodes that fail with their domain |
+//! | `track_record` | counts of each node's repairs, checks and jobs |
 //! | `lifecycle/` | conditions, holds, operations, rollouts and the gate |
 //! | `machine_settings` | the image, disk and user data that a configuration gives a machine |
 //! | `repairs`, `restarts` | repair actions, and the progress of repairs below feature level 2 |
@@ -27,9 +29,11 @@
 //! | `event` | [`EventKind`], the kinds of fleet event |
 //! | `level` | [`required_level`], each proposal's feature level |
 //! | `inspection` | checks of private state, for the tests in `tests/fleet` |
-//! | `wording/` | stored texts that differ between feature levels |
 //! | `outcome` | [`Applied`], [`ApplyFault`] |
 //! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
+
+#[macro_use]
+mod named_enum;
 
 mod audit;
 mod backoffs;
@@ -49,9 +53,11 @@ mod launches;
 mod level;
 mod lifecycle;
 pub mod limits;
+mod location;
 mod machine_facts;
 mod machine_settings;
 mod model;
+mod outages;
 mod outcome;
 mod proposal;
 mod readiness;
@@ -66,9 +72,11 @@ mod table;
 mod text;
 mod time;
 mod tokens;
+mod track_record;
 mod view;
 mod wire;
-mod wording;
+
+use navarch_wording as wording;
 
 pub use audit::is_audited;
 pub use codec::{ENVELOPE_FORMAT, SNAPSHOT_FORMAT, SnapshotError};
@@ -80,10 +88,14 @@ pub use ids::{
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
 pub use lifecycle::{
-    AGENT_LABEL, AWAIT_IDLE, Cause, Condition, ConditionClass, ConditionSource, Denial,
-    DrainRequest, FinishedStep, Gate, GateRule, LIFECYCLE_LEVEL, Member, MemberState, NEAR_MS,
-    Operation, OperationId, OperationState, OperatorHold, PROGRAMS_LABEL, Permit, Readiness,
-    Rollout, RolloutId, RolloutLoad, RolloutState, Step, StepResult,
+    ACTIVE_CHECKS_LABEL, AGENT_LABEL, AWAIT_IDLE, Cause, Condition, ConditionClass,
+    ConditionSource, Denial, DrainRequest, FinishedStep, Gate, GateRule, LIFECYCLE_LEVEL, Member,
+    MemberState, NEAR_MS, Operation, OperationId, OperationState, OperatorHold, PROGRAMS_LABEL,
+    Permit, Readiness, Rollout, RolloutId, RolloutLoad, RolloutState, Step, StepResult, sweep_name,
+};
+pub use location::{
+    Domain, GUIDS_LABEL, LocationSource, NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name,
+    check_path,
 };
 pub use machine_settings::{LAUNCH_OPTIONS, boot_disk, entry_of, launch_options, machine_settings};
 #[allow(deprecated, reason = "the old names stay available")]

@@ -14,7 +14,7 @@ pub const MAX_REASON_BYTES: usize = 1024;
 pub const MAX_DIGEST_NUMBERS: usize = 65_536;
 
 /// Maximum unfinished commands per node, delivered or not.
-pub const MAX_OPEN_COMMANDS: usize = 100;
+pub const MAX_OPEN_COMMANDS: usize = navarch_wording::limits::MAX_OPEN_COMMANDS;
 /// Maximum finished commands retained per node. The oldest are evicted first.
 pub const MAX_FINISHED_COMMANDS: usize = 100;
 /// Maximum parameters per command.
@@ -37,12 +37,12 @@ pub const MAX_PROVIDERS: usize = 100;
 /// Maximum bytes in an encoded fleet specification, including the health policy.
 pub const MAX_SPEC_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum size of a pool, in instances.
-pub const MAX_POOL_NODES: u32 = 200_000;
+pub const MAX_POOL_NODES: u32 = navarch_wording::limits::MAX_POOL_NODES;
 /// Time to live of pool metrics that were reported without one.
 pub const DEFAULT_METRICS_TTL_MS: u64 = 5 * 60 * 1000;
 /// Maximum time to live of pool metrics, so that Navarch notices when an external system stops
 /// pushing them.
-pub const LONGEST_METRICS_TTL_MS: u64 = 60 * 60 * 1000;
+pub const LONGEST_METRICS_TTL_MS: u64 = navarch_wording::limits::LONGEST_METRICS_TTL_MS;
 /// The first pause in launches after a provider reports no capacity. The pause doubles with each
 /// further failure.
 pub const FIRST_BACKOFF_MS: u64 = 30 * 1000;
@@ -96,14 +96,14 @@ pub const MAX_FINDINGS: usize = 16;
 pub const MAX_EVENT_MESSAGE_BYTES: usize = 256;
 
 /// Maximum number of API tokens.
-pub const MAX_TOKENS: usize = 1_000;
+pub const MAX_TOKENS: usize = navarch_wording::limits::MAX_TOKENS;
 /// Maximum pools per pool-scoped token.
-pub const MAX_TOKEN_POOLS: usize = 100;
+pub const MAX_TOKEN_POOLS: usize = navarch_wording::limits::MAX_TOKEN_POOLS;
 /// Maximum bytes in a token's name.
-pub const MAX_TOKEN_NAME_BYTES: usize = 64;
+pub const MAX_TOKEN_NAME_BYTES: usize = navarch_wording::limits::MAX_TOKEN_NAME_BYTES;
 
 /// Maximum number of breaker records.
-pub const MAX_BREAKERS: usize = 10_000;
+pub const MAX_BREAKERS: usize = navarch_wording::limits::MAX_BREAKERS;
 /// Maximum bytes in a breaker's name. A zone breaker's name includes the provider and region.
 pub const MAX_BREAKER_NAME_BYTES: usize = 3 * MAX_ID_BYTES + 2;
 /// How long a breaker may be overridden: a week.
@@ -141,7 +141,7 @@ pub const MAX_EXPIRED: usize = 10_000;
 pub const MAX_SNAPSHOT_ITEM_BYTES: usize = 16 * 1024 * 1024;
 
 /// Maximum alerts firing concurrently.
-pub const MAX_ALERTS: usize = 10_000;
+pub const MAX_ALERTS: usize = navarch_wording::limits::MAX_ALERTS;
 
 /// Maximum conditions per node. The least severe one is dropped first.
 pub const MAX_CONDITIONS: usize = 32;
@@ -159,3 +159,20 @@ pub const MAX_ROLLOUT_SPEC_BYTES: usize = 16 * 1024;
 pub const MAX_OPEN_ROLLOUTS: usize = 100;
 /// Maximum finished rollouts that are retained. The oldest are evicted first.
 pub const MAX_FINISHED_ROLLOUTS: usize = 50;
+
+/// Maximum switches in a node's path.
+pub const MAX_PATH_DEPTH: usize = 8;
+/// Maximum bytes in the name of a switch or an NVLink domain.
+pub const MAX_DOMAIN_NAME_BYTES: usize = 80;
+/// Maximum unreachable nodes that the breaker of a domain lists.
+pub const MAX_UNREACHABLE: usize = 4_096;
+/// Maximum nodes in one sweep.
+pub const MAX_SWEEP_NODES: usize = 4_096;
+/// Maximum runs of one sweep. A burn-in ends early when another pass would exceed this.
+pub const MAX_SWEEP_RUNS: usize = 16_384;
+/// Maximum bytes in the message of a run or a verdict.
+pub const MAX_RUN_MESSAGE_BYTES: usize = 256;
+/// Maximum duration of a burn-in.
+pub const LONGEST_SWEEP_MS: u64 = 7 * 24 * 3_600 * 1000;
+/// Maximum finished sweeps that are retained: this many of operators, and this many others.
+pub const MAX_FINISHED_SWEEPS: usize = 50;

@@ -114,6 +114,8 @@ impl FleetState {
         within.finished_operations = finished.map(|one| (one.id, Arc::clone(one))).collect();
         let rollouts = self.rollouts().filter(|one| scope.has_rollout(one));
         within.rollouts = rollouts.map(|one| (one.id, Arc::clone(one))).collect();
+        let sweeps = self.sweeps().filter(|one| scope.has(&one.pool));
+        within.sweeps = sweeps.map(|one| (one.id, Arc::clone(one))).collect();
         within.backoffs = self.backoffs_caused_by(&within);
         for (uuid, quarantine) in &self.given_up_gpus {
             if self.pool_of_gpu(uuid).is_some_and(|pool| scope.has(pool.as_str())) {
@@ -184,6 +186,7 @@ impl FleetState {
             BreakerScope::Zone => {
                 self.nodes.zones().any(|(zone, _)| BreakerKey::zone(zone) == *key)
             }
+            BreakerScope::Domain => self.group_size(key).is_some(),
         }
     }
 }

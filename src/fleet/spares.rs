@@ -4,7 +4,7 @@
 //! and a node becomes a spare while more are. A repaired or replacement machine therefore becomes
 //! the next spare.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use navarch_proto::api::{NodeStatus, SparesInfo};
 
@@ -35,21 +35,55 @@ impl Node {
 }
 
 impl FleetState {
-    /// Returns a pool's desired size: its target plus its spares.
+    /// Returns a pool's desired size: its target, its spares, and the substitutes for machines in a
+    /// long outage.
     pub fn wanted_size(&self, pool: &Pool) -> u32 {
-        pool.target + self.wanted_spares(pool.name.as_str(), pool.target)
+        let size = pool.target + self.wanted_spares(pool.name.as_str(), pool.target);
+        size + self.wanted_substitutes(pool.name.as_str(), size)
     }
 
     /// Returns a pool's desired spare count. Spares only use the room between `target` and
     /// `max_nodes`.
     pub fn wanted_spares(&self, pool: &str, target: u32) -> u32 {
         let spec = self.pool_spec(pool).filter(|spec| !spec.retiring);
-        spec.map_or(0, |spec| spec.spares.min(spec.max_nodes.saturating_sub(target)))
+        let Some(spec) = spec else { return 0 };
+        let domains = match spec.spares_per_nvlink_domain {
+            true => count(self.nvlink_sizes(pool).values().filter(|size| **size > spec.spares)),
+            false => 1,
+        };
+        spec.spares.saturating_mul(domains).min(spec.max_nodes.saturating_sub(target))
+    }
+
+    /// Counts a pool's running machines in each NVLink domain.
+    fn nvlink_sizes(&self, pool: &str) -> BTreeMap<&str, u32> {
+        let mut sizes = BTreeMap::new();
+        let running = self.nodes.in_pool(pool).filter(|node| {
+            self.instance_of(node).is_some_and(|one| one.state == InstanceState::Running)
+        });
+        for domain in running.filter_map(|node| node.nvlink_domain()) {
+            *sizes.entry(domain).or_default() += 1;
+        }
+        sizes
+    }
+
+    /// Returns whether a pool that keeps spares in each NVLink domain lacks one in the node's. For
+    /// other pools, any node will do.
+    pub fn may_become_spare(&self, node: &Node) -> bool {
+        let Some(spec) = self.spec_of(node).filter(|spec| spec.spares_per_nvlink_domain) else {
+            return true;
+        };
+        node.nvlink_domain().is_some_and(|domain| {
+            let spares = self.ready_spares(&spec.name);
+            count(spares.filter(|one| one.nvlink_domain() == Some(domain))) < spec.spares
+                && self.nvlink_sizes(&spec.name).get(domain).is_some_and(|size| *size > spec.spares)
+        })
     }
 
     /// Returns the pool's spares that can be activated immediately, sorted by id.
     pub fn ready_spares<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
-        self.inactive_in(pool).map(|(node, _)| node).filter(|node| node.is_ready_spare())
+        self.inactive_in(pool)
+            .map(|(node, _)| node)
+            .filter(|node| node.is_ready_spare() && !self.is_in_outage(node))
     }
 
     /// Returns the pool's target minus its nodes in service.
@@ -149,7 +183,22 @@ impl FleetState {
     }
 
     fn in_service(&self, pool: &str) -> u32 {
-        self.pool_counts(pool).running.saturating_sub(count(self.inactive_in(pool)))
+        self.pool_counts(pool).running.saturating_sub(count(self.out_of_service(pool)))
+    }
+
+    /// Returns the nodes of a pool's running instances that accept no work. An active check is brief
+    /// and needs no spare, so its nodes are left out.
+    pub fn out_of_service<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
+        let is_out = |node: &Node| {
+            let is_only_checked = node.is_being_checked()
+                && node.spare_since.is_none()
+                && node.status() == NodeStatus::Cordoned;
+            node.wants_attention() && !is_only_checked
+        };
+        let unreachable = self.nodes_in_outage(pool).into_iter().map(|(node, _)| node);
+        let inactive =
+            self.inactive_in(pool).map(|(node, _)| node).filter(move |node| is_out(node));
+        inactive.chain(unreachable.filter(move |node| !is_out(node)))
     }
 
     /// Returns the inactive nodes on a pool's running instances. An index avoids scanning healthy

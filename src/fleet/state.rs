@@ -2,7 +2,7 @@ use std::{fmt, sync::Arc};
 
 use imbl::OrdMap;
 use navarch_proto::{
-    api::FleetEvent,
+    api::{FleetEvent, Sweep},
     fleet::{Accepted, FleetSpec, Outcome, RecordBackup, RequestKey, Settings, outcome},
 };
 use prost::Message as _;
@@ -102,6 +102,9 @@ pub struct FleetState {
     /// The number of the last rollout.
     pub(crate) last_rollout: u64,
     pub(crate) rollouts: OrdMap<RolloutId, Arc<Rollout>>,
+    /// The number of the last sweep.
+    pub(crate) last_sweep: u64,
+    pub(crate) sweeps: OrdMap<u64, Arc<Sweep>>,
     pub(crate) texts: SharedTexts,
 }
 
@@ -143,6 +146,8 @@ impl Default for FleetState {
             finished_operations: OrdMap::new(),
             last_rollout: 0,
             rollouts: OrdMap::new(),
+            last_sweep: 0,
+            sweeps: OrdMap::new(),
             texts: SharedTexts::default(),
         }
     }

@@ -28,6 +28,7 @@ impl Node {
                 .map(|(key, value)| (key.into(), value.into()))
                 .collect(),
             spare: self.spare_since.is_some(),
+            location: self.location(),
             cordoned_in_scheduler: scheduler.cordoned_by_others.to_string(),
             waits_for: scheduler.waits_for.to_string(),
             node_id: self.id.to_string(),

@@ -2,7 +2,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{InstanceType, Machine, MachineEnd, Order, ProviderError, Reservation};
+use super::{
+    InstanceType, Machine, MachineEnd, MachineLocation, Order, ProviderError, Reservation,
+};
 
 /// A cloud or other backend that launches and terminates machines.
 ///
@@ -120,6 +122,22 @@ pub trait Provider: Send + Sync {
     /// unknown is left out.
     async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
         let _ = label;
+        Ok(Vec::new())
+    }
+
+    /// Returns whether [`Provider::locations`] may return anything. If not, it is never called.
+    fn has_topology(&self) -> bool {
+        false
+    }
+
+    /// Returns the locations of `machines`, all of which have the label `(name, value)`. The result
+    /// may omit machines whose location is unknown, and may include other machines.
+    async fn locations(
+        &self,
+        label: (&str, &str),
+        machines: &[&str],
+    ) -> Result<Vec<MachineLocation>, ProviderError> {
+        let _ = (label, machines);
         Ok(Vec::new())
     }
 

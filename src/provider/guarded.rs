@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use navarch_host::{Clock, guarded};
 
 use super::{
-    CallRate, HostFault, InstanceType, Machine, MachineEnd, Order, OrderCheck, Provider,
-    ProviderError, Reservation, Restart, Termination,
+    CallRate, HostFault, InstanceType, Machine, MachineEnd, MachineLocation, Order, OrderCheck,
+    Provider, ProviderError, Reservation, Restart, Termination,
 };
 
 /// Timeout for one call to a custom provider.
@@ -76,6 +76,19 @@ impl Provider for Guarded {
 
     async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
         let call = async { self.provider.machine_ends(label).await };
+        self.call(call, ProviderError::Unanswered).await
+    }
+
+    fn has_topology(&self) -> bool {
+        self.provider.has_topology()
+    }
+
+    async fn locations(
+        &self,
+        label: (&str, &str),
+        machines: &[&str],
+    ) -> Result<Vec<MachineLocation>, ProviderError> {
+        let call = async { self.provider.locations(label, machines).await };
         self.call(call, ProviderError::Unanswered).await
     }
 

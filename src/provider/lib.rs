@@ -7,6 +7,7 @@
 //! | [`Machine`] (`machine.rs`), [`InstanceType`] (`instance_type.rs`) | Response types |
 //! | [`ProviderError`], [`RetryAdvice`] (`error.rs`) | Errors and whether to retry them |
 //! | [`Reservation`], [`MachineEnd`] (`capacity.rs`) | Capacity that is reserved or limited in time |
+//! | [`MachineLocation`] (`location.rs`), `location_queries` | A machine's switches and NVLink domain, and when they are queried |
 //! | [`labels`] | The tags on every machine |
 //! | [`catalogue`] | Abstract instance types and their names on each cloud |
 //! | [`selection`] | The order in which a pool's providers are tried |
@@ -62,6 +63,9 @@ mod kubernetes;
 mod lambda;
 #[cfg(test)]
 mod launch_ambiguity_test;
+mod location;
+#[doc(hidden)]
+pub mod location_queries;
 mod machine;
 mod order;
 #[doc(hidden)]
@@ -89,6 +93,7 @@ pub use error::{ProviderError, RetryAdvice};
 #[doc(hidden)]
 pub use gcp::label_value;
 pub use instance_type::InstanceType;
+pub use location::MachineLocation;
 pub use machine::{Machine, MachineState};
 #[doc(hidden)]
 pub use order::OrderTerms;

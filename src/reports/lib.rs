@@ -1,6 +1,7 @@
 //! The parts of health reports and command results that the wire format does not define. Agents
 //! write them, and replicas read them.
 
+pub mod check_output;
 pub mod command_failure;
 pub mod dcgm;
 pub mod driver_report;

@@ -1,6 +1,6 @@
 //! Decides what a rollout does next.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_fleet::{
     FleetState, GateRule, LogTime, Member, MemberState, Node, NodeId, PoolName, Readiness, Rollout,
@@ -53,11 +53,19 @@ impl<'a> Queue<'a> {
         }
         // A node that is tried again is out of service already. Idle nodes follow, because a busy one
         // holds its place until its jobs end.
-        queue.ready.sort_by_cached_key(|node| match is_busy(node) {
-            _ if is_retry(rollout, node) => 0,
+        let rank = |node: &Node| match is_busy(node) {
             Some(false) => 1,
             None => 2,
             Some(true) => 3,
+        };
+        // A domain is finished before the next is begun, so that jobs find whole domains.
+        let begun = rollout.members().filter(|(_, member)| member.state != MemberState::Pending);
+        let begun: BTreeSet<_> =
+            begun.filter_map(|(id, _)| fleet.node(id.as_str())?.nearest_domain()).collect();
+        queue.ready.sort_by_cached_key(|node| {
+            let domain = node.nearest_domain();
+            let is_new = domain.is_some_and(|domain| !begun.contains(&domain));
+            (!is_retry(rollout, node), is_new, domain, rank(node))
         });
         queue
     }

@@ -9,6 +9,7 @@
 //! | `needs` | [`Needs`]: the metrics that a strategy requires |
 //! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
 //! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
+//! | `spare_choice` | selects spares by their place in the network |
 //! | `surplus` | selects the machines to remove when a pool is above its target |
 //! | `launch_hold` | why a pool's launches are on hold, as text and as a metric label |
 //! | `inputs` | records the inputs of a decision for the log |
@@ -36,6 +37,7 @@ mod predictive;
 mod queue;
 mod reactive;
 mod scheduled;
+mod spare_choice;
 mod surplus;
 mod view;
 
@@ -60,6 +62,7 @@ pub use needs::Needs;
 pub use plan::Gates;
 pub use plan::{ScalingHolds, plan_target};
 #[doc(hidden)]
+pub use spare_choice::{nearest_spares, spread_spares};
 pub use surplus::{removal_order, surplus};
 pub use view::{Limits, Origins, PoolView, Sample};
 

@@ -1,21 +1,31 @@
 //! Selects the machines to terminate when a pool is above its target.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use navarch_fleet::{
-    Cause, FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
+    Cause, Domain, FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
 };
 
 /// The sort key for scale-down: draining nodes first, then unhealthy ones, needless
-/// replacements, cordoned, least utilized, and oldest.
-type Rank = (u8, u8, LogTime);
+/// replacements, cordoned, least utilized, and oldest. Among equally utilized nodes, suspects go first,
+/// and then those of the domain that is easiest to empty.
+type Rank<'a> = (u8, u8, bool, Option<DomainRank<'a>>, LogTime);
+
+/// The number of a domain's nodes that are in use, and of all its nodes.
+type DomainRank<'a> = ((usize, usize), Domain<'a>);
 
 /// Returns how many of a pool's machines must be terminated to reach `target`. Unanswered launch
-/// requests are not counted, because they may never become machines.
+/// requests are not counted, because they may never become machines. Nor are machines in an outage,
+/// which do no work.
 pub fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
     let counts = fleet.pool_counts(pool);
     let wanted = target + fleet.wanted_spares(pool, target);
-    counts.size().saturating_sub(wanted).saturating_sub(counts.provisioning) as usize
+    let unreachable = if fleet.is_retiring(pool) { 0 } else { fleet.nodes_in_outage(pool).len() };
+    let surplus = counts.size().saturating_sub(wanted).saturating_sub(counts.provisioning);
+    (surplus as usize).saturating_sub(unreachable)
 }
 
 /// Returns the instances that a scale-down may terminate, in order of preference. It excludes
@@ -33,24 +43,41 @@ pub fn removal_order<'a>(
         | InstanceState::Terminated
         | InstanceState::Failed => false,
     };
+    // A node whose utilization is unknown may be the busiest.
+    let utilization =
+        |node: &Node| last_seen(node).and_then(|seen| seen.utilization).unwrap_or(u8::MAX);
+    let suspects = fleet.suspects(fleet.nodes_in_pool(pool), fleet.log_time());
+    let suspects: BTreeSet<_> = suspects.into_iter().map(|one| one.node_id).collect();
+    let mut domains = BTreeMap::<_, (usize, usize)>::new();
+    let staying = fleet.nodes_in_pool(pool).filter(|node| condition(node) > 0);
+    for (node, domain) in staying.filter_map(|node| Some((node, node.nearest_domain()?))) {
+        let (in_use, all) = domains.entry(domain).or_default();
+        (*in_use, *all) = (*in_use + usize::from(utilization(node) > 0), *all + 1);
+    }
     let rank = |one: &Arc<Instance>| match fleet.node_of_instance(one.id.as_str()) {
         // A machine with a fault still goes before it.
         Some(node) if condition(node) > 1 && fleet.is_needless_replacement(one) => {
-            (1, u8::MAX, one.created_at)
+            (1, u8::MAX, true, None, one.created_at)
         }
         Some(node) => {
-            let utilization = last_seen(node).and_then(|seen| seen.utilization);
-            // A node whose utilization is unknown may be the busiest.
-            (condition(node), utilization.unwrap_or(u8::MAX), one.created_at)
+            let domain = node.nearest_domain().and_then(|one| Some((*domains.get(&one)?, one)));
+            (
+                condition(node),
+                utilization(node),
+                !suspects.contains(node.id.as_str()),
+                domain,
+                one.created_at,
+            )
         }
         // An unregistered machine runs no work, so it ranks like an idle unhealthy node.
-        None => (1, 0, one.created_at),
+        None => (1, 0, true, None, one.created_at),
     };
     let spares = fleet.ready_spares(pool).take(fleet.wanted_spares(pool, target) as usize);
     let spares: BTreeSet<_> = spares.filter_map(|node| node.instance_id.as_ref()).collect();
     let instances =
         fleet.instances_in_pool(pool).filter(is_removable).filter(|one| !spares.contains(&one.id));
-    let mut ranked: Vec<(Rank, &Arc<Instance>)> = instances.map(|one| (rank(one), one)).collect();
+    let mut ranked: Vec<(Rank<'_>, &Arc<Instance>)> =
+        instances.map(|one| (rank(one), one)).collect();
     ranked.sort_by(|(left, one), (right, other)| left.cmp(right).then(one.id.cmp(&other.id)));
     ranked.into_iter().map(|(_, instance)| instance).collect()
 }

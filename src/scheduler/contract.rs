@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use async_trait::async_trait;
 use navarch_proto::fleet::NodeShape;
 
-use super::{Resources, SchedulerError, WaitingWork};
+use super::{FinishedWork, Resources, SchedulerError, WaitingWork};
 
 /// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason without this
 /// prefix.
@@ -75,6 +75,30 @@ pub trait Scheduler: Send + Sync {
     async fn report_health(&self, _node: &str, _why: &str) -> Result<(), SchedulerError> {
         Ok(())
     }
+
+    /// Returns the work that ended after `after_ms`, as far as the scheduler still lists it. The
+    /// result is at least as recent as the last snapshot.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the finished work cannot be read.
+    async fn finished_work(&self, _after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
+        Ok(Vec::new())
+    }
+
+    /// Replaces the labels that Navarch has set on a node. Labels that another party set are never
+    /// changed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node may still have its old labels.
+    async fn set_labels(
+        &self,
+        _node: &str,
+        _labels: &BTreeMap<String, String>,
+    ) -> Result<(), SchedulerError> {
+        Ok(())
+    }
 }
 
 /// Selects which work is evicted from a node.
@@ -111,6 +135,8 @@ pub struct SchedulerNode {
     pub partitions: Vec<String>,
     /// The node's labels.
     pub labels: BTreeMap<String, String>,
+    /// The keys of the labels that Navarch has set.
+    pub own_labels: Vec<String>,
     /// Whether a machine exists for this node. If false, the node is a placeholder for a future
     /// machine.
     pub is_there: bool,

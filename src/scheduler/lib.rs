@@ -8,6 +8,7 @@
 //! | `fit` | whether pending work fits a pool |
 //! | `demand`, `packing` | [`demands`]: how many machines each pool needs for pending work |
 //! | `idle_check` | [`IdleCheck`]: which work keeps waiting beside idle nodes |
+//! | `finished` | [`count_results`]: the jobs and failures of each node |
 //! | `error` | [`SchedulerError`] |
 //! | [`slurm`] | Slurm, through its REST API |
 //! | [`kubernetes`] | Kubernetes |
@@ -21,6 +22,7 @@ mod demand;
 #[cfg(test)]
 mod demand_test;
 mod error;
+mod finished;
 mod fit;
 #[cfg(test)]
 mod fit_test;
@@ -37,6 +39,7 @@ pub use self::{
     contract::{Eviction, OWN_REASON, Scheduler, SchedulerNode, Snapshot, Work},
     demand::{Demand, demands},
     error::SchedulerError,
+    finished::{FinishedWork, WorkResult, count_results},
     fit::PoolWork,
     idle_check::IdleCheck,
     shape::learn,

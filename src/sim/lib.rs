@@ -11,7 +11,7 @@
 //! | `cloud`, `cost_report` | simulated providers and their cost records |
 //! | `agents` | simulated agents |
 //! | `run`, `snapshot`, `verdicts` | runs a scenario, samples the fleet and evaluates assertions |
-//! | `training/` | training jobs, random failures and the GPU-hours lost to them |
+//! | `training/` | training jobs, random or recorded failures, and the GPU-hours lost to them |
 //! | `spare_invariants` | invariants for spares that are checked in every run |
 //! | `live/` | runs a scenario against a real group, in real time |
 //! | `report/` | HTML and JSON reports |
@@ -63,7 +63,7 @@ pub use self::{
     run::FullRun,
     training::{
         losses::{Cause, Losses},
-        strategy::variants,
+        strategy::{spare_variants, variants},
     },
 };
 

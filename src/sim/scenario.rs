@@ -86,6 +86,12 @@ impl Scenario {
         self.training.is_some()
     }
 
+    /// Returns a line that counts the faults of the scenario's trace by symptom, if it has a trace.
+    #[doc(hidden)]
+    pub fn trace_summary(&self) -> Option<String> {
+        Some(self.training.as_ref()?.trace.as_ref()?.to_string())
+    }
+
     /// Returns the number of assertions.
     pub fn assertions(&self) -> usize {
         self.assertions.len()

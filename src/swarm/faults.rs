@@ -8,7 +8,7 @@ use crate::{
     control_plane::CLUSTER,
     scenario::Fault,
     setup::pool_name,
-    time::{NEVER, after, end},
+    time::{MINUTE, NEVER, after, end},
     world::{GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
 };
 
@@ -50,6 +50,15 @@ impl World {
             Fault::UnplaceableJobs { count, lasts, is_evident } => {
                 let (pool, until) = (target % self.pools.len(), after(now, lasts));
                 self.pools[pool].unplaceable.push(UnplaceableJobs { count, until, is_evident });
+            }
+            Fault::DarkRack { lasts } => {
+                let rack = self.machines[self.select(target, |one| one.is_running(now))?].rack?;
+                let members = self.machines.iter_mut().filter(|one| one.rack == Some(rack));
+                for machine in members.filter(|one| one.is_running(now)) {
+                    let is_steady = machine.silent_at + 10 * MINUTE < now && machine.is_registered;
+                    machine.inject(&Fault::Partition { lasts }, now);
+                    machine.dark_since = is_steady.then_some(now);
+                }
             }
             Fault::SchedulerOutage { .. } | Fault::LeaderChange | Fault::WrongTermination => {}
             _ => {

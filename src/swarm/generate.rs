@@ -21,6 +21,8 @@ const LONG_RUN_EVERY: u64 = 100;
 const QUEUE_EVERY: u64 = 7;
 /// One seed in this many has a cloud with zones and slow boots.
 const SITE_EVERY: u64 = 4;
+/// One seed in this many has racks.
+const RACKS_EVERY: u64 = 3;
 
 const FAULTS: &[fn(&Dice) -> Fault] = &[
     xid,
@@ -126,6 +128,10 @@ impl Scenario {
         if level > 1 && !is_upgrade && seed % SITE_EVERY == 1 {
             setup.site = Some(site(&dice, &setup));
         }
+        if level > 1 && seed % RACKS_EVERY == 2 {
+            setup.rack_size = std::num::NonZeroUsize::new(dice.pick(&[4, 4, 5, 8]));
+            events.extend(dice.chance(70).then(|| dark_rack(&dice, duration - calm)));
+        }
         events.sort_by_key(|event| event.at);
         Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
     }
@@ -148,6 +154,7 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         job_gap: dice.pick(&[60, 600, 3_600]),
         pools: (0..pools).map(|_| pool(dice, dice.between(sizes.0, sizes.1))).collect(),
         site: None,
+        rack_size: None,
     }
 }
 
@@ -283,6 +290,11 @@ fn rollout(dice: &Dice, events: &[Event]) -> Vec<Event> {
     let later = dice.chance(35).then(|| (at + dice.between(10, 20 * MINUTE), later));
     let event = |(at, command)| Event { at, target, action: Action::Command(command) };
     [(at, Command::Rollout(order))].into_iter().chain(later).map(event).collect()
+}
+
+fn dark_rack(dice: &Dice, end: u32) -> Event {
+    let fault = Fault::DarkRack { lasts: dice.pick(&[10 * MINUTE, 40 * MINUTE, 80 * MINUTE]) };
+    Event { at: dice.between(WARM_UP, end), target: dice.0.below(40), action: Action::Fault(fault) }
 }
 
 fn xid(dice: &Dice) -> Fault {

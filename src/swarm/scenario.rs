@@ -57,6 +57,10 @@ pub(crate) enum Fault {
     Partition {
         lasts: u32,
     },
+    /// A partition of all machines in one rack.
+    DarkRack {
+        lasts: u32,
+    },
     DeadMachine {
         fixed_by: Remedy,
     },

@@ -23,6 +23,9 @@ pub(crate) struct Setup {
     /// Without this, the cloud has no zones, and its machines boot in two minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) site: Option<Site>,
+    /// How many consecutive machines share a rack. Without this, no location is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rack_size: Option<std::num::NonZeroUsize>,
 }
 
 /// A cloud that is as slow and as short of machines as a real one.

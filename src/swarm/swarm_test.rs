@@ -1,6 +1,9 @@
 use navarch_fleet::HIGHEST_LEVEL;
 
-use crate::{Invariant, Scenario, Swarm};
+use crate::{
+    Invariant, Scenario, Swarm,
+    scenario::{Action, Fault},
+};
 
 /// Seeds that once failed at the highest feature level, because of a bug in Navarch or in the oracle.
 const REGRESSIONS: &[u64] = &[
@@ -24,10 +27,11 @@ const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[
     (50, Invariant::JobsSurvive, "a job is evicted long before the maintenance"),
 ];
 
-/// Draws a scenario in a cloud without zones, for which the seeds in this file were found.
+/// Draws a scenario in a cloud without zones and racks, for which the seeds in this file were found.
 fn without_site(seed: u64) -> Scenario {
     let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
-    scenario.setup.site = None;
+    (scenario.setup.site, scenario.setup.rack_size) = (None, None);
+    scenario.events.retain(|one| !matches!(one.action, Action::Fault(Fault::DarkRack { .. })));
     scenario
 }
 
@@ -89,6 +93,22 @@ fn oracle_finds_the_known_bugs_of_feature_level_1() {
         let violation = swarm.run(&Scenario::generate(*seed, 1)).unwrap().violation;
         assert_eq!(violation.map(|one| one.invariant), Some(*invariant), "seed {seed}: {bug}");
     }
+}
+
+#[test]
+fn oracle_finds_that_feature_level_1_replaces_the_machines_of_a_dark_rack() {
+    let dark_racks = (0..FIRST_SEEDS).filter_map(|seed| {
+        let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
+        scenario.events.retain(|one| matches!(one.action, Action::Fault(Fault::DarkRack { .. })));
+        (!scenario.events.is_empty()).then_some(scenario)
+    });
+    let (swarm, mut unprotected) =
+        (Swarm::default(), dark_racks.map(|one| Scenario { level: 1, ..one }));
+    let is_found = |scenario: &Scenario| {
+        swarm.run(scenario).unwrap().violation.is_some_and(|one| one.message.contains("whole rack"))
+    };
+    let found = unprotected.find(is_found).expect("no scenario shows the difference");
+    assert_eq!(violations([Scenario { level: HIGHEST_LEVEL, ..found }].into_iter()), [""; 0]);
 }
 
 #[test]

@@ -23,6 +23,7 @@ pub(super) fn kind((verb, one, two, three): (u8, u8, u8, u8), fleet: &Fleet) -> 
         navarch_fleet::BreakerScope::Fleet => BreakerScope::Fleet,
         navarch_fleet::BreakerScope::Pool => BreakerScope::Pool,
         navarch_fleet::BreakerScope::Zone => BreakerScope::Zone,
+        navarch_fleet::BreakerScope::Domain => BreakerScope::Domain,
     };
     let seen = fleet.state.breaker(&key).map_or(0, |breaker| breaker.revision.0);
     let (name, reason) = (key.name.to_string(), format!("reason {}", three % 3));
@@ -35,6 +36,7 @@ pub(super) fn kind((verb, one, two, three): (u8, u8, u8, u8), fleet: &Fleet) -> 
             counts: Some(BreakerCounts { silent: u32::from(three), size: 9, ..Default::default() }),
             calm_since_ms: if three > 5 { fleet.now_ms } else { 0 },
             breaker_revision: seen + u64::from(three == 0),
+            unreachable: Vec::new(),
         }),
         50 => Kind::OverrideBreaker(OverrideBreaker {
             scope: scope.into(),

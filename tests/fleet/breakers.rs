@@ -25,6 +25,7 @@ pub(super) fn record(fleet: &Fleet, scope: BreakerScope, name: &str, open: bool)
         BreakerScope::Zone => {
             BreakerKey { scope: navarch_fleet::BreakerScope::Zone, name: name.into() }
         }
+        BreakerScope::Domain => BreakerKey::domain(navarch_fleet::Domain::named(name)),
         BreakerScope::Fleet | BreakerScope::Unspecified => BreakerKey::fleet(),
     };
     RecordBreaker {
@@ -34,6 +35,7 @@ pub(super) fn record(fleet: &Fleet, scope: BreakerScope, name: &str, open: bool)
         reason: "6 of 9 are silent".to_owned(),
         counts: Some(BreakerCounts { silent: 6, size: 9, ..BreakerCounts::default() }),
         calm_since_ms: 0,
+        unreachable: Vec::new(),
         breaker_revision: fleet.state.breaker(&key).map_or(0, |breaker| breaker.revision.0),
     }
 }

@@ -11,6 +11,7 @@ mod checks;
 mod commands;
 mod details;
 mod entries;
+mod fabric;
 mod failures;
 mod harness;
 mod instances;

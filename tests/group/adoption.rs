@@ -77,7 +77,7 @@ impl Account {
                 });
                 self.tags.entry(parameters["ResourceId.1"].clone()).or_default().extend(tags);
             }
-            ("DescribeInstanceTypes", _) => {}
+            ("DescribeInstanceTypes" | "DescribeInstanceTopology", _) => {}
             (other, _) => self.other_calls.push(other.to_owned()),
         }
         Ok(format!("<Response><reservationSet>{}</reservationSet></Response>", machines.concat()))

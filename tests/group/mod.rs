@@ -37,6 +37,7 @@ mod ssh_setup;
 mod static_machines;
 mod steps;
 mod tls;
+mod topology_ui;
 mod verbs;
 mod web_ui;
 mod wire;

@@ -13,7 +13,16 @@ import time
 from collections import Counter
 from typing import Any
 
-from cloud_mock import Answer, Mock, Request, check_ec2, check_google, ec2_error
+from cloud_mock import (
+    Answer,
+    Mock,
+    Request,
+    check_ec2,
+    check_google,
+    check_value,
+    ec2_error,
+    google_document,
+)
 from clouds import REGION, Fleet, ec2
 from programs import Programs, free_port, is_open, wait_for
 
@@ -25,7 +34,7 @@ def in_minutes(minutes: int) -> str:
 
 
 class Aws:
-    """moto, with what it lacks: a Capacity Block of two machines in the second zone, a full zone, and slow terminations."""
+    """moto, with what it lacks: a Capacity Block of two machines in the second zone, a full zone, slow terminations, and a topology."""
 
     def __init__(self, url: str) -> None:
         self.url, self.block_end = url, in_minutes(600)
@@ -41,6 +50,12 @@ class Aws:
                 f"<availabilityZone>{REGION}b</availabilityZone><availableInstanceCount>{2 - len(self.in_block)}</availableInstanceCount>"
                 f"<endDate>{self.block_end}</endDate><reservationType>capacity-block</reservationType></item></capacityReservationSet></R>"
             )
+        if fields["Action"] == "DescribeInstanceTopology":
+            nodes = "<networkNodeSet><item>nn-top</item><item>nn-near</item></networkNodeSet>"
+            items = "".join(f"<item><instanceId>{one}</instanceId>{nodes}</item>" for one in check_ec2(fields)["InstanceIds"])
+            if "NextToken" not in fields:
+                return 200, "<R><instanceSet/><nextToken>more</nextToken></R>"
+            return 200, f"<R><instanceSet>{items}</instanceSet></R>"
         is_launch = fields["Action"] == "RunInstances" and "DryRun" not in fields
         if is_launch and "cards" in fields.values() and fields["Placement.AvailabilityZone"] == f"{REGION}a":
             return ec2_error(500, "InsufficientInstanceCapacity")
@@ -129,6 +144,7 @@ def block_is_filled_first_and_left_before_its_end(replica: Fleet, cloud: Any, aw
     for one in machines:
         replica.boot(cloud, one["provider_ref"])
     wait_for("the block's end", lambda: BLOCK in json.dumps(replica.query(f"explain node {aws.in_block[0]}")))
+    wait_for("the location", lambda: "nn-top/nn-near" in json.dumps(replica.query(f"get {aws.in_block[0]}")))
     assert len(replica.query("node list --pool block --status active")) == 3, "a distant end takes no node out of service"
     aws.block_end = in_minutes(90)
 
@@ -184,7 +200,7 @@ def training_pools_launch_on_moto(programs: Programs) -> None:
 
 
 class Google:
-    """The fake cloud, with a template, a reservation, a test of permissions, and an end for flex-start machines."""
+    """The fake cloud, with a template, a reservation, a test of permissions, a topology, and an end for flex-start machines."""
 
     def __init__(self, url: str) -> None:
         self.url, self.end, self.denied = url, in_minutes(600), "compute.instances.setTags"
@@ -201,8 +217,10 @@ class Google:
             one = {"name": "mine", "zone": "zones/us-central1-c", "status": "READY", "specificReservation": {"count": "4"}}
             return 200, json.dumps({"items": {"zones/us-central1-c": {"reservations": [one]}}})
         status, text = request.forward(self.url)
-        ends = json.dumps({"scheduling": {"terminationTimestamp": self.end}})
-        return status, text.replace('"machineType":', f'"resourceStatus": {ends}, "machineType":')
+        topology = {"cluster": "c1", "block": "b2", "subblock": "s3", "host": "h4"}
+        resources = {"scheduling": {"terminationTimestamp": self.end}, "physicalHostTopology": topology}
+        check_value(google_document("compute")["schemas"], "resourceStatus", resources, {"$ref": "ResourceStatus"})
+        return status, text.replace('"machineType":', f'"resourceStatus": {json.dumps(resources)}, "machineType":')
 
 
 def training_pools_launch_on_google(programs: Programs) -> None:
@@ -244,6 +262,7 @@ pools:
     assert bodies["cards"]["resourcePolicies"] == ["regions/us-central1/resourcePolicies/compact"]
     node = wait_for("the flex-start node", lambda: replica.machines("flex", "running"))[0]
     wait_for("its end", lambda: google.end in json.dumps(replica.query(f"explain node {node}")))
+    wait_for("its location", lambda: "c1/b2/s3" in json.dumps(replica.query(f"get {node}")))
     for request in mock.requests:
         check_google(request)
 

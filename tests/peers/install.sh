@@ -52,6 +52,19 @@ if [ ! -x "$home/plugins/usr/lib/nagios/plugins/check_disk" ]; then
     rm -rf "$download"
 fi
 
+# The InfiniBand simulator needs no kernel support.
+if [ ! -x "$home/infiniband/usr/sbin/ibnetdiscover" ]; then
+    download=$(mktemp -d)
+    if (cd "$download" && apt-get download ibsim-utils libumad2sim0 infiniband-diags libibnetdisc5 libibmad5 libibumad3 &&
+        for package in *.deb; do dpkg-deb -x "$package" unpacked || exit 1; done &&
+        rm -rf "$home/infiniband" && mv unpacked "$home/infiniband") >"$download/log" 2>&1; then
+        echo "installed in $home/infiniband: ibsim and ibnetdiscover"
+    else
+        echo "no ibsim: $(tail -n 1 "$download/log"); its test will be skipped" >&2
+    fi
+    rm -rf "$download"
+fi
+
 # sshd is unpacked too, with the one library that it needs.
 if [ ! -x /usr/sbin/sshd ] && [ ! -x "$home/openssh/usr/sbin/sshd" ]; then
     download=$(mktemp -d)

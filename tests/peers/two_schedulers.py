@@ -42,6 +42,7 @@ class MixedFleet:
         self.slurm, self.kubernetes = Slurm(bed.programs), FaultyKubernetes(bed.programs)
         self.schedulers: dict[str, Scheduler] = {BATCH: self.slurm, INFERENCE: self.kubernetes}
         self.pools = {pool: bed.start_scheduler(scheduler) for pool, scheduler in self.schedulers.items()}
+        self.pools[INFERENCE]["topology"] = {"node_labels": True}
         self.group = bed.start_group()
         self.group.apply_pools(self.pools)
         self.machines = {pool: Machines(self.group, scheduler, pool=pool) for pool, scheduler in self.schedulers.items()}
@@ -73,6 +74,23 @@ class MixedFleet:
         for pool in self.pools:
             self.run_job(pool)
         self.log("each pool launched a machine only for its own job")
+
+    def topology_is_read_and_published(self) -> None:
+        (machine,) = self.machines[INFERENCE].agents
+        node, tier = f"{NODES}/gpu-{machine}", "fabric.topograph.run/tier-"
+
+        def relabel(labels: dict[str, str | None], expected: dict[str, str]) -> None:
+            def published() -> dict[str, str]:
+                found = self.kubernetes.api.send("GET", node)["metadata"]["labels"]
+                return {key.removeprefix("navarch.dev/"): value for key, value in found.items() if key.startswith("navarch.dev/")}
+
+            self.kubernetes.api.send("PATCH", node, {"metadata": {"labels": labels}})
+            self.wait(f"the labels {expected}", lambda: published() == expected)
+
+        theirs = {f"{tier}0": "leaf", f"{tier}1": "spine", "nvidia.com/gpu.clique": "4f1d.7", "navarch.dev/nvlink-domain": "theirs"}
+        relabel(theirs, {"tier-0": "spine.leaf", "tier-1": "spine", "nvlink-domain": "theirs"})
+        relabel({f"{tier}1": None, "navarch.dev/nvlink-domain": None}, {"tier-0": "leaf", "nvlink-domain": "4f1d.7"})
+        self.log("a location was read from Topograph's labels and published, and another tool's label was kept")
 
     def pool_grows_while_the_other_is_frozen(self, pool: str, other: str) -> None:
         def is_held(name: str) -> bool:
@@ -125,6 +143,7 @@ def main() -> None:
     with testbed("two schedulers") as bed:
         fleet = MixedFleet(bed)
         fleet.pools_follow_their_queues()
+        fleet.topology_is_read_and_published()
         fleet.pool_grows_while_the_other_is_frozen(INFERENCE, BATCH)
         fleet.pool_grows_while_the_other_is_frozen(BATCH, INFERENCE)
         fleet.unusable_machines_are_failed_launches()

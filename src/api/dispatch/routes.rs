@@ -293,6 +293,12 @@ fn operation_route(method: &str) -> Option<Route> {
         "PauseRollout" => at(Leader, unary!(operator::pause_rollout)).within_view(),
         "ResumeRollout" => at(Leader, unary!(operator::resume_rollout)).within_view(),
         "CancelRollout" => at(Leader, unary!(operator::cancel_rollout)).within_view(),
+        "StartSweep" => at(Leader, unary!(operator::start_sweep)).within_view(),
+        "ListSweeps" => at(Here, unary!(operator::list_sweeps)).scanning().for_viewers(),
+        "GetSweep" => at(Here, unary!(operator::get_sweep)).scanning().for_viewers(),
+        "CancelSweep" => at(Leader, unary!(operator::cancel_sweep)).within_view(),
+        "ListSuspects" => at(Here, unary!(operator::list_suspects)).scanning().for_viewers(),
+        "ImportTopology" => at(Leader, unary!(operator::import_topology)).within_view(),
         _ => return None,
     };
     Some(route.above_level(|_| LIFECYCLE_LEVEL))

@@ -71,7 +71,15 @@ fn costs(fleet: &FleetState, by: CostGroup, days: (u32, u32), now: LogTime) -> G
         .pools()
         .filter_map(|pool| Some((pool.name.to_string(), fleet.spares_info(pool, now)?)))
         .collect();
-    GetCostsResponse { costs: costs.into_values().collect(), spares, total: Some(total) }
+    let checked = fleet.pools().filter(|pool| pool.check_gpu_ms > 0);
+    let check_gpu_seconds =
+        checked.map(|pool| (pool.name.to_string(), pool.check_gpu_ms / 1_000)).collect();
+    GetCostsResponse {
+        costs: costs.into_values().collect(),
+        spares,
+        check_gpu_seconds,
+        total: Some(total),
+    }
 }
 
 fn add(cost: &mut CostInfo, instance: &Instance) {

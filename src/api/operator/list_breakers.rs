@@ -9,7 +9,8 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Lists all possible breakers, starting with the fleet breaker.
+/// Lists all possible breakers, starting with the fleet breaker. Domains are many, so only those with a
+/// record are listed.
 pub(crate) async fn list_breakers(
     call: Call,
     _: ListBreakersRequest,
@@ -25,15 +26,18 @@ pub(crate) async fn list_breakers(
     Ok(Answer { message: ListBreakersResponse { breakers }, index: view.index })
 }
 
+fn scope_named(name: &str) -> Option<BreakerScope> {
+    BreakerScope::ALL.into_iter().chain([BreakerScope::Domain]).find(|one| one.as_str() == name)
+}
+
 /// Resolves a breaker's scope and name to its key. A bare zone name is accepted if it is
 /// unambiguous. The state machine checks that the pool or zone exists.
 pub(super) fn named(fleet: &FleetState, scope: &str, name: &str) -> Result<BreakerKey, Status> {
-    let scope =
-        BreakerScope::ALL.into_iter().find(|one| one.as_str() == scope).ok_or_else(|| {
-            Status::invalid_argument(format!(
-                "{scope:?} is not a circuit breaker scope; use fleet, pool or zone"
-            ))
-        })?;
+    let scope = scope_named(scope).ok_or_else(|| {
+        Status::invalid_argument(format!(
+            "{scope:?} is not a circuit breaker scope; use fleet, pool, zone or domain"
+        ))
+    })?;
     let key = BreakerKey { scope, name: Arc::from(name) };
     if scope != BreakerScope::Zone || fleet.breaker(&key).is_some() {
         return Ok(key);
@@ -59,12 +63,13 @@ pub(super) fn wire_scope(scope: BreakerScope) -> fleet::BreakerScope {
         BreakerScope::Fleet => fleet::BreakerScope::Fleet,
         BreakerScope::Pool => fleet::BreakerScope::Pool,
         BreakerScope::Zone => fleet::BreakerScope::Zone,
+        BreakerScope::Domain => fleet::BreakerScope::Domain,
     }
 }
 
 /// Summarizes a breaker in one line, such as `pool training is open: 6 silent of 9 ...`.
 pub(super) fn line(info: &BreakerInfo) -> String {
-    let scope = BreakerScope::ALL.into_iter().find(|one| one.as_str() == info.scope);
+    let scope = scope_named(&info.scope);
     let name =
         BreakerKey { scope: scope.unwrap_or(BreakerScope::Fleet), name: Arc::from(&*info.name) };
     let state = if info.open { "open" } else { "closed" };
@@ -84,6 +89,6 @@ mod tests {
         let fleet = FleetState::default();
         assert_eq!(named(&fleet, "pool", "a").unwrap(), BreakerKey::pool("a"));
         assert_eq!(&*named(&fleet, "zone", "a/b/c").unwrap().name, "a/b/c");
-        assert!(named(&fleet, "node", "a").unwrap_err().message().contains("fleet, pool or zone"));
+        assert!(named(&fleet, "node", "a").unwrap_err().message().contains("pool, zone or domain"));
     }
 }

@@ -9,6 +9,7 @@ mod check_provider;
 mod clear_rule_verdicts;
 mod end_adoption;
 mod explain;
+mod fabric;
 mod forget_node;
 mod forgive_gpu;
 mod get_command;
@@ -46,6 +47,7 @@ pub(super) use self::{
     clear_rule_verdicts::clear_rule_verdicts,
     end_adoption::end_adoption,
     explain::{condition_findings, explain, operation_findings},
+    fabric::{cancel_sweep, get_sweep, import_topology, list_suspects, list_sweeps, start_sweep},
     forget_node::{forget_node, reset_node_secret},
     forgive_gpu::forgive_gpu,
     get_command::get_command,

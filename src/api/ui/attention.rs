@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use navarch_fleet::{Liveness, LogTime, Node, OperationState, SchedulingState};
+use navarch_fleet::{Alert, Liveness, LogTime, Node, OperationState, SchedulingState};
 use navarch_proto::api::ListReplicasResponse;
 
 use super::{
@@ -36,6 +36,7 @@ pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<
         .filter(|(square, _)| square.is_trouble() && *square != Square::Draining)
         .collect();
     nodes.sort_by_key(|(square, _)| *square);
+    let incidents = super::topology::incidents(ctx, &mut nodes);
     let of_node = |(square, node): (Square, &Arc<Node>)| Problem {
         square: Some(square),
         name: html! { a href=(node_url(node.id.as_str())) { (untrusted(node.id.as_str())) } },
@@ -49,6 +50,13 @@ pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<
     };
     let more = nodes.len().saturating_sub(MAX_LISTED);
     let mut problems: Vec<Problem> = of_group(group).into_iter().collect();
+    problems.extend(incidents.into_iter().map(|incident| Problem {
+        square: Some(Square::Unhealthy),
+        name: html! { "Domain " (untrusted(&incident.domain)) },
+        is: "failing",
+        since: incident.since,
+        why: incident.why,
+    }));
     problems.extend(nodes.into_iter().take(MAX_LISTED).map(of_node));
     for pool in ctx.fleet.pools().filter(|pool| !pool.held_reason.is_empty()) {
         let name = pool.name.as_str();
@@ -62,9 +70,10 @@ pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<
             });
         }
     }
-    for alert in
-        ctx.fleet.alerts().filter(|one| one.over.is_none() && !one.key.starts_with("pool-short"))
-    {
+    // Short pools and the incidents of domains are listed already.
+    let is_listed =
+        |one: &Alert| one.key.starts_with("pool-short") || one.subject.starts_with("domain/");
+    for alert in ctx.fleet.alerts().filter(|one| one.over.is_none() && !is_listed(one)) {
         problems.push(Problem {
             square: None,
             name: super::events::about(&alert.subject),

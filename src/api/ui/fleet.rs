@@ -177,11 +177,15 @@ fn zone_of(provider: &str, region: &str, zone: &str) -> String {
         .join(" / ")
 }
 
-pub(super) fn bands(zones: &Zones, unit: usize, wanted: u32) -> Markup {
+pub(super) fn bands(
+    zones: impl IntoIterator<Item = (String, Vec<(String, Square)>)>,
+    unit: usize,
+    wanted: u32,
+) -> Markup {
     html! {
         div class="zones" {
             @for (zone, squares) in zones {
-                div { @if !zone.is_empty() { p class="zone" { (untrusted(zone)) } } (band(zone, squares, unit)) }
+                div { @if !zone.is_empty() { p class="zone" { (untrusted(&zone)) } } (band(&zone, &squares, unit)) }
             }
             @if wanted > 0 {
                 div { p class="zone" { "not launched yet" } div class="sq" role="img" aria-label=(format!("{wanted} nodes are not launched yet")) {
@@ -211,7 +215,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
                 @if let Some(spec) = spec { p class="soft" { (untrusted(&spec.instance_type)) } }
             }
             div {
-                (bands(&zones, unit, if only_trouble { 0 } else { short }))
+                (bands(zones, unit, if only_trouble { 0 } else { short }))
                 p { (state_of(pool, short)) }
             }
             div class="day" {
@@ -250,7 +254,7 @@ fn standalone(ctx: &PageContext, params: &FleetParams, unit: usize) -> Markup {
     html! {
         section class="pool" {
             div class="name" { h3 { "standalone" } p class="soft" { "monitored, never terminated" } }
-            div { (bands(&zones, unit, 0)) }
+            div { (bands(zones, unit, 0)) }
         }
     }
 }

@@ -60,7 +60,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
             div class="more" { (action_form(ctx, "cancel", &url, &html! {
                 (id)
                 label { "Reason for canceling" input name="reason" required maxlength="500" autocomplete="off"; }
-                @if !matches!(operation.cause, Cause::Operator | Cause::Planned) { p { "Canceling puts the node into maintenance." } }
+                @if !matches!(operation.cause, Cause::Operator | Cause::Planned | Cause::Check) { p { "Canceling puts the node into maintenance." } }
                 button name="do" value="cancel" { "Cancel " (operation.id) }
             })) }
         }

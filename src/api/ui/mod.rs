@@ -5,6 +5,7 @@
 //! | `fleet`, `pool`, `node`, `events`, `replicas`, `sign_in` | one page each |
 //! | `attention` | the list of problems that need attention |
 //! | `lifecycle` | a node's conditions, holds and operation |
+//! | `topology` | nodes' locations, and the incidents of domains |
 //! | `square`, `chart` | the node status square and the 24-hour pool chart |
 //! | `page` | the common page layout and the caller's view of the fleet |
 //! | `shared` | a cache of the fleet page, shared between viewers |
@@ -33,6 +34,7 @@ mod session;
 mod shared;
 mod sign_in;
 mod square;
+mod topology;
 
 use std::sync::Arc;
 
@@ -70,6 +72,8 @@ struct Ui {
 struct Named {
     id: String,
     name: String,
+    /// How a pool's page groups its nodes.
+    by: String,
 }
 
 /// Returns the routes of the web UI.
@@ -193,7 +197,7 @@ async fn show_pool(
     let ctx = ui.page_context(&headers, &uri)?;
     let pool = ctx.fleet.pool(&named.name).cloned();
     let pool = pool.ok_or_else(|| not_found_page("pool", &named.name))?;
-    Ok(pool::pool(&ctx, &pool))
+    Ok(pool::pool(&ctx, &pool, named.by == "topology"))
 }
 
 async fn show_node(

@@ -271,6 +271,7 @@ fn facts(ctx: &PageContext, node: &Node) -> Markup {
                     dt { "Instance" } dd { code { (clean(instance.id.as_str())) } }
                 }
                 dt { "Host" } dd { (untrusted(&metadata.hostname)) " " (untrusted(&metadata.internal_ip)) }
+                (super::topology::facts(node))
                 @if let Some(gpu) = gpu { dt { "Driver" } dd { (untrusted(&gpu.driver_version)) ", CUDA " (untrusted(&gpu.cuda_version)) } }
                 dt { "Kernel" } dd { (untrusted(&metadata.kernel_version)) }
                 dt { "Last heartbeat" } dd { (since(ctx.last_heartbeat(node), ctx.now)) " ago" }

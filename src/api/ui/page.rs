@@ -74,7 +74,9 @@ impl PageContext {
 
     fn banners(&self) -> Markup {
         let status = self.api.replica().status();
-        let open = self.fleet.breakers().filter(|(_, breaker)| breaker.is_open(self.now));
+        let open = self.fleet.breakers().filter(|(key, breaker)| {
+            breaker.is_open(self.now) && !self.fleet.is_part_of_open_domain(key, self.now)
+        });
         html! {
             @if !self.has_leader() {
                 p class="banner" role="status" {

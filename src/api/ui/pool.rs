@@ -10,10 +10,14 @@ use super::{
     square::unit,
 };
 
-pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
+pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup {
     let name = pool.name.as_str();
     let info = ctx.fleet.pool_info(pool);
     let short = ctx.fleet.wanted_size(pool).saturating_sub(info.size);
+    let groups = match by_topology {
+        true => super::topology::by_location(ctx, name),
+        false => zones(ctx, name, false).into_iter().collect(),
+    };
     let main = html! {
         div class="head of-one" id="head" data-live {
             div {
@@ -37,8 +41,14 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
             div {
                 (super::rollouts::cards(ctx, Some(name)))
                 section class="card" id="machines" data-live {
-                    header { h2 { "Nodes" } span { (untrusted(&info.instance_type)) } }
-                    div class="large" { (bands(&zones(ctx, name, false), unit(info.nodes as usize), short)) }
+                    header {
+                        h2 { "Nodes" } span { (untrusted(&info.instance_type)) }
+                        nav class="views" aria-label="View" {
+                            a href=(pool_url(name)) aria-current=[(!by_topology).then_some("true")] { "By zone" }
+                            a href={ (pool_url(name)) "&by=topology" } aria-current=[by_topology.then_some("true")] { "By topology" }
+                        }
+                    }
+                    div class="large" { (bands(groups, unit(info.nodes as usize), short)) }
                 }
                 section class="card" id="day" data-live {
                     header { h2 { "Last 24 hours" } span { "size and target" } }

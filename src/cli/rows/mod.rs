@@ -1,6 +1,7 @@
 //! Table columns and cells, with one file per record type.
 
 mod breaker;
+pub(crate) mod check;
 mod cost;
 mod fleet_event;
 mod gpu;

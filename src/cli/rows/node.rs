@@ -69,6 +69,15 @@ impl Record for NodeInfo {
             ("Revision", self.revision.to_string().into()),
             ("GPUs", self.gpus.len().to_string().into()),
         ]);
+        let location = self.location.clone().unwrap_or_default();
+        for (label, value, source) in [
+            ("Location", location.path, location.path_source),
+            ("NVLink domain", location.nvlink_domain, location.nvlink_source),
+        ] {
+            if !value.is_empty() {
+                pairs.push((label, format!("{value} (source: {source})").into()));
+            }
+        }
         if !self.cordoned_in_scheduler.is_empty() {
             pairs.push(("Cordoned in scheduler", self.cordoned_in_scheduler.as_str().into()));
         }

@@ -10,8 +10,7 @@ use crate::{
     output::{Cell, Column, Format, message, render},
 };
 
-/// Implements `navarch sim run --compare`: one run per strategy and failure rate, with one
-/// concurrent run per core.
+/// Implements `navarch sim run --compare`: one run per strategy and failure rate.
 pub(super) async fn run(
     scenario: &Scenario,
     report: Option<PathBuf>,
@@ -19,19 +18,49 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let variants = navarch_sim::variants(scenario);
     if variants.is_empty() {
-        let message = format!(
-            "scenario {} needs `jobs` and `failures` sections for a comparison of strategies",
-            scenario.name
-        );
-        return Err(Failure::usage(message).help("run `navarch sim show a-month` for an example"));
+        return Err(without_failures(scenario, "a comparison of strategies"));
     }
+    let names = variants.iter().map(|one| match one.rate {
+        Some(rate) => format!("{rate} {}", one.strategy),
+        None => one.strategy.to_owned(),
+    });
+    let runs: Vec<_> = names.zip(variants.iter().map(|one| &one.scenario)).collect();
+    let losses = play_all(&runs, report, invocation).await?;
+    if matches!(invocation.printer.format(), Format::Json | Format::Yaml) {
+        let values = variants.iter().zip(&losses).map(|(one, jobs)| {
+            json!({ "strategy": one.strategy, "per_1000_node_days": one.rate, "jobs": jobs })
+        });
+        let values: Vec<_> = values.collect();
+        return invocation.printer.value(&json!({ "scenario": scenario.name, "runs": values }));
+    }
+    let by = match variants[0].rate {
+        Some(_) => "failures per 1,000 node-days and strategy",
+        None => "strategy",
+    };
+    invocation.printer.line(&format!("{}: GPU-hours lost, by {by}", scenario.name))?;
+    let rows = runs.into_iter().map(|(name, _)| name).zip(losses);
+    invocation.printer.line(&table(rows, invocation))
+}
+
+/// Builds the error for a scenario that lacks the sections that `purpose` needs.
+pub(super) fn without_failures(scenario: &Scenario, purpose: &str) -> Failure {
+    let name = &scenario.name;
+    Failure::usage(format!("scenario {name} needs `jobs` and `failures` sections for {purpose}"))
+        .help("run `navarch sim show a-month` for an example")
+}
+
+/// Runs the named variants of a scenario, one per core at a time, and returns their losses.
+pub(super) async fn play_all(
+    variants: &[(String, &Scenario)],
+    report: Option<PathBuf>,
+    invocation: &mut Invocation,
+) -> Result<Vec<Losses>, Failure> {
     let spawner = Arc::clone(&invocation.spawner);
     let runs: Vec<_> =
-        variants.iter().map(|one| navarch_sim::run_full(one.scenario.clone(), &*spawner)).collect();
+        variants.iter().map(|(_, one)| navarch_sim::run_full((*one).clone(), &*spawner)).collect();
     let mut runs = stream::iter(runs).buffered(available_parallelism().map_or(1, NonZero::get));
-    let (mut rows, mut values) = (Vec::new(), Vec::new());
-    for variant in &variants {
-        let name = format!("{} {}", variant.rate, variant.strategy);
+    let mut losses = Vec::new();
+    for (name, scenario) in variants {
         let failed = |why: &dyn std::fmt::Display| {
             Failure::refused(format!("{}, {name}: {why}", scenario.name))
         };
@@ -48,18 +77,10 @@ pub(super) async fn run(
                 broken.claim, broken.evidence
             )));
         }
-        message(&format!("finished {} of {}: {name}", rows.len() + 1, variants.len()));
-        values.push(json!({ "strategy": variant.strategy, "per_1000_node_days": variant.rate, "jobs": full.jobs }));
-        rows.push((name, full.jobs.unwrap_or_default()));
+        losses.push(full.jobs.unwrap_or_default());
+        message(&format!("finished {} of {}: {name}", losses.len(), variants.len()));
     }
-    if matches!(invocation.printer.format(), Format::Json | Format::Yaml) {
-        return invocation.printer.value(&json!({ "scenario": scenario.name, "runs": values }));
-    }
-    invocation.printer.line(&format!(
-        "{}: GPU-hours lost, by failures per 1,000 node-days and strategy",
-        scenario.name
-    ))?;
-    invocation.printer.line(&table(rows, invocation))
+    Ok(losses)
 }
 
 /// Renders the GPU-hours lost by cause, with one row per run.

@@ -1,5 +1,6 @@
 mod compare;
 mod live;
+mod spares;
 mod swarm;
 
 use std::path::{Path, PathBuf};
@@ -52,6 +53,12 @@ pub(crate) struct RunArguments {
     /// first, and spares
     #[arg(long, conflicts_with = "live")]
     compare: bool,
+    /// Run with each of these numbers of spares, and print the cheapest; without numbers, tries 0,
+    /// 1, 2, 4 and so on, up to an eighth of the jobs' machines
+    #[arg(long, value_name = "N,N,...", num_args = 0..=1, value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["live", "compare"])]
+    #[arg(value_parser = clap::value_parser!(u32).range(..=10_000))]
+    sweep_spares: Option<Vec<u32>>,
     #[command(flatten)]
     live: LiveArguments,
 }
@@ -111,6 +118,13 @@ impl RunArguments {
             };
             let (report, data) =
                 (self.report.as_ref().map(folder), self.live.data_dir.as_ref().map(folder));
+            if let Some(summary) = scenario.trace_summary() {
+                message(&summary);
+            }
+            if let Some(counts) = &self.sweep_spares {
+                spares::run(&scenario, counts, report, invocation).await?;
+                continue;
+            }
             if self.compare {
                 compare::run(&scenario, report, invocation).await?;
                 continue;
@@ -253,12 +267,13 @@ impl ValidateArguments {
         for file in &self.files {
             let scenario = read(file)?;
             let text = format!(
-                "{}: scenario {}, {} steps and {} assertions in {}",
+                "{}: scenario {}, {} steps and {} assertions in {}{}",
                 file.display(),
                 scenario.name,
                 scenario.steps(),
                 scenario.assertions(),
-                format_millis(scenario.duration_ms)
+                format_millis(scenario.duration_ms),
+                scenario.trace_summary().map(|summary| format!("\n{summary}")).unwrap_or_default()
             );
             let value = json!({ "file": file, "name": scenario.name, "valid": true });
             invocation.printer.result(&text, &scenario.name, &value)?;

@@ -5,8 +5,7 @@ use navarch_fleet::{FleetState, Instance};
 use navarch_host::Clock;
 use navarch_proto::fleet::PoolSpec;
 use navarch_provider::set_up::{boots_agents, set_up};
-
-use super::ssh::{Remote, Ssh};
+use navarch_ssh::{Remote, Ssh};
 
 /// The SSH client and settings that this replica uses to set up new machines while it is the
 /// leader.

@@ -14,13 +14,13 @@ use navarch_fleet::{EventKind, FleetState, Instance, InstanceId, InstanceState, 
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::{Machine, ProviderError, set_up::set_up_of};
+use navarch_ssh::Session;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
     access::SshAccess,
     set_up::{BootLimit, Outcome, ScriptRun, SetUp, Step},
     set_ups::{Progress, SetUps},
-    ssh::Session,
 };
 use crate::{
     Providers,

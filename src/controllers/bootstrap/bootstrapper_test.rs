@@ -1,10 +1,10 @@
 use std::sync::Mutex;
 
 use navarch_proto::fleet::{Bootstrap, PoolSpec, ProviderSpec};
+use navarch_ssh::{Remote, Target};
 
 use super::*;
 use crate::{
-    bootstrap::ssh::{Remote, Target},
     provisioning::{provisioner::Provisioner, stale_instances::StaleInstances},
     testing::{Call, TestFleet, pool, spec},
 };

@@ -4,14 +4,13 @@ use navarch_fleet::Instance;
 use navarch_host::Instant;
 use navarch_proto::fleet::Bootstrap;
 use navarch_provider::{Machine, MachineState, ProviderError};
-
-use super::{
-    access::SshAccess,
+use navarch_ssh::{
+    Session, Target,
     redaction::{last_lines, program},
     script::{self, Command, CommandResult},
-    set_ups::still_booting,
-    ssh::{Session, Target},
 };
+
+use super::{access::SshAccess, set_ups::still_booting};
 
 /// Interval between polls for a machine's address, and between connection attempts.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);

@@ -1,8 +1,9 @@
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
-    Breaker as Record, BreakerCounts, BreakerKey, BreakerScope, FleetState, LogTime,
+    Breaker as Record, BreakerCounts, BreakerKey, BreakerScope, FleetState, LogTime, NodeId,
+    limits::MAX_UNREACHABLE,
 };
 use navarch_proto::fleet::{self, BreakerForce, OverrideBreaker, RecordBreaker, proposal::Kind};
 use navarch_store::{
@@ -12,6 +13,7 @@ use navarch_store::{
 
 use crate::{
     breaker::{
+        domains,
         failure_ratios::{BreakerAssessment, FEW, FailureRatios},
         heartbeats::HeartbeatSnapshot,
         missing_instances::MissingInstances,
@@ -48,7 +50,12 @@ impl Breaker {
             .groups()
             .map(|group| (group.key.clone(), failure_ratios.judge(group)))
             .collect();
-        // A pool or zone without nodes is assessed as healthy, so that its breaker can close.
+        let mut unreachable = BTreeMap::new();
+        for (group, nodes) in failure_ratios.incidents(fleet, LogTime::from_ms(now_ms)) {
+            assessments.push((group.key.clone(), failure_ratios.judge(group)));
+            unreachable.insert(group.key.clone(), nodes);
+        }
+        // A scope without nodes is assessed as healthy, so that its breaker can close.
         for (key, _) in fleet.breakers() {
             if !assessments.iter().any(|(known, _)| known == key) {
                 assessments.push((key.clone(), EMPTY_GROUP));
@@ -60,7 +67,13 @@ impl Breaker {
             can_judge: heartbeats.can_judge(),
             now: LogTime::from_ms(now_ms),
         };
-        assessments.iter().filter_map(|(key, assessment)| inputs.step(key, *assessment)).collect()
+        let step = |(key, seen): &(BreakerKey, _)| match key.scope {
+            BreakerScope::Domain => {
+                inputs.domain_step(key, *seen, unreachable.remove(key).unwrap_or_default())
+            }
+            _ => inputs.step(key, *seen),
+        };
+        assessments.iter().filter_map(step).collect()
     }
 
     /// Cheaply estimates whether more than `FEW` nodes may be failing, so that a healthy fleet
@@ -124,6 +137,35 @@ impl BreakerInputs<'_> {
         }
     }
 
+    /// Like `step`, but also keeps the counts and the unreachable nodes of a tripped breaker current.
+    fn domain_step(
+        &self,
+        key: &BreakerKey,
+        seen: BreakerAssessment,
+        mut unreachable: Vec<String>,
+    ) -> Option<Kind> {
+        unreachable.truncate(MAX_UNREACHABLE);
+        let update = || {
+            let breaker = self.fleet.breaker(key).filter(|_| self.can_judge)?;
+            let trip = breaker.opening.as_ref()?;
+            let is_same = trip
+                .unreachable
+                .iter()
+                .map(NodeId::as_str)
+                .eq(unreachable.iter().map(String::as_str));
+            (!is_same || trip.counts != seen.counts)
+                .then(|| record(key, breaker, true, trip.calm_since, String::new(), seen))
+        };
+        Some(match self.step(key, seen).or_else(update)? {
+            Kind::RecordBreaker(change) if change.open => Kind::RecordBreaker(RecordBreaker {
+                reason: domains::describe(seen.counts),
+                unreachable,
+                ..change
+            }),
+            other => other,
+        })
+    }
+
     fn opened(&self, key: &BreakerKey, counts: BreakerCounts) -> String {
         let BreakerCounts { lost, silent, unhealthy, size } = counts;
         let summary =
@@ -136,7 +178,7 @@ impl BreakerInputs<'_> {
                      heartbeats"
                 )
             }
-            BreakerScope::Pool | BreakerScope::Zone => {
+            BreakerScope::Pool | BreakerScope::Zone | BreakerScope::Domain => {
                 format!(
                     "{summary}, more than {percent} %: too many nodes are failing at the same \
                      time"
@@ -171,6 +213,7 @@ fn record(
         reason,
         counts: Some(fleet::BreakerCounts { lost, silent, unhealthy, size }),
         calm_since_ms: calm_since.map_or(0, LogTime::as_ms),
+        unreachable: Vec::new(),
         breaker_revision: breaker.revision.0,
     })
 }
@@ -191,6 +234,7 @@ fn scope(scope: BreakerScope) -> fleet::BreakerScope {
         BreakerScope::Fleet => fleet::BreakerScope::Fleet,
         BreakerScope::Pool => fleet::BreakerScope::Pool,
         BreakerScope::Zone => fleet::BreakerScope::Zone,
+        BreakerScope::Domain => fleet::BreakerScope::Domain,
     }
 }
 

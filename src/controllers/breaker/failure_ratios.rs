@@ -3,10 +3,15 @@
 
 use std::collections::HashMap;
 
-use navarch_fleet::{BreakerCounts, BreakerKey, FleetState, Liveness as Heartbeat, LogTime, Node};
+use navarch_fleet::{
+    BreakerCounts, BreakerKey, BreakerScope, FleetState, Liveness as Heartbeat, LogTime, Node,
+};
 use navarch_proto::fleet::Settings;
 
-use crate::breaker::heartbeats::{NodeHeartbeat, ZoneName, pool_of, zone_of};
+use crate::breaker::{
+    domains::{self, Domains},
+    heartbeats::{NodeHeartbeat, ZoneName, pool_of, zone_of},
+};
 
 /// A breaker never opens for this many failing nodes or fewer.
 pub(crate) const FEW: usize = 2;
@@ -17,6 +22,8 @@ pub(crate) struct FailureRatios<'a> {
     whole: Group,
     pools: HashMap<&'a str, Group>,
     zones: HashMap<ZoneName<'a>, Group>,
+    /// Empty below feature level 2.
+    pub(super) domains: Domains<'a>,
     /// Whether any node is sending heartbeats.
     any_heartbeat: bool,
 }
@@ -30,7 +37,9 @@ pub(crate) struct Group {
     /// operator must therefore clear the verdicts that opened the breaker.
     unhealthy_from_ms: u64,
     /// Whether an operator has forced the breaker closed.
-    forced_closed: bool,
+    pub(super) forced_closed: bool,
+    /// Whether the breaker is recorded as tripped.
+    pub(super) is_tripped: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -66,7 +75,7 @@ pub(crate) struct BreakerAssessment {
 }
 
 impl Group {
-    fn of(fleet: &FleetState, key: BreakerKey, now_ms: u64) -> Self {
+    pub(super) fn of(fleet: &FleetState, key: BreakerKey, now_ms: u64) -> Self {
         let window_ms = fleet.settings().breaker_window_ms;
         let now = LogTime::from_ms(now_ms);
         let breaker = fleet.breaker(&key);
@@ -76,17 +85,24 @@ impl Group {
             share: Share::default(),
             unhealthy_from_ms: opened_ms.saturating_sub(window_ms),
             forced_closed: breaker.is_some_and(|one| one.is_forced_closed(now)),
+            is_tripped: breaker.is_some_and(|one| one.opening.is_some()),
             key,
         }
     }
 
     /// Counts a node in the first category that applies: lost, silent or unhealthy. Maintenance and
-    /// cloud notices explain an outage, so such a node is in none.
-    fn count(&mut self, fleet: &FleetState, one: &NodeHeartbeat<'_>, now: LogTime) {
-        self.share.all += 1;
+    /// cloud notices explain an outage, so such a node is in none. Returns whether it is in one.
+    pub(super) fn count(
+        &mut self,
+        fleet: &FleetState,
+        one: &NodeHeartbeat<'_>,
+        now: LogTime,
+    ) -> bool {
+        let before = self.share.troubled();
+        self.count_as_working();
         self.share.replaced += usize::from(one.replaced);
         if fleet.is_outage_expected(one.node, now) {
-            return;
+            return false;
         }
         let faulty_since = fleet.counted_fault_since(one.node, now);
         if one.node.is_lost() {
@@ -96,9 +112,14 @@ impl Group {
         } else if faulty_since.is_some_and(|at| at.as_ms() > self.unhealthy_from_ms) {
             self.share.unhealthy += 1;
         }
+        self.share.troubled() > before
     }
 
-    fn counts(&self) -> BreakerCounts {
+    pub(super) fn count_as_working(&mut self) {
+        self.share.all += 1;
+    }
+
+    pub(super) fn counts(&self) -> BreakerCounts {
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let Share { lost, silent, unhealthy, all, replaced: _ } = self.share;
         BreakerCounts {
@@ -123,6 +144,7 @@ impl<'a> FailureRatios<'a> {
             whole: Group::of(fleet, BreakerKey::fleet(), now_ms),
             pools: HashMap::new(),
             zones: HashMap::new(),
+            domains: Domains::new(),
             any_heartbeat: false,
         };
         for one in nodes {
@@ -146,6 +168,11 @@ impl<'a> FailureRatios<'a> {
                 .or_insert_with(new)
                 .count(fleet, &one, now);
             failure_ratios.whole.count(fleet, &one, now);
+            if fleet.has_operations() && one.node.nearest_domain().is_some() {
+                let is_closed =
+                    failure_ratios.wider_groups(one.node).any(|group| group.forced_closed);
+                domains::count(&mut failure_ratios.domains, fleet, one, is_closed, now);
+            }
         }
         failure_ratios
     }
@@ -156,13 +183,28 @@ impl<'a> FailureRatios<'a> {
         !self.any_heartbeat && self.whole.share.all <= FEW
     }
 
-    /// Returns the breaker with the widest scope (fleet, pool or zone) that covers `node` and that
-    /// the current failure counts would open, if any.
+    /// Returns the breaker with the widest scope that covers `node` and that the current failure
+    /// counts would open, if any.
     pub(crate) fn breaker_check(&self, node: &Node) -> Option<BreakerKey> {
+        let domains = node.domains().filter_map(|domain| Some(&self.domains.get(&domain)?.group));
+        self.wider_check(node).or_else(|| self.first_mass(domains))
+    }
+
+    /// Like `breaker_check`, but only for the fleet, the pool and the zone.
+    pub(super) fn wider_check(&self, node: &Node) -> Option<BreakerKey> {
+        self.first_mass(self.wider_groups(node))
+    }
+
+    fn wider_groups<'b>(&'b self, node: &'b Node) -> impl Iterator<Item = &'b Group> {
         let groups =
             [Some(&self.whole), self.pools.get(pool_of(node)), self.zones.get(&zone_of(node))];
-        let breaker_check = |group: &&Group| !group.forced_closed && self.judge(group).mass;
-        groups.into_iter().flatten().find(breaker_check).map(|group| group.key.clone())
+        groups.into_iter().flatten()
+    }
+
+    fn first_mass<'b>(&self, mut groups: impl Iterator<Item = &'b Group>) -> Option<BreakerKey> {
+        groups
+            .find(|group| !group.forced_closed && self.judge(group).mass)
+            .map(|group| group.key.clone())
     }
 
     /// Returns the number of nodes in `node`'s pool that are expected to send heartbeats. A lost
@@ -188,8 +230,10 @@ impl<'a> FailureRatios<'a> {
         } else {
             (is_mostly(group), self.is_calm(group.share))
         };
+        let is_small =
+            group.key.scope == BreakerScope::Domain && group.share.all < domains::LEAST_NODES;
         BreakerAssessment {
-            mass: mass && group.share.troubled() > FEW,
+            mass: mass && !is_small && group.share.troubled() > FEW,
             calm,
             counts: group.counts(),
         }

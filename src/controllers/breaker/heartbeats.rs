@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use imbl::OrdMap;
-use navarch_fleet::{BreakerKey, BreakerScope, FleetState, InstanceState, LogTime, Node};
+use navarch_fleet::{BreakerKey, BreakerScope, Domain, FleetState, InstanceState, LogTime, Node};
 use navarch_store::liveness::{self, LastHeartbeat, Liveness};
 
 use crate::breaker::missing_instances::MissingInstances;
@@ -149,15 +149,17 @@ fn inactive_instances(fleet: &FleetState) -> HashSet<&str> {
 }
 
 /// The time at which each breaker last closed, in milliseconds.
+#[derive(Default)]
 struct BreakerCloseTimes<'a> {
     fleet_ms: u64,
     pools: HashMap<&'a str, u64>,
     zones: HashMap<ZoneName<'a>, u64>,
+    domains: HashMap<Domain<'a>, u64>,
 }
 
 impl<'a> BreakerCloseTimes<'a> {
     fn of(fleet: &'a FleetState, now: LogTime) -> Self {
-        let mut all = Self { fleet_ms: 0, pools: HashMap::new(), zones: HashMap::new() };
+        let mut all = Self::default();
         let mut any_zone = false;
         for (key, breaker) in fleet.breakers() {
             let Some(at) = breaker.resumed(now) else { continue };
@@ -167,6 +169,9 @@ impl<'a> BreakerCloseTimes<'a> {
                     all.pools.insert(&key.name, at.as_ms());
                 }
                 BreakerScope::Zone => any_zone = true,
+                BreakerScope::Domain => {
+                    all.domains.insert(Domain::named(&key.name), at.as_ms());
+                }
             }
         }
         if any_zone {
@@ -186,7 +191,9 @@ impl<'a> BreakerCloseTimes<'a> {
             true => 0,
             false => self.zones.get(&zone_of(node)).copied().unwrap_or(0),
         };
-        self.fleet_ms.max(pool_ms).max(zone_ms)
+        let domains = (!self.domains.is_empty()).then(|| node.domains()).into_iter().flatten();
+        let domain_ms = domains.filter_map(|domain| self.domains.get(&domain).copied()).max();
+        self.fleet_ms.max(pool_ms).max(zone_ms).max(domain_ms.unwrap_or(0))
     }
 }
 

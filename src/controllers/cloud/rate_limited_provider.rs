@@ -159,6 +159,11 @@ impl RateLimitedProvider {
         self.reservations.refresh(id, (&self.clock, now), request).await;
     }
 
+    /// See [`Provider::has_topology`].
+    pub(crate) fn has_topology(&self) -> bool {
+        self.provider.has_topology()
+    }
+
     /// See [`Provider::zones`].
     pub(crate) fn zones(&self, instance_type: &str, region: &str) -> Vec<String> {
         self.provider.zones(instance_type, region)

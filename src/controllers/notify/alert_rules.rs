@@ -3,7 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use navarch_fleet::{
-    Alert, BreakerScope, FleetState, LogTime, Node, OperationState, Pool, Rollout, RolloutState,
+    Alert, BreakerKey, BreakerScope, FleetState, LogTime, Node, OperationState, Pool, Rollout,
+    RolloutState,
 };
 use navarch_proto::fleet::PoolSpec;
 
@@ -86,14 +87,17 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     all
 }
 
-/// Returns a condition for each open fleet or pool breaker without an override. Zone breakers are
+/// Returns a condition for each open fleet, pool or domain breaker without an override. Zone breakers are
 /// omitted because they open together with pool breakers.
 fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condition> {
-    let wanted = move |scope| matches!(scope, BreakerScope::Fleet | BreakerScope::Pool);
+    let wanted = move |key: &BreakerKey| {
+        key.scope != BreakerScope::Zone && !fleet.is_part_of_open_domain(key, now)
+    };
     fleet.breakers().filter_map(move |(key, breaker)| {
-        let is_alarming = wanted(key.scope) && breaker.is_open(now) && breaker.force(now).is_none();
+        let is_alarming = wanted(key) && breaker.is_open(now) && breaker.force(now).is_none();
         let subject = match key.scope {
             BreakerScope::Pool => format!("pool/{}", key.name),
+            BreakerScope::Domain => format!("domain/{}", key.name),
             BreakerScope::Fleet | BreakerScope::Zone => "fleet".to_owned(),
         };
         is_alarming.then(|| Condition {

@@ -38,8 +38,10 @@ pub(super) const HOUR: u64 = 3_600;
 
 pub(super) struct Fixture {
     pub(super) world: TestFleet,
-    controllers: Vec<Box<dyn Controller>>,
-    silent: BTreeSet<String>,
+    pub(super) controllers: Vec<Box<dyn Controller>>,
+    /// The GPU utilization that every node reports.
+    pub(super) utilization: f64,
+    pub(super) silent: BTreeSet<String>,
 }
 
 pub(super) fn xid(code: u32, action: &str, gpu: &str) -> Observation {
@@ -93,7 +95,7 @@ impl Fixture {
             Box::new(Retention),
             Box::new(Alerts::default()),
         ];
-        let mut fixture = Self { world, controllers, silent: BTreeSet::new() };
+        let mut fixture = Self { world, controllers, utilization: 50.0, silent: BTreeSet::new() };
         fixture.scale(5);
         for number in 1..=5 {
             fixture.world.launched(&format!("i{number}"), "a");
@@ -108,7 +110,7 @@ impl Fixture {
         self.world.advance(seconds).await;
         for node in self.world.fleet().nodes().filter(|one| !self.silent.contains(one.id.as_str()))
         {
-            self.world.heartbeat(node.id.as_str(), 50.0);
+            self.world.heartbeat(node.id.as_str(), self.utilization);
         }
         for _ in 0..20 {
             let before = self.world.fleet().last_event_index();

@@ -20,7 +20,11 @@ pub(super) mod restarter;
 pub(super) mod rollouts;
 
 #[cfg(test)]
+mod checks_test;
+#[cfg(test)]
 mod conversion_test;
+#[cfg(test)]
+mod domains_test;
 #[cfg(test)]
 mod faults_test;
 #[cfg(test)]

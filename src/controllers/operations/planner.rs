@@ -154,7 +154,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
 
     /// Plans what an operation can do now.
     fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
-        let Some(step) = operation.step() else { return Ok(()) };
+        // The controller of active checks starts that step, on all nodes of a run together.
+        let Some(step) = operation.step().filter(|step| *step != Step::Check) else {
+            return Ok(());
+        };
         if self.is_being_exchanged(node, operation) {
             return Err(Wait::Brief(
                 "the machine is being exchanged for a spare machine from another pool".to_owned(),
@@ -248,7 +251,9 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             Cause::ScaleDown | Cause::NotJoined => true,
             Cause::Preflight => step == Some(Step::Terminate),
             Cause::Interruption => false,
-            Cause::Operator | Cause::Orphan | Cause::Fault => return Ok(Witness::Unspecified),
+            Cause::Operator | Cause::Orphan | Cause::Fault | Cause::Check => {
+                return Ok(Witness::Unspecified);
+            }
         };
         match self.schedulers.of_any(fleet, node.pool.as_ref(), now_ms) {
             SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Ok(Witness::Busy),

@@ -164,11 +164,13 @@ impl ScaleDown {
     }
 }
 
-/// Returns whether a machine is neither protected by maintenance nor leaving for another cause.
+/// Returns whether a machine is neither protected by maintenance or an outage of its domain, nor
+/// leaving for another cause.
 fn is_candidate(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
     fleet.node_of_instance(instance.id.as_str()).is_none_or(|node| {
         !fleet.is_protected_from_scale_down(node, LogTime::from_ms(now_ms))
             && !fleet.leaves_unreplaced(node)
+            && (!fleet.is_in_outage(node) || fleet.is_retiring(instance.pool.as_str()))
     })
 }
 

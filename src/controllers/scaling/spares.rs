@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState, Node, Pool, PoolName};
 use navarch_proto::fleet::{ActivateSpare, ReserveSpare, proposal::Kind};
-use navarch_scaling::removal_order;
+use navarch_scaling::{nearest_spares, removal_order, spread_spares};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
@@ -32,8 +32,8 @@ impl Spares {
     fn next_step(&self, fleet: &FleetState, name: &str, now_ms: u64) -> Option<Kind> {
         let pool = fleet.pool(name).filter(|pool| !pool.paused)?;
         if fleet.vacancies(pool) > 0 {
-            let shared = || self.best_spare(fleet, fleet.shared_spare(pool)?.0);
-            let node_id = self.best_spare(fleet, pool).or_else(shared)?;
+            let shared = || self.best_spare(fleet, fleet.shared_spare(pool)?.0, pool);
+            let node_id = self.best_spare(fleet, pool, pool).or_else(shared)?;
             return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
         }
         if fleet.spares_to_reserve(pool) == 0 {
@@ -41,20 +41,26 @@ impl Spares {
         }
         let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
         let mut machines = removal_order(fleet, name, pool.target, last_seen);
+        spread_spares(fleet, name, &mut machines);
         match self.schedulers.of(fleet, &pool.name, now_ms) {
             SchedulerAnswer::Fresh(view) => machines.sort_by_key(|one| view.occupation(fleet, one)),
             SchedulerAnswer::NoScheduler => {}
             SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => return None,
         }
         let mut nodes = machines.iter().filter_map(|one| fleet.node_of_instance(one.id.as_str()));
-        let node_id = nodes.find(|node| !node.wants_attention())?.id.to_string();
+        let node_id = nodes
+            .find(|node| {
+                !node.wants_attention() && !fleet.is_in_outage(node) && fleet.may_become_spare(node)
+            })?
+            .id
+            .to_string();
         Some(Kind::ReserveSpare(ReserveSpare { node_id }))
     }
 
-    /// Returns the spare with the latest heartbeat, because the others may have failed together
-    /// with the node being replaced.
-    fn best_spare(&self, fleet: &FleetState, pool: &Pool) -> Option<String> {
-        let spares = fleet.ready_spares(pool.name.as_str());
+    /// Returns the nearest of a pool's spares, and among those the one with the latest heartbeat,
+    /// because the others may have failed together with the node being replaced.
+    fn best_spare(&self, fleet: &FleetState, owner: &Pool, pool: &Pool) -> Option<String> {
+        let spares = nearest_spares(fleet, owner, pool).into_iter();
         let best = spares.max_by_key(|node| self.liveness.last_seen_ms(fleet, node.number))?;
         Some(best.id.to_string())
     }
@@ -82,6 +88,8 @@ impl Controller for Spares {
     fn trigger_events(&self) -> &'static [EventKind] {
         &[
             EventKind::NodeLost,
+            EventKind::BreakerOpened,
+            EventKind::NodeLocated,
             EventKind::NodeFound,
             EventKind::NodeHealthChanged,
             EventKind::NodeDraining,

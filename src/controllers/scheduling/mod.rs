@@ -12,6 +12,7 @@
 //! | `readiness` | failed launches and faults of nodes that the scheduler cannot use |
 //! | `capacity` | what a pool's machines can run, and how they are used |
 //! | `health_conditions` | publishes node health to the scheduler |
+//! | `node_labels`, `job_results` | the controllers for topology labels and finished jobs |
 //! | `drain_reasons` | whether an operator or a scale-down drained a node |
 //! | `demand` | the number of machines that a pool's work needs |
 //!
@@ -21,15 +22,20 @@ mod capacity;
 mod demand;
 pub(super) mod drain_reasons;
 mod health_conditions;
+pub(super) mod job_results;
 pub(super) mod lost_nodes;
 mod matching;
+pub(super) mod node_labels;
 mod node_steps;
 pub(super) mod occupation;
 mod pass;
 mod readiness;
 pub(super) mod scheduler_nodes;
 pub(super) mod schedulers;
+pub(super) mod workload;
 
+#[cfg(test)]
+mod job_results_test;
 #[cfg(test)]
 mod lost_nodes_test;
 #[cfg(test)]

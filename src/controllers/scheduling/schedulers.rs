@@ -86,6 +86,14 @@ impl Schedulers {
         self.of_any(fleet, Some(pool), now_ms)
     }
 
+    /// Returns the result of a scheduler's last poll, if it is recent and has a node of the fleet.
+    pub(super) fn matched(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
+        let is_recent = now_ms <= poll.at_ms.saturating_add(HOLDS_FOR_MS);
+        poll.what.as_ref().ok().filter(|view| is_recent && !view.indexes.is_empty()).cloned()
+    }
+
     /// Returns whether the node's scheduler reports work on it, or `None` without a recent report.
     pub(crate) fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
         match self.of_any(fleet, node.pool.as_ref(), now_ms) {

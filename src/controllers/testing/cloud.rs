@@ -5,8 +5,8 @@ use std::{collections::VecDeque, sync::Mutex, time::Duration};
 use async_trait::async_trait;
 use navarch_host::Clock;
 use navarch_provider::{
-    HostFault, InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart,
-    Termination,
+    HostFault, InstanceType, Machine, MachineLocation, MachineState, Order, Provider,
+    ProviderError, Restart, Termination,
 };
 
 /// A provider that records calls and returns scripted responses. By default, launches succeed and
@@ -30,6 +30,7 @@ struct Script {
     restart_errors: VecDeque<ProviderError>,
     host_repairs: VecDeque<Result<Restart, ProviderError>>,
     address: Option<String>,
+    locations: Option<Result<Vec<MachineLocation>, ProviderError>>,
 }
 
 /// A recorded provider call.
@@ -40,6 +41,7 @@ pub(crate) enum Call {
     Get(String),
     Restart(String),
     RepairHost(HostFault),
+    Locations(String),
 }
 
 /// A scripted response to a launch request.
@@ -61,6 +63,10 @@ impl ScriptedCloud {
 
     pub(crate) fn answer_host_repair(&self, answer: Result<Restart, ProviderError>) {
         self.script.lock().unwrap().host_repairs.push_back(answer);
+    }
+
+    pub(crate) fn answer_locations(&self, answer: Result<Vec<MachineLocation>, ProviderError>) {
+        self.script.lock().unwrap().locations = Some(answer);
     }
 
     pub(crate) fn script_launches(&self, answers: impl IntoIterator<Item = LaunchResponse>) {
@@ -183,6 +189,20 @@ impl Provider for ScriptedCloud {
         let mut script = self.script.lock().unwrap();
         script.calls.push(Call::RepairHost(fault.clone()));
         script.host_repairs.pop_front().unwrap_or(Ok(Restart::Begun))
+    }
+
+    fn has_topology(&self) -> bool {
+        self.script.lock().unwrap().locations.is_some()
+    }
+
+    async fn locations(
+        &self,
+        _: (&str, &str),
+        machines: &[&str],
+    ) -> Result<Vec<MachineLocation>, ProviderError> {
+        let mut script = self.script.lock().unwrap();
+        script.calls.push(Call::Locations(machines.join(" ")));
+        script.locations.clone().unwrap()
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use async_trait::async_trait;
 use navarch_notify::NotificationTargets;
 use navarch_scheduler::{
-    Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
+    Eviction, FinishedWork, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
 };
 
 use crate::Notifiers;
@@ -19,6 +19,7 @@ pub(crate) struct ScriptedScheduler {
 struct Script {
     snapshot: Snapshot,
     calls: Vec<String>,
+    finished: Vec<FinishedWork>,
     is_silent: bool,
 }
 
@@ -72,6 +73,10 @@ impl ScriptedScheduler {
         self.script().snapshot.waiting = Vec::from_iter((count > 0).then_some(work));
     }
 
+    pub(crate) fn finish(&self, work: FinishedWork) {
+        self.script().finished.push(work);
+    }
+
     pub(crate) fn silence(&self, is_silent: bool) {
         self.script().is_silent = is_silent;
     }
@@ -105,6 +110,10 @@ impl Scheduler for ScriptedScheduler {
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let script = self.script();
         if script.is_silent { Err(silent()) } else { Ok(script.snapshot.clone()) }
+    }
+
+    async fn finished_work(&self, _: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
+        Ok(self.script().finished.clone())
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {

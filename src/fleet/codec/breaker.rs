@@ -4,7 +4,7 @@ use navarch_proto::fleet;
 
 use super::record::{RecordError, known};
 use crate::{
-    ids::Revision,
+    ids::{NodeId, Revision},
     model::{Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, BreakerTrip},
     text::stored,
     time::{LogTime, ms_or_zero},
@@ -15,12 +15,14 @@ pub(super) fn to_record(key: &BreakerKey, breaker: &Breaker) -> fleet::BreakerRe
         BreakerScope::Fleet => fleet::BreakerScope::Fleet,
         BreakerScope::Pool => fleet::BreakerScope::Pool,
         BreakerScope::Zone => fleet::BreakerScope::Zone,
+        BreakerScope::Domain => fleet::BreakerScope::Domain,
     };
     let opening = breaker.opening.as_ref().map(|opening| fleet::BreakerOpening {
         at_ms: opening.at.as_ms(),
         reason: opening.reason.to_string(),
         counts: Some(to_counts(opening.counts)),
         calm_since_ms: ms_or_zero(opening.calm_since),
+        unreachable: opening.unreachable.iter().map(ToString::to_string).collect(),
     });
     let forced = breaker.forced.as_ref().map(|forced| fleet::BreakerOverride {
         open: forced.open,
@@ -46,10 +48,13 @@ pub(super) fn from_record(
         fleet::BreakerScope::Fleet => BreakerScope::Fleet,
         fleet::BreakerScope::Pool => BreakerScope::Pool,
         fleet::BreakerScope::Zone => BreakerScope::Zone,
+        fleet::BreakerScope::Domain => BreakerScope::Domain,
         fleet::BreakerScope::Unspecified => {
             return Err(RecordError::UnknownValue { field: "scope", value: record.scope });
         }
     };
+    let unreachable = record.opening.iter().flat_map(|opening| &opening.unreachable);
+    let unreachable = unreachable.map(|id| NodeId::new(id)).collect::<Result<_, _>>()?;
     let breaker = Breaker {
         revision: Revision(record.revision),
         opening: record.opening.map(|opening| BreakerTrip {
@@ -57,6 +62,7 @@ pub(super) fn from_record(
             reason: stored(&opening.reason, usize::MAX),
             counts: from_counts(opening.counts.unwrap_or_default()),
             calm_since: LogTime::optional(opening.calm_since_ms),
+            unreachable,
         }),
         resumed_at: LogTime::optional(record.resumed_ms),
         forced: record.r#override.map(|forced| BreakerOverride {

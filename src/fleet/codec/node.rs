@@ -74,6 +74,8 @@ pub(super) fn to_record(node: &Node) -> NodeRecord {
         also_found: node.health.also.iter().map(to_finding).collect(),
         health_latched_ms: ms_or_zero(node.health.latched_at),
         lifecycle: node.lifecycle.as_deref().map(lifecycle::to_record),
+        location: node.location.as_deref().cloned(),
+        track_record: node.track_record.as_deref().cloned(),
         lost: loss.is_some(),
         lost_ms: loss.map_or(0, |loss| loss.at.as_ms()),
         lost_reason: loss.map(|loss| loss.reason.to_string()).unwrap_or_default(),
@@ -127,6 +129,8 @@ pub(super) fn from_record(
             unhealthy_event_at: LogTime::optional(record.unhealthy_event_ms),
             latched_at: LogTime::optional(record.health_latched_ms),
         },
+        location: record.location.clone().map(Arc::new),
+        track_record: record.track_record.clone().map(Arc::new),
         liveness: liveness(record),
         lifecycle: record.lifecycle.as_ref().map(lifecycle::from_record).transpose()?.map(Arc::new),
     })

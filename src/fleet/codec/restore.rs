@@ -1,7 +1,7 @@
 use std::{io::Read, sync::Arc};
 
 use navarch_proto::{
-    api::FleetEvent,
+    api::{FleetEvent, Sweep},
     fleet::{
         FleetSpec, Header, OperationRecord, Outcome, RequestRecord, RolloutRecord,
         snapshot_item::Item,
@@ -116,6 +116,7 @@ impl FleetState {
             Item::Alert(record) => self.restore_alert(&record),
             Item::Operation(record) => self.restore_operation(&record)?,
             Item::Rollout(record) => self.restore_rollout(record)?,
+            Item::Sweep(sweep) => self.restore_sweep(sweep)?,
             Item::Request(record) => self.restore_request(record)?,
             Item::Audited(event) => self.restore_audited(event)?,
             Item::Event(event) => self.restore_event(event)?,
@@ -141,6 +142,15 @@ impl FleetState {
         let rollout = super::rollout::from_record(record)?;
         check_unique(&rollout.id, !self.rollouts.contains_key(&rollout.id))?;
         self.rollouts.insert(rollout.id, Arc::new(rollout));
+        Ok(())
+    }
+
+    fn restore_sweep(&mut self, sweep: Sweep) -> Result<(), RecordError> {
+        if sweep.id > self.last_sweep || sweep.revision > MAX_COUNT {
+            return Err(RecordError::Other(format!("sweep {} is out of range", sweep.id)));
+        }
+        check_unique(&sweep.id, !self.sweeps.contains_key(&sweep.id))?;
+        self.sweeps.insert(sweep.id, Arc::new(sweep));
         Ok(())
     }
 
@@ -279,6 +289,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
         ("the policy revision", header.policy_revision),
         ("the number of the last operation", header.last_operation),
         ("the number of the last rollout", header.last_rollout),
+        ("the number of the last sweep", header.last_sweep),
         ("the next event index", header.next_event_index),
         ("the number of displaced events", header.events_displaced),
     ] {
@@ -307,6 +318,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
         superseded_ms: header.superseded_ms,
         last_operation: header.last_operation,
         last_rollout: header.last_rollout,
+        last_sweep: header.last_sweep,
         spec_revision: header.spec_revision,
         policy_revision: header.policy_revision,
         observed_event_index: header.observed_event_index,
@@ -346,9 +358,10 @@ fn rank_of(item: &Item) -> u8 {
         Item::Alert(_) => 16,
         Item::Operation(_) => 17,
         Item::Rollout(_) => 18,
-        Item::Request(_) => 19,
-        Item::Audited(_) => 20,
-        Item::Event(_) => 21,
-        Item::Trailer(_) => 22,
+        Item::Sweep(_) => 19,
+        Item::Request(_) => 20,
+        Item::Audited(_) => 21,
+        Item::Event(_) => 22,
+        Item::Trailer(_) => 23,
     }
 }

@@ -95,6 +95,9 @@ impl FleetState {
         for record in self.rollouts() {
             items.write(Item::Rollout(rollout::to_record(record)))?;
         }
+        for sweep in self.sweeps() {
+            items.write(Item::Sweep((**sweep).clone()))?;
+        }
         Ok(())
     }
 
@@ -130,6 +133,7 @@ impl FleetState {
             last_backup: self.last_backup.as_deref().cloned(),
             last_operation: self.last_operation,
             last_rollout: self.last_rollout,
+            last_sweep: self.last_sweep,
             restored_ms: self.restored_ms,
             superseded_ms: self.superseded_ms,
             machine_tag: self.machine_tag.to_string(),

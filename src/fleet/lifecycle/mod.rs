@@ -9,43 +9,10 @@
 //! | `need` | the operation that a node's conditions call for |
 //! | `transition`, `step_results` | the next change of a node that does not need the gate |
 //! | `rollout` | planned work on many nodes |
+//! | `sweep` | active checks of many nodes |
 //! | `gate` | whether a disruptive step may start now |
 //! | `projection` | the node's scheduling state and health, which are derived from the records |
 //! | `queries`, `wire` | lookups and API messages |
-
-/// Defines an enum whose variants have names in the API and in snapshots.
-macro_rules! named_enum {
-    ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $variant:ident = $name:literal,)+ }) => {
-        $(#[$doc])+
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum $type {
-            $($(#[$variant_doc])+ $variant,)+
-        }
-
-        impl $type {
-            /// All variants, in order.
-            pub const ALL: &[Self] = &[$(Self::$variant,)+];
-
-            /// Returns the name that users see.
-            pub fn name(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $name,)+
-                }
-            }
-
-            /// Returns the variant with this name.
-            pub fn named(name: &str) -> Option<Self> {
-                Self::ALL.iter().copied().find(|one| one.name() == name)
-            }
-        }
-
-        impl std::fmt::Display for $type {
-            fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                formatter.write_str(self.name())
-            }
-        }
-    };
-}
 
 mod condition;
 mod gate;
@@ -56,12 +23,14 @@ mod projection;
 mod queries;
 mod rollout;
 mod step_results;
+mod sweep;
 mod transition;
 mod wire;
 
 use std::sync::Arc;
 
 pub use condition::{Condition, ConditionClass, ConditionSource, NEAR_MS};
+pub(crate) use gate::PER_HOUR_PERCENT;
 pub use gate::{Denial, Gate, GateRule, Permit};
 pub use hold::{DrainRequest, OperatorHold};
 pub(crate) use need::Need;
@@ -73,6 +42,7 @@ pub use rollout::{
     AGENT_LABEL, AWAIT_IDLE, Member, MemberState, PROGRAMS_LABEL, Readiness, Rollout, RolloutId,
     RolloutLoad, RolloutState,
 };
+pub use sweep::{ACTIVE_CHECKS_LABEL, sweep_name};
 pub(crate) use transition::Transition;
 
 use crate::{model::Node, time::LogTime};

@@ -90,7 +90,7 @@ impl FleetState {
     pub fn rank(&self, node: &Node, cause: Cause, now: LogTime) -> (bool, Cause) {
         let is_far =
             cause == Cause::Interruption && !node.is_interruption_near(&self.settings, now);
-        (is_far || cause == Cause::Planned, cause)
+        (is_far || cause >= Cause::Planned, cause)
     }
 
     /// Returns the operation that one cause calls for. Causes that no condition implies yield
@@ -111,7 +111,9 @@ impl FleetState {
                 let reason = crate::wording::wording!(self.level, awaiting_preflight(name));
                 Some(Need::new(cause, Step::Preflight, reason))
             }
-            Cause::Operator | Cause::ScaleDown | Cause::Orphan | Cause::Planned => None,
+            Cause::Operator | Cause::ScaleDown | Cause::Orphan | Cause::Planned | Cause::Check => {
+                None
+            }
         }
     }
 
@@ -202,7 +204,7 @@ impl FleetState {
             Step::LaunchReplacement | Step::Terminate => {
                 managed.is_some_and(|one| one.auto_replace)
             }
-            Step::Run => false,
+            Step::Run | Step::Check => false,
             Step::Drain | Step::AwaitIdle | Step::Preflight | Step::AwaitCloud | Step::Verify => {
                 true
             }
@@ -220,7 +222,7 @@ impl FleetState {
                 vec![Step::Drain, goal]
             }
             (Step::Terminate, _) => vec![Step::LaunchReplacement, Step::Drain, goal],
-            (Step::Preflight, _) => vec![goal],
+            (Step::Preflight | Step::Check, _) => vec![goal],
             _ => vec![Step::Drain, goal, Step::Verify],
         };
         // A scheduler testifies whether a lost node has work. A webhook can be asked only through a

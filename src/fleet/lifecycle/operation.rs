@@ -50,6 +50,8 @@ named_enum! {
         Preflight = "preflight",
         /// The node's turn in a rollout has come.
         Planned = "planned",
+        /// The node is idle, and takes part in an active check.
+        Check = "check",
     }
 }
 
@@ -64,6 +66,8 @@ named_enum! {
         AwaitIdle = "await-idle",
         /// The agent runs the pool's preflight check.
         Preflight = "preflight",
+        /// The agent runs an active check.
+        Check = "check",
         /// The agent runs a rollout's program.
         Run = "run",
         /// The agent resets the GPUs.
@@ -249,7 +253,11 @@ impl Operation {
             | Cause::Unreachable
             | Cause::NotJoined
             | Cause::Planned => self.is_disrupting() || self.has_tried_repair(),
-            Cause::Interruption | Cause::Operator | Cause::Fault | Cause::Preflight => true,
+            Cause::Interruption
+            | Cause::Operator
+            | Cause::Fault
+            | Cause::Preflight
+            | Cause::Check => true,
         }
     }
 

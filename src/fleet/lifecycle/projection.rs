@@ -103,7 +103,7 @@ impl FleetState {
             Cause::Planned => own.filter(|_| {
                 self.rollout_of(operation).is_some_and(|one| one.state == RolloutState::Running)
             }),
-            Cause::NotJoined => None,
+            Cause::NotJoined | Cause::Check => None,
             Cause::ScaleDown | Cause::Operator | Cause::Orphan | Cause::Preflight => own,
         }
     }
@@ -122,7 +122,7 @@ impl FleetState {
                 let is_near = node.is_interruption_near(&self.settings, now);
                 return node.interruption(&self.settings, now)?.interrupts_at().filter(|_| is_near);
             }
-            Cause::Orphan | Cause::Preflight | Cause::NotJoined => None,
+            Cause::Orphan | Cause::Preflight | Cause::NotJoined | Cause::Check => None,
             Cause::Planned => {
                 Some(self.rollout_of(operation)?.spec.drain_deadline_ms).filter(|ms| *ms > 0)
             }

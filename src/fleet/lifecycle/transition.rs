@@ -131,6 +131,7 @@ impl FleetState {
         let is_busy = operation.command.is_some() || operation.step() == Some(Step::Verify);
         is_more_urgent
             && match cause {
+                _ if operation.cause == Cause::Check => true,
                 Cause::Interruption if node.is_interruption_near(&self.settings, now) => true,
                 // Planned work is not left halfway, and its verification judges the faults that it
                 // may have caused.
@@ -191,7 +192,7 @@ impl FleetState {
             _ => self.is_protected(node, now),
         };
         is_protected
-            && (operation.is_disrupting() || operation.cause == Cause::Planned)
+            && (operation.is_disrupting() || operation.cause >= Cause::Planned)
             && operation.step() != Some(Step::Verify)
             && !self.is_irreversible(operation)
     }
@@ -209,7 +210,7 @@ impl FleetState {
             return None;
         }
         match operation.cause {
-            Cause::Operator | Cause::ScaleDown => None,
+            Cause::Operator | Cause::ScaleDown | Cause::Check => None,
             Cause::Planned => self.planned_obsolescence(node, operation, now),
             Cause::Orphan => {
                 node.instance_id.is_some().then_some("the orphaned machine was adopted into a pool")

@@ -186,6 +186,7 @@ impl FleetState {
             }
             (Step::Run, _) => "waiting for the agent to finish the rollout's program",
             (Step::Preflight, _) => "waiting for the agent to finish the preflight check",
+            (Step::Check, _) => "waiting for the result of the active check",
             (Step::ResetGpu, _) => "waiting for the agent to reset the GPUs, once they are idle",
             (Step::Reboot, _) => {
                 "waiting for the agent to reboot the machine, once its GPUs are idle"

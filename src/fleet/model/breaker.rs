@@ -1,6 +1,11 @@
-use std::{borrow::Cow, fmt, sync::Arc};
+use std::{borrow::Cow, collections::BTreeSet, fmt, sync::Arc};
 
-use crate::{ids::Revision, limits::RETAIN_BREAKERS_MS, time::LogTime};
+use crate::{
+    ids::{NodeId, Revision},
+    limits::RETAIN_BREAKERS_MS,
+    location::Domain,
+    time::LogTime,
+};
 
 /// The set of nodes that a breaker covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -11,10 +16,12 @@ pub enum BreakerScope {
     Pool,
     /// The nodes of a zone.
     Zone,
+    /// The nodes under one switch, or of one NVLink domain.
+    Domain,
 }
 
 impl BreakerScope {
-    /// All breaker scopes.
+    /// The breaker scopes of every feature level.
     pub const ALL: [Self; 3] = [Self::Fleet, Self::Pool, Self::Zone];
 
     /// Returns the scope's name on the wire.
@@ -23,6 +30,7 @@ impl BreakerScope {
             Self::Fleet => "fleet",
             Self::Pool => "pool",
             Self::Zone => "zone",
+            Self::Domain => "domain",
         }
     }
 }
@@ -32,7 +40,7 @@ impl BreakerScope {
 pub struct BreakerKey {
     /// The breaker's scope.
     pub scope: BreakerScope,
-    /// The pool name or formatted [`Zone`]. Empty for the fleet, or for nodes without a pool.
+    /// The pool name, or a formatted [`Zone`] or [`Domain`]. Empty for the fleet, or for nodes without a pool.
     pub name: Arc<str>,
 }
 
@@ -51,6 +59,11 @@ impl BreakerKey {
     pub fn zone(zone: &Zone) -> Self {
         Self { scope: BreakerScope::Zone, name: zone.to_string().into() }
     }
+
+    /// Returns the key of a domain's breaker.
+    pub fn domain(domain: Domain<'_>) -> Self {
+        Self { scope: BreakerScope::Domain, name: domain.to_string().into() }
+    }
 }
 
 impl fmt::Display for BreakerKey {
@@ -62,6 +75,7 @@ impl fmt::Display for BreakerKey {
             }
             BreakerScope::Pool => write!(formatter, "pool {}", self.name),
             BreakerScope::Zone => write!(formatter, "zone {}", self.name),
+            BreakerScope::Domain => write!(formatter, "domain {}", self.name),
         }
     }
 }
@@ -115,10 +129,12 @@ pub struct BreakerTrip {
     pub at: LogTime,
     /// A human-readable reason.
     pub reason: Arc<str>,
-    /// The node counts when the breaker opened.
+    /// The node counts when the breaker opened. Those of a domain are kept current.
     pub counts: BreakerCounts,
     /// The time since which the share of failing nodes has stayed low, if it has.
     pub calm_since: Option<LogTime>,
+    /// For a domain, its nodes that send no heartbeats.
+    pub unreachable: BTreeSet<NodeId>,
 }
 
 /// An operator's override, which forces a breaker open or closed.

@@ -16,6 +16,7 @@ fn opening() -> Option<BreakerTrip> {
         reason: "o".into(),
         counts: BreakerCounts::default(),
         calm_since: None,
+        unreachable: BTreeSet::new(),
     })
 }
 

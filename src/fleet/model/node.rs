@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use navarch_proto::{
-    api::{HealthStatus, NodeStatus},
-    fleet::NodeInventory,
+    api::{HealthStatus, NodeLocation, NodeStatus},
+    fleet::{NodeInventory, TrackRecord},
 };
 
 use super::{
@@ -93,6 +93,10 @@ pub struct Node {
     /// The node's conditions, holds and operation. From feature level 2 on, `administrative` and
     /// `health` are derived from them.
     pub(crate) lifecycle: Option<Arc<Lifecycle>>,
+    /// See [`Node::location`].
+    pub(crate) location: Option<Arc<NodeLocation>>,
+    /// The node's recent repairs, checks and jobs.
+    pub(crate) track_record: Option<Arc<TrackRecord>>,
 }
 
 impl Node {

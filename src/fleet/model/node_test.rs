@@ -35,6 +35,8 @@ fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
         health: Health { latched, reason: Arc::from("XID 79"), ..Health::default() },
         liveness: if lost { Liveness::Lost(loss) } else { Liveness::Beating },
         lifecycle: None,
+        location: None,
+        track_record: None,
     }
 }
 

@@ -56,6 +56,10 @@ pub struct Pool {
     pub repurchased_at: Vec<LogTime>,
     /// Cost and usage totals of the pool's spares, or `None` if it never had one.
     pub spare_totals: Option<SpareTotals>,
+    /// The GPU time that active checks have used, in milliseconds.
+    pub check_gpu_ms: u64,
+    /// The jobs that ended up to this time, in Unix milliseconds, are in the track records.
+    pub jobs_counted_ms: u64,
 }
 
 impl Pool {

@@ -45,6 +45,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RemovePool(_)
         | Kind::RemoveProvider(_)
         | Kind::StartRollout(_)
+        | Kind::StartSweep(_)
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_)
         | Kind::SetPoolTarget(_) => RequiredMode::Normal,
@@ -104,6 +105,9 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::CancelOperation(_)
         | Kind::RetryOperation(_)
         | Kind::AdvanceRollout(_)
+        | Kind::AdvanceSweep(_)
+        | Kind::RecordLocations(_)
+        | Kind::RecordJobResults(_)
         | Kind::ChangeRollout(_)
         | Kind::RecordBackup(_) => RequiredMode::Any,
     }

@@ -109,6 +109,8 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         demand: None,
         shapes: None,
         spare_totals: None,
+        check_gpu_ms: 0,
+        jobs_counted_ms: 0,
         paused: false,
         paused_until: None,
         decision: None,

@@ -4,6 +4,7 @@ use navarch_proto::fleet;
 
 use crate::{
     event::Subject,
+    lifecycle::LIFECYCLE_LEVEL,
     limits::MAX_BREAKER_NAME_BYTES,
     model::{Breaker, BreakerKey, BreakerScope, Instance, Node},
     outcome::Refusal,
@@ -18,7 +19,8 @@ pub(super) fn key(scope: i32, name: &str, level: u32) -> Result<BreakerKey, Refu
         Ok(fleet::BreakerScope::Fleet) => BreakerScope::Fleet,
         Ok(fleet::BreakerScope::Pool) => BreakerScope::Pool,
         Ok(fleet::BreakerScope::Zone) => BreakerScope::Zone,
-        Ok(fleet::BreakerScope::Unspecified) | Err(_) => {
+        Ok(fleet::BreakerScope::Domain) if level >= LIFECYCLE_LEVEL => BreakerScope::Domain,
+        Ok(fleet::BreakerScope::Unspecified | fleet::BreakerScope::Domain) | Err(_) => {
             return Err(Refusal::invalid(wording!(level, invalid_breaker_scope(scope))));
         }
     };
@@ -39,12 +41,13 @@ pub(super) fn check_group(state: &FleetState, key: &BreakerKey) -> Result<(), Re
     if state.has_breaker(key) {
         return Ok(());
     }
-    let known = state.all_breakers();
+    let known = [state.all_breakers(), state.domain_breakers()].concat();
     let known = known.iter().filter(|one| one.scope == key.scope && !one.name.is_empty());
     let names: Vec<&str> = known.take(20).map(|one| &*one.name).collect();
     let names = if names.is_empty() { "there are none".to_owned() } else { names.join(", ") };
     let hint = match key.scope {
         BreakerScope::Zone => wording!(state.level(), known_zones_prefix()),
+        BreakerScope::Domain => "domains: ",
         BreakerScope::Fleet | BreakerScope::Pool => "pools: ",
     };
     Err(Refusal::not_found(format!(
@@ -76,6 +79,7 @@ pub(super) fn subject(key: &BreakerKey) -> Subject<'_> {
         BreakerScope::Fleet => Subject::Fleet,
         BreakerScope::Pool => Subject::Pool(&key.name),
         BreakerScope::Zone => Subject::Zone(&key.name),
+        BreakerScope::Domain => Subject::Domain(&key.name),
     }
 }
 

@@ -61,6 +61,8 @@ mod record_backup;
 mod record_boot;
 mod record_breaker;
 mod record_digest;
+mod record_job_results;
+mod record_locations;
 mod record_observed;
 mod record_orphan;
 mod record_pool_demand;
@@ -134,6 +136,10 @@ fn dispatch(
         Kind::StartRollout(proposal) => lifecycle::rollouts::start(proposal, state, context),
         Kind::ChangeRollout(proposal) => lifecycle::rollouts::change(&proposal, state, context),
         Kind::AdvanceRollout(one) => lifecycle::rollout_turns::advance(&one, state, context),
+        Kind::StartSweep(proposal) => lifecycle::sweeps::start(&proposal, state, context),
+        Kind::AdvanceSweep(proposal) => lifecycle::sweeps::advance(proposal, state, context),
+        Kind::RecordLocations(proposal) => record_locations::apply(&proposal, state, context),
+        Kind::RecordJobResults(proposal) => record_job_results::apply(&proposal, state, context),
         Kind::OpenSession(proposal) => open_session::apply(proposal, state, context),
         Kind::ApplyFleetSpec(proposal) => apply_fleet_spec::apply(proposal, state, context),
         Kind::BeginAdoption(proposal) => begin_adoption::apply(proposal, state, context),
@@ -173,7 +179,7 @@ fn dispatch(
         Kind::RetryPool(proposal) => retry_pool::apply(&proposal, state, context),
         Kind::HoldPool(proposal) => hold_pool::apply(&proposal, state, context),
         Kind::RecordObserved(proposal) => record_observed::apply(&proposal, state),
-        Kind::RecordMachineEnd(end) => lifecycle::reports::record_end(&end, state, context),
+        Kind::RecordMachineEnd(end) => lifecycle::findings::record_end(&end, state, context),
         Kind::RecordBoot(proposal) => record_boot::apply(&proposal, state, context),
         Kind::RecordBackup(proposal) => record_backup::apply(proposal, state),
         Kind::ForgiveGpu(proposal) => forgive_gpu::apply(&proposal, state, context),

@@ -5,8 +5,9 @@ use navarch_proto::fleet::{self, Accepted, RecordBreaker};
 use super::breaker_changes::{check_revision, key, subject};
 use crate::{
     event::{Context, Event, EventKind},
-    limits::{MAX_BREAKERS, MAX_REASON_BYTES},
-    model::{Breaker, BreakerCounts, BreakerKey, BreakerTrip},
+    ids::NodeId,
+    limits::{MAX_BREAKERS, MAX_REASON_BYTES, MAX_UNREACHABLE},
+    model::{Breaker, BreakerCounts, BreakerKey, BreakerScope, BreakerTrip},
     outcome::Refusal,
     state::FleetState,
     text::stored,
@@ -27,9 +28,16 @@ pub(super) fn apply(
     let (counts, calm_since) = (counts(proposal), LogTime::optional(proposal.calm_since_ms));
     let mut after = before.clone();
     let reason = stored(&proposal.reason, MAX_REASON_BYTES);
+    let is_domain = key.scope == BreakerScope::Domain;
+    let unreachable = proposal.unreachable.iter().filter(|_| is_domain).take(MAX_UNREACHABLE);
+    let unreachable = unreachable.map(|id| NodeId::new(id)).collect::<Result<_, _>>()?;
     let transition = match (&mut after.opening, proposal.open) {
         (Some(opening), true) => {
             opening.calm_since = calm_since;
+            if is_domain {
+                (opening.reason, opening.counts) = (Arc::clone(&reason), counts);
+                opening.unreachable = unreachable;
+            }
             None
         }
         (None, true) => {
@@ -37,7 +45,8 @@ pub(super) fn apply(
                 return Err(Refusal::exhausted(wording!(state.level(), breaker_limit_reached())));
             }
             let reason = Arc::clone(&reason);
-            after.opening = Some(BreakerTrip { at: context.now, reason, counts, calm_since });
+            after.opening =
+                Some(BreakerTrip { at: context.now, reason, counts, calm_since, unreachable });
             Some(EventKind::BreakerOpened)
         }
         (Some(_), false) => {

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, NotReady, RecordSchedulerNodes};
 
-use super::lifecycle::{holds, reports};
+use super::lifecycle::{findings, holds};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     model::{Node, SchedulerStatus},
@@ -58,7 +58,7 @@ fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, before: &
         (_, None) if state.join_timeout_ms(&node).is_none() => {}
         (_, None) => context.emit(Event::new(EventKind::NodeReady, subject)),
     }
-    reports::follow_readiness(state, context, &node);
+    findings::follow_readiness(state, context, &node);
 }
 
 /// Forgets that nodes are not ready if the configuration no longer expects them in a scheduler.

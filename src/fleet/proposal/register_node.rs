@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{Accepted, NodeInventory, RegisterNode},
 };
 
-use super::{gpu_records, join_token, matching, missing_gpus, shared};
+use super::{gpu_records, join_token, matching, missing_gpus, record_locations, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{NodeId, NodeNumber, PoolName, Revision, check_text},
@@ -64,6 +64,7 @@ pub(super) fn apply(
                 state.histories.remove(id.as_str());
             }
             refresh(registration, &node, state, context);
+            record_locations::follow_agent(state, context, id.as_str());
             missing_gpus::check(state, context, &id);
             gpu_records::record_moves(state, context, &id);
             Ok(shared::accepted_node(state, id.as_str()))
@@ -94,6 +95,8 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
         health: Health::default(),
         liveness: Liveness::Beating,
         lifecycle: None,
+        location: None,
+        track_record: None,
         instance_id: None,
         pool: None,
         ..(*node).clone()
@@ -155,14 +158,14 @@ fn create(
         .change("pool", "", node.pool.as_ref().map_or("", PoolName::as_str))
         .change("status", "", "active");
     context.emit(event);
-    let (id, accepted) = (node.id.clone(), shared::accepted_of(&node));
+    let id = node.id.clone();
     state.nodes.insert(node);
     join_token::use_once(state, context);
     gpu_records::record_moves(state, context, &id);
-    let Some(instance) = registration.instance else {
-        return Ok(accepted);
-    };
-    matching::join(state, context, &id, &instance);
+    record_locations::follow_agent(state, context, id.as_str());
+    if let Some(instance) = registration.instance {
+        matching::join(state, context, &id, &instance);
+    }
     Ok(shared::accepted_node(state, id.as_str()))
 }
 
@@ -236,6 +239,8 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         health: Health::default(),
         liveness: Liveness::Beating,
         lifecycle: None,
+        location: None,
+        track_record: None,
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, ActivateSpare, ReserveSpare};
 
-use super::shared;
+use super::{lifecycle, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::PoolName,
@@ -41,7 +41,11 @@ pub(super) fn reserve_if_surplus(
     };
     let running = state.instance_of(&node).filter(|one| one.state == InstanceState::Running);
     let pool = running.and_then(|instance| state.pool(instance.pool.as_str()));
-    let Some(pool) = pool.filter(|pool| state.spares_to_reserve(pool) > 0) else { return false };
+    let Some(pool) =
+        pool.filter(|pool| state.spares_to_reserve(pool) > 0 && state.may_become_spare(&node))
+    else {
+        return false;
+    };
     let reason = format!("reserved as a spare of pool {}", pool.name);
     shared::set_administrative(
         state,
@@ -89,6 +93,7 @@ pub(super) fn activate(
     };
     let reason =
         wording!(state.level(), spare_activated(&pool.name, pool.target - vacancies, pool.target));
+    lifecycle::interrupt_check(state, context, &node, &reason);
     shared::set_administrative(
         state,
         context,

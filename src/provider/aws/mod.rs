@@ -13,6 +13,7 @@
 //! | `template.rs`, `efa.rs` | Launch templates, and the network cards of an instance type |
 //! | `reservations.rs` | Capacity Reservations and Capacity Blocks |
 //! | `terminations.rs` | Terminates instances in batches |
+//! | `topology.rs` | The locations of instances |
 //! | `credentials.rs`, `chain.rs` | Caches the access key, and finds it as the AWS CLI does |
 //! | `instance_role.rs`, `sdk_http.rs` | The metadata service, and HTTP for the SDK's credential providers |
 //! | `signature.rs` | Signature Version 4 |
@@ -32,6 +33,7 @@ mod signature;
 mod tags;
 mod template;
 mod terminations;
+mod topology;
 mod wire;
 
 pub(super) use provider::AwsProvider;

@@ -15,11 +15,12 @@ use super::{
     request::Requests,
     reservations,
     terminations::Terminations,
+    topology,
     wire::{Done, Instance, Reservation, Reservations, Types},
 };
 use crate::{
-    CallRate, InstanceType, Machine, MachineEnd, Order, OrderCheck, OrderSpec, OrderTerms,
-    Provider, ProviderError, Restart, Termination,
+    CallRate, InstanceType, Machine, MachineEnd, MachineLocation, Order, OrderCheck, OrderSpec,
+    OrderTerms, Provider, ProviderError, Restart, Termination,
     cloud::{Caller, CloudOptions, LISTING_LAG, NotFoundTracker, Services, is_older, merged},
     labels,
     registry::Environment,
@@ -303,6 +304,24 @@ impl Provider for AwsProvider {
             ends.extend(reservations::ends(&self.ec2, region, &instances).await?);
         }
         Ok(ends)
+    }
+
+    fn has_topology(&self) -> bool {
+        true
+    }
+
+    async fn locations(
+        &self,
+        _: (&str, &str),
+        machines: &[&str],
+    ) -> Result<Vec<MachineLocation>, ProviderError> {
+        let mut found = Vec::new();
+        for region in self.ec2.regions() {
+            let mut ids = machines.to_vec();
+            ids.retain(|id| self.regions_of(id).iter().any(|one| one == region));
+            found.extend(topology::locations(&self.ec2, region, &ids).await?);
+        }
+        Ok(found)
     }
 
     async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {

@@ -21,8 +21,8 @@ use super::{
     wire::{AggregatedList, Instance, Instances, MachineTypes, region},
 };
 use crate::{
-    HostFault, InstanceType, Machine, MachineEnd, Order, OrderCheck, Provider, ProviderError,
-    Reservation, Restart, Termination,
+    HostFault, InstanceType, Machine, MachineEnd, MachineLocation, Order, OrderCheck, Provider,
+    ProviderError, Reservation, Restart, Termination,
     call_kind::Kind,
     cloud::{Caller, CloudApi, CloudOptions, LISTING_LAG, Recent, Services, merged, with_label},
     registry::Environment,
@@ -234,6 +234,18 @@ impl Provider for GcpProvider {
 
     async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
         Ok(self.instances(&labeled(label)).await?.iter().filter_map(Instance::end).collect())
+    }
+
+    fn has_topology(&self) -> bool {
+        true
+    }
+
+    async fn locations(
+        &self,
+        label: (&str, &str),
+        _: &[&str],
+    ) -> Result<Vec<MachineLocation>, ProviderError> {
+        Ok(self.instances(&labeled(label)).await?.iter().map(Instance::location).collect())
     }
 
     async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {

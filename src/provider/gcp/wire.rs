@@ -4,7 +4,8 @@ use serde::Deserialize;
 
 use super::insert::LABELS_ITEM;
 use crate::{
-    InstanceType, Machine, MachineEnd, MachineState, cloud::CloudOptions, labels, timestamp,
+    InstanceType, Machine, MachineEnd, MachineLocation, MachineState, cloud::CloudOptions, labels,
+    timestamp,
 };
 
 /// One page of an aggregated listing across all zones.
@@ -105,9 +106,19 @@ struct Scheduling {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct ResourceStatus {
     scheduling: Scheduling,
+    physical_host_topology: HostTopology,
+}
+
+/// Source: `ResourceStatusPhysicalHostTopology` in the discovery document.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct HostTopology {
+    cluster: String,
+    block: String,
+    subblock: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -128,6 +139,15 @@ impl Instance {
             _ => "the machine's time limit",
         };
         Some(MachineEnd { machine: self.name.clone(), at_ms, cause: cause.to_owned() })
+    }
+
+    /// A sub-block is an NVLink domain only for the A4X types, whose NVLink connects machines.
+    pub(super) fn location(&self) -> MachineLocation {
+        let HostTopology { cluster, block, subblock } =
+            &self.resource_status.physical_host_topology;
+        let nvlink =
+            if last(&self.machine_type).starts_with("a4x") { subblock.as_str() } else { "" };
+        MachineLocation::new(&self.name, [cluster, block, subblock].map(String::as_str), nvlink)
     }
 
     fn market(&self) -> &'static str {
@@ -265,6 +285,19 @@ pub(super) struct Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sub_block_is_an_nvlink_domain_only_for_a4x() {
+        for (kind, nvlink_domain) in [("a4x-highgpu-4g", "s3"), ("a4-highgpu-8g", "")] {
+            let topology = serde_json::json!({ "cluster": "c1", "block": "b2", "subblock": "s3", "host": "h4" });
+            let instance = serde_json::json!({
+                "name": "i-1", "status": "RUNNING", "machineType": format!("zones/z/machineTypes/{kind}"),
+                "resourceStatus": { "physicalHostTopology": topology },
+            });
+            let location = serde_json::from_value::<Instance>(instance).unwrap().location();
+            assert_eq!((&*location.path, &*location.nvlink_domain), ("c1/b2/s3", nvlink_domain));
+        }
+    }
 
     #[test]
     fn gcp_instance_json_is_parsed_into_a_machine() {

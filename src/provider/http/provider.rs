@@ -1,6 +1,7 @@
 use std::{
     collections::{BTreeMap, HashSet},
     net::IpAddr,
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use async_trait::async_trait;
@@ -10,12 +11,14 @@ use reqwest::{
     header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue},
 };
 use secrecy::ExposeSecret;
-use serde::Deserialize;
-use serde_json::Value;
 
-use super::options::{HttpOptions, HttpOptionsError};
+use super::{
+    options::{HttpOptions, HttpOptionsError},
+    wire::{Entry, Listed, Page, log_malformed},
+};
 use crate::{
-    HostFault, InstanceType, Machine, Order, Provider, ProviderError, Restart, Termination,
+    HostFault, InstanceType, Machine, MachineLocation, Order, Provider, ProviderError, Restart,
+    Termination,
     call_kind::{Kind, quote},
 };
 
@@ -34,22 +37,8 @@ pub struct HttpProvider {
     base: Url,
     authorization: Option<HeaderValue>,
     options: HttpOptions,
-}
-
-/// An entry in a machine listing.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Listed {
-    Machine(Box<Machine>),
-    /// An entry that violates the protocol, such as a machine in a cloud-specific state.
-    Odd(Value),
-}
-
-#[derive(Deserialize)]
-struct Page {
-    instances: Vec<Listed>,
-    #[serde(default)]
-    next_page_token: Option<String>,
+    /// Whether a launch response or a listing has contained a location.
+    has_topology: AtomicBool,
 }
 
 impl HttpProvider {
@@ -78,7 +67,7 @@ impl HttpProvider {
             }
             None => None,
         };
-        Ok(Self { client, base, authorization, options })
+        Ok(Self { client, base, authorization, options, has_topology: AtomicBool::new(false) })
     }
 
     fn request(&self, method: Method, path: &[&str]) -> RequestBuilder {
@@ -120,6 +109,53 @@ impl HttpProvider {
         }
     }
 
+    async fn entries(&self, label: (&str, &str)) -> Result<Vec<Entry>, ProviderError> {
+        let (name, value) = label;
+        let filter = format!("{name}={value}");
+        let mut machines = BTreeMap::new();
+        let mut tokens = HashSet::new();
+        let mut token = String::new();
+        loop {
+            let page = self.page(&filter, &token).await?;
+            for listed in page.instances {
+                let entry = match listed {
+                    Listed::Machine(entry) => *entry,
+                    // Skip a malformed entry instead of failing the listing. Its instance is looked
+                    // up by ID separately.
+                    Listed::Odd(machine) => {
+                        log_malformed(&machine);
+                        continue;
+                    }
+                };
+                let machine = &entry.machine;
+                check_id(machine, Kind::Read)?;
+                // Filter again locally, so that a provider that ignores the filter cannot make
+                // Navarch modify foreign machines.
+                if machine.labels.get(name).is_some_and(|label| label == value) {
+                    self.note_topology(&entry);
+                    machines.insert(machine.id.clone(), entry);
+                }
+            }
+            token = page.next_page_token.unwrap_or_default();
+            if token.is_empty() {
+                return Ok(machines.into_values().collect());
+            }
+            if !tokens.insert(token.clone()) || tokens.len() >= PAGE_LIMIT {
+                let token = quote(token.as_bytes());
+                return Err(ProviderError::Unanswered(format!(
+                    "pagination of the machine list does not end: page token {token:?} was \
+                     repeated, or there are more than {PAGE_LIMIT} pages"
+                )));
+            }
+        }
+    }
+
+    fn note_topology(&self, entry: &Entry) {
+        if !self.has_topology() && !entry.location().is_unknown() {
+            self.has_topology.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Sends a request to an optional endpoint, which the cloud may not implement.
     async fn send_optional(
         &self,
@@ -156,7 +192,9 @@ impl Provider for HttpProvider {
         let reply = self.send(request, session, Kind::Change).await?;
         match reply.status {
             StatusCode::OK | StatusCode::CREATED => {
-                let machine: Machine = Kind::Change.decode(&reply)?;
+                let entry: Entry = Kind::Change.decode(&reply)?;
+                self.note_topology(&entry);
+                let machine = entry.machine;
                 check_id(&machine, Kind::Change)?;
                 check_key(&machine, order)?;
                 Ok(machine)
@@ -187,42 +225,19 @@ impl Provider for HttpProvider {
     }
 
     async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
-        let (name, value) = label;
-        let filter = format!("{name}={value}");
-        let mut machines = BTreeMap::new();
-        let mut tokens = HashSet::new();
-        let mut token = String::new();
-        loop {
-            let page = self.page(&filter, &token).await?;
-            for listed in page.instances {
-                let machine = match listed {
-                    Listed::Machine(machine) => *machine,
-                    // Skip a malformed entry instead of failing the listing. Its instance is looked
-                    // up by ID separately.
-                    Listed::Odd(machine) => {
-                        log_malformed(&machine);
-                        continue;
-                    }
-                };
-                check_id(&machine, Kind::Read)?;
-                // Filter again locally, so that a provider that ignores the filter cannot make
-                // Navarch modify foreign machines.
-                if machine.labels.get(name).is_some_and(|label| label == value) {
-                    machines.insert(machine.id.clone(), machine);
-                }
-            }
-            token = page.next_page_token.unwrap_or_default();
-            if token.is_empty() {
-                return Ok(machines.into_values().collect());
-            }
-            if !tokens.insert(token.clone()) || tokens.len() >= PAGE_LIMIT {
-                let token = quote(token.as_bytes());
-                return Err(ProviderError::Unanswered(format!(
-                    "pagination of the machine list does not end: page token {token:?} was \
-                     repeated, or there are more than {PAGE_LIMIT} pages"
-                )));
-            }
-        }
+        Ok(self.entries(label).await?.into_iter().map(|entry| entry.machine).collect())
+    }
+
+    fn has_topology(&self) -> bool {
+        self.has_topology.load(Ordering::Relaxed)
+    }
+
+    async fn locations(
+        &self,
+        label: (&str, &str),
+        _: &[&str],
+    ) -> Result<Vec<MachineLocation>, ProviderError> {
+        Ok(self.entries(label).await?.iter().map(Entry::location).collect())
     }
 
     async fn terminate(
@@ -274,12 +289,6 @@ impl Provider for HttpProvider {
     }
 }
 
-fn log_malformed(machine: &Value) {
-    let field = |name: &str| machine.get(name).map(|value| quote(value.to_string().as_bytes()));
-    let (id, state) = (field("id"), field("state"));
-    tracing::warn!(?id, ?state, "ignoring a listed machine that does not conform to the protocol");
-}
-
 fn is_loopback(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -287,7 +296,7 @@ fn is_loopback(url: &Url) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-fn check_id(machine: &Machine, kind: Kind) -> Result<(), ProviderError> {
+pub(super) fn check_id(machine: &Machine, kind: Kind) -> Result<(), ProviderError> {
     usable_id(&machine.id).map_err(|reason| {
         let id = quote(machine.id.as_bytes());
         kind.unsettled(format!("the response contains a machine id {id:?} that {reason}"))
@@ -328,60 +337,5 @@ fn usable_id(id: &str) -> Result<(), &'static str> {
         Err("would change the request path")
     } else {
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use navarch_fuzz::Target;
-
-    use super::*;
-
-    const WORDS: [&str; 12] = [
-        "instances",
-        "next_page_token",
-        "id",
-        "state",
-        "running",
-        "price_per_hour",
-        "labels",
-        "created_at",
-        "2026-11-27T10:00:00Z",
-        "error",
-        "code",
-        "insufficient_capacity",
-    ];
-
-    #[test]
-    fn fuzz_provider_responses_yield_bounded_errors_without_panic() {
-        let machine = r#"{"id":"m-1","idempotency_key":"i1","state":"running","region":"eu","zone":"eu-1",
-            "instance_type":"h100","price_per_hour":2.5,"labels":{"pool":"a"},"created_at":"2026-11-27T10:00:00Z"}"#;
-        let page = format!(r#"{{"instances":[{machine}],"next_page_token":"x"}}"#);
-        let target = Target::text("provider-answer", &WORDS).seed(machine).seed(page);
-        let error = r#"{"error":{"code":"insufficient_capacity","message":"no h100 in eu"}}"#;
-        let types = r#"[{"name":"h100","gpu_count":8,"price_per_hour":2.5,"regions":["eu"],"available":true}]"#;
-        target.seed(error).seed(types).check(|body| {
-            for status in [200, 302, 409, 429, 503] {
-                let reply = Reply {
-                    status: StatusCode::from_u16(status).unwrap(),
-                    retry_after: Some(Duration::from_secs(1)),
-                    location: Some(String::from_utf8_lossy(body).into_owned()),
-                    date_ms: None,
-                    body: body.to_vec(),
-                };
-                let error_text = Kind::Change.refused(&reply).to_string();
-                assert!(
-                    error_text.len() < 4_000 && !error_text.chars().any(char::is_control),
-                    "{error_text:?}"
-                );
-                let _ = Kind::Read.decode::<Page>(&reply);
-                let _ = Kind::Read.decode::<Vec<InstanceType>>(&reply);
-                if let Ok(machine) = Kind::Change.decode::<Machine>(&reply) {
-                    let _ = check_id(&machine, Kind::Change);
-                }
-            }
-        });
     }
 }

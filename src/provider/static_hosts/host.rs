@@ -7,7 +7,7 @@ use navarch_proto::fleet::StaticHost;
 use serde::{Deserialize, Serialize};
 
 use super::power::ManagementController;
-use crate::{Machine, MachineState, catalogue::abstract_type};
+use crate::{Machine, MachineLocation, MachineState, catalogue::abstract_type};
 
 /// The content of a host's claim file, which identifies the instance that uses the host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +107,11 @@ impl Host {
 
     pub(super) fn gpu_type(&self) -> String {
         abstract_type(&self.spec.instance_type).map_or("", |known| known.gpu_type).to_owned()
+    }
+
+    /// Returns the configured location, as that of the machine with this ID.
+    pub(super) fn location(&self, machine: &str) -> MachineLocation {
+        MachineLocation::new(machine, self.spec.topology.split('/'), &self.spec.nvlink_domain)
     }
 
     /// Returns the machine that represents a current or past claim on this host.

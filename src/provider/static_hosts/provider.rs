@@ -17,8 +17,8 @@ use super::{
     ssh::Ssh,
 };
 use crate::{
-    InstanceType, Machine, MachineState, Order, OrderSpec, Provider, ProviderError, Restart,
-    Termination,
+    InstanceType, Machine, MachineLocation, MachineState, Order, OrderSpec, Provider,
+    ProviderError, Restart, Termination,
     call_kind::Kind,
     cloud::{Caller, CloudOptions, is_older},
     registry::Environment,
@@ -325,6 +325,22 @@ impl Provider for StaticProvider {
             return Err(ProviderError::Unauthorized(message));
         };
         controller.restart(session).await.map(|()| Restart::Begun)
+    }
+
+    fn has_topology(&self) -> bool {
+        self.rack.hosts.iter().any(|host| !host.location("").is_unknown())
+    }
+
+    async fn locations(
+        &self,
+        _: (&str, &str),
+        machines: &[&str],
+    ) -> Result<Vec<MachineLocation>, ProviderError> {
+        let claimed = self.rack.machines();
+        if machines.iter().any(|id| !claimed.contains_key(*id)) {
+            self.rack.poll_all(RECENT).await;
+        }
+        Ok(self.rack.machines().iter().map(|(id, (host, _))| host.location(id)).collect())
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {

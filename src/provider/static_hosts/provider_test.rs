@@ -53,6 +53,20 @@ async fn two_concurrent_leaders_assign_each_static_host_to_one_launch_and_each_l
 }
 
 #[tokio::test]
+async fn new_leader_finds_the_configured_location_of_a_claimed_host() {
+    let Some(racks) = Racks::start(1).await else { return };
+    let mut spec = racks.spec("");
+    let first = provider(&spec);
+    first.order(&order("i-1"), 1).await.unwrap();
+    assert!(!first.has_topology());
+    (spec.hosts[0].topology, spec.hosts[0].nvlink_domain) = ("spine/leaf".into(), "rack".into());
+    let second = provider(&spec);
+    assert!(second.has_topology());
+    let expected = crate::MachineLocation::new("i-1", ["spine", "leaf"], "rack");
+    assert_eq!(second.locations(OURS, &["i-1"]).await, Ok(vec![expected]));
+}
+
+#[tokio::test]
 async fn concurrent_launches_get_distinct_hosts_and_run_user_data_once() {
     let Some(racks) = Racks::start(3).await else { return };
     let leaders = [provider(&racks.spec("")), provider(&racks.spec(""))];

@@ -11,6 +11,8 @@
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
 //! | `hold`, `evict`, `health` | updates to nodes and Pods |
+//! | `topology` | the labels that state a node's location |
+//! | `finished` | the results of terminated Pods |
 //!
 //! # Which Pods count as work
 //!
@@ -39,6 +41,7 @@ mod devices;
 mod evict;
 #[cfg(test)]
 mod evict_test;
+mod finished;
 #[cfg(test)]
 mod fuzz_test;
 mod gang;
@@ -56,11 +59,13 @@ mod reader;
 mod snapshot;
 #[cfg(test)]
 mod snapshot_test;
+mod topology;
 mod transport;
 mod waiting;
 mod watch;
 
 use std::{
+    collections::BTreeMap,
     path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
@@ -74,6 +79,7 @@ use http::StatusCode;
 use navarch_host::{Clock, Environment};
 use serde_json::json;
 
+pub use self::topology::{labeled_location, needs_labels, topology_labels};
 use self::{
     api::{Api, Status, refused},
     devices::Devices,
@@ -81,7 +87,7 @@ use self::{
     reader::{Objects, Reader},
     transport::Transport,
 };
-use crate::{Eviction, Scheduler, SchedulerError, Snapshot};
+use crate::{Eviction, FinishedWork, Scheduler, SchedulerError, Snapshot};
 
 /// Options for connecting to a Kubernetes cluster.
 pub struct KubernetesOptions {
@@ -212,6 +218,18 @@ impl Scheduler for Kubernetes {
 
     async fn report_health(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
         self.record(health::update_condition(&self.connection()?.api, node, why).await)
+    }
+
+    async fn finished_work(&self, after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
+        self.record(finished::list(&self.connection()?.api, after_ms).await)
+    }
+
+    async fn set_labels(
+        &self,
+        node: &str,
+        labels: &BTreeMap<String, String>,
+    ) -> Result<(), SchedulerError> {
+        self.record_write(node, topology::set_labels(&self.connection()?.api, node, labels).await)
     }
 }
 

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::{
     devices::{DEVICES_OF, Devices},
     pod::{is_extended, milliseconds},
-    quantity,
+    quantity, topology,
 };
 use crate::{Resources, SchedulerNode, shape::label_values, waiting::raise};
 
@@ -79,6 +79,8 @@ struct Annotations {
     /// Set together with Navarch's taint. It remains if an operator removes the taint.
     #[serde(rename = "navarch.dev/reason")]
     reason: Option<String>,
+    #[serde(rename = "navarch.dev/topology-labels")]
+    own_labels: String,
     /// The annotation in which operators record a cordon reason, because `kubectl cordon` takes
     /// none.
     #[serde(rename = "kubernetes.io/description")]
@@ -208,6 +210,7 @@ impl Node {
             shape: Some(shape),
             name: name.clone(),
             labels: labels.clone(),
+            own_labels: topology::own_keys(&annotations.own_labels),
             ..SchedulerNode::default()
         }
     }

@@ -139,10 +139,33 @@ struct PodClaim {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Status {
+    pub phase: String,
+    pub reason: String,
+    pub container_statuses: Vec<ContainerStatus>,
+    pub init_container_statuses: Vec<ContainerStatus>,
     pub conditions: Vec<Condition>,
     pub nominated_node_name: String,
     start_time: Option<String>,
     resource_claim_statuses: Vec<PodClaim>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ContainerStatus {
+    pub state: ContainerState,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ContainerState {
+    pub terminated: Option<Termination>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Termination {
+    pub reason: String,
+    pub finished_at: Option<String>,
 }
 
 #[derive(Default, Deserialize)]

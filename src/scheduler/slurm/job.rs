@@ -48,10 +48,13 @@ const FOR_MACHINES: [&str; 7] = [
 #[derive(Deserialize)]
 pub(super) struct Job {
     pub(super) job_id: u64,
-    job_state: Vec<String>,
+    pub(super) job_state: Vec<String>,
     /// The host list of the nodes on which the job runs or ran.
     #[serde(default)]
-    nodes: String,
+    pub(super) nodes: String,
+    /// The node whose failure ended the job.
+    #[serde(default)]
+    pub(super) failed_node: String,
     #[serde(default)]
     array_job_id: Number,
     #[serde(default)]
@@ -133,7 +136,7 @@ pub(super) struct Job {
     #[serde(default)]
     time_limit: Number,
     #[serde(default)]
-    end_time: Number,
+    pub(super) end_time: Number,
 }
 
 /// An optional number, which Slurm encodes either plainly or with `set` and `infinite` flags.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `api` | requests, API versions and errors |
 //! | `credential` | authentication to slurmrestd |
+//! | `finished` | the results of jobs that have ended |
 //! | `host_list` | expansion of host lists like `gpu[01-16]` |
 //! | `job` | running and pending jobs |
 //! | `limits` | partition limits, reservations and licenses |
@@ -18,6 +19,7 @@
 
 mod api;
 mod credential;
+mod finished;
 #[cfg(test)]
 mod fuzz_test;
 mod host_list;
@@ -34,7 +36,7 @@ mod resources;
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -46,13 +48,14 @@ use serde_json::json;
 pub use self::credential::SlurmCredential;
 use self::{
     api::{Api, BUSY, NO_SUCH_NODE, NOT_DRAINED},
+    finished::Finished,
     job::{Job, Placement},
     limit_reader::LimitReader,
     limits::Limits,
     node::{Node, RELEASED},
     resources::GPU,
 };
-use crate::{Eviction, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
+use crate::{Eviction, FinishedWork, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
 
 /// Options for connecting to a Slurm cluster.
 pub struct SlurmOptions {
@@ -75,6 +78,7 @@ pub struct Slurm {
     api: Api,
     /// The IDs of the jobs that were waiting for machines in the last snapshot. See [`Job::waits`].
     waited: Mutex<HashSet<u64>>,
+    finished: Mutex<Finished>,
     clock: Clock,
     limits: LimitReader,
 }
@@ -90,9 +94,20 @@ impl Slurm {
         Ok(Self {
             api: Api::new(options)?,
             waited: Mutex::default(),
+            finished: Mutex::default(),
             clock,
             limits: LimitReader::default(),
         })
+    }
+
+    fn finished(&self) -> MutexGuard<'_, Finished> {
+        self.finished.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets a node down, which ends its jobs.
+    async fn set_down(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.finished().record_set_down(node, self.clock.wall_ms());
+        self.change(node, "DOWN", reason).await
     }
 
     async fn node(&self, name: &str) -> Result<Option<Node>, SchedulerError> {
@@ -163,6 +178,7 @@ impl Scheduler for Slurm {
         let nodes = nodes.into_iter().map(Node::describe).collect();
         let (limits, warning) = self.limits.read(&self.api, &self.clock, &jobs).await;
         let mut snapshot = Snapshot { nodes, waiting: Vec::new(), warning };
+        self.finished().update(&jobs);
         self.add_jobs(jobs, &limits, &mut snapshot)?;
         // A cluster may allocate whole nodes without knowing their GPUs.
         let counts_gpus = snapshot.nodes.iter().any(|node| node.gpus.is_some())
@@ -180,6 +196,10 @@ impl Scheduler for Slurm {
             }
         }
         Ok(snapshot)
+    }
+
+    async fn finished_work(&self, after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
+        Ok(self.finished().after(after_ms))
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
@@ -213,7 +233,7 @@ impl Scheduler for Slurm {
         match self.node(node).await? {
             // The existing reason is kept, even if an operator set it.
             Some(current) if current.is_held() && !current.is_down() => {
-                self.change(node, "DOWN", &current.reason).await
+                self.set_down(node, &current.reason).await
             }
             _ => Ok(()),
         }
@@ -240,7 +260,7 @@ impl Scheduler for Slurm {
             true => current.reason,
             false => format!("{OWN_REASON}its machine is gone"),
         };
-        self.change(node, "DOWN", &reason).await?;
+        self.set_down(node, &reason).await?;
         Err(SchedulerError::Failed(why.to_owned()))
     }
 }

@@ -28,8 +28,10 @@ use super::scenario::Scenario;
 
 /// Maximum size of a scenario file, in bytes.
 const MAX_FILE: usize = 1024 * 1024;
-/// Maximum duration of a scenario: 31 days.
-const LONGEST_MS: u64 = 31 * 24 * 3_600_000;
+/// Maximum duration of a scenario, in days.
+const LONGEST_DAYS: u64 = 31;
+/// Maximum duration of a scenario with jobs, whose idle time is skipped.
+const LONGEST_DAYS_WITH_JOBS: u64 = 366;
 /// The default start time of a scenario, which is a Monday at midnight UTC.
 const DEFAULT_START: &str = "2026-03-02T00:00:00Z";
 
@@ -100,7 +102,7 @@ fn read_scenario(report: &Report, document: &DocumentNode, folder: &Path) -> Opt
     let config = configuration::read(&file, "config", folder);
     // The remaining keys cannot be validated without a duration and a configuration.
     let (duration_ms, mut config) = (duration_ms?, config?);
-    let training = training::read(&file, &mut config.fleet);
+    let training = training::read(&file, &mut config.fleet, folder);
     let names = Names::of(report, document, &config.fleet, folder);
     let clouds = clouds::read(&file, &names);
     let timeline = timeline::read(&file, &names, duration_ms, folder);
@@ -124,8 +126,9 @@ fn duration(file: &Section<'_>) -> Option<u64> {
         file.missing("duration", "10m");
     }
     let duration_ms = file.duration_ms("duration", Zero::Refused)?;
-    if duration_ms > LONGEST_MS {
-        file.problem("duration", "the scenario is longer than the maximum of 31 days");
+    let days = if file.has("jobs") { LONGEST_DAYS_WITH_JOBS } else { LONGEST_DAYS };
+    if duration_ms > days * 24 * 3_600_000 {
+        file.problem("duration", format!("the scenario is longer than the maximum of {days} days"));
         return None;
     }
     Some(duration_ms)

@@ -56,6 +56,22 @@ const INVALID_SCENARIOS: &[(&str, &str)] = &[
         "there is no provider `clod`; did you mean `cloud`?",
     ),
     ("timeline:\n  - {at: 1m, apply: {config: nowhere.yaml}}\n", "cannot read nowhere.yaml"),
+    (
+        "jobs: [{pool: training, machines: 1}]\nfailures: {trace: nowhere.json}\n",
+        "t.yaml:9:19: failures.trace: cannot read nowhere.json",
+    ),
+    (
+        "jobs: [{pool: training, machines: 1}]\nfailures: {trace: a, per_1000_node_days: 1}\n",
+        "failures.per_1000_node_days: this key has no effect with `failures.trace`",
+    ),
+    (
+        "jobs: [{pool: training, machines: 1}]\nreservation: {host_repair_time: {median: 2h}}\n",
+        "write for example `mean: 189h`",
+    ),
+    (
+        "jobs: [{pool: training, machines: 1}]\nreservation: {host_repair_time: {median: 2h, mean: 1h}}\n",
+        "the mean is below the median",
+    ),
     ("clouds:\n  clod: {boot_delay: 1m}\n", "did you mean `cloud`?"),
     ("clouds:\n  cloud: {capacity: {h100-8x: -2}}\n", "`-2` is out of range"),
     (

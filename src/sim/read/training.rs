@@ -1,17 +1,29 @@
+use std::{path::Path, sync::Arc};
+
 use navarch_config::{DocumentValue, Section, Zero};
 use navarch_fleet::RepairAction;
 use navarch_proto::fleet::{FleetSpec, PoolSpec};
 
-use crate::training::plan::{FailureKind, JobPlan, Symptom, TrainingPlan};
+use crate::training::{
+    plan::{FailureKind, JobPlan, RepairTime, Symptom, TrainingPlan},
+    trace::Trace,
+};
 
 const HOUR_MS: u64 = 3_600_000;
 const MAX_MACHINES: u32 = 100_000;
 /// Maximum failure rate per 1,000 node-days. At this rate, every machine fails once a day.
 const MAX_RATE: f64 = 1_000.0;
+/// The keys of `failures` that describe random failures.
+const RANDOM_KEYS: [&str; 3] = ["per_1000_node_days", "kinds", "invisible_percent"];
+const REPAIR_TIME: &str = "host_repair_time";
 
 /// Parses `jobs`, `failures`, `reservation`, `spares` and `skip_idle_time`. `spares` overrides the
 /// spare count of the jobs' pool in `fleet`.
-pub(super) fn read(file: &Section<'_>, fleet: &mut FleetSpec) -> Option<TrainingPlan> {
+pub(super) fn read(
+    file: &Section<'_>,
+    fleet: &mut FleetSpec,
+    folder: &Path,
+) -> Option<TrainingPlan> {
     let jobs = file
         .sections("jobs", &["pool", "count", "machines", "checkpoint_interval", "restart_time"]);
     let Some(first) = jobs.first() else {
@@ -33,22 +45,79 @@ pub(super) fn read(file: &Section<'_>, fleet: &mut FleetSpec) -> Option<Training
     pool.spares = file
         .whole("spares", 0..=pool.max_nodes.saturating_sub(pool.min_nodes))
         .unwrap_or(pool.spares);
-    let failures = file.section("failures", &["per_1000_node_days", "kinds", "by_hand"]);
-    let reservation = file.section("reservation", &["machines", "host_repair_time"]);
+    let keys = [&RANDOM_KEYS[..], &["trace", "by_hand", "time_to_find"]].concat();
+    let failures = file.section("failures", &keys);
+    let reservation = file.section("reservation", &["machines", REPAIR_TIME]);
+    let random = failures.as_ref().filter(|failures| !failures.has("trace"));
+    let recorded = failures.as_ref().filter(|failures| failures.has("trace"));
     let time =
         |section: &Option<Section<'_>>, key| section.as_ref()?.duration_ms(key, Zero::Refused);
     Some(TrainingPlan {
         jobs: read_jobs(&jobs, pool)?,
-        rates: failures.as_ref().map(rates).unwrap_or_default(),
-        kinds: failures.as_ref().map(kinds).unwrap_or_default(),
+        rates: random.map(rates).unwrap_or_default(),
+        kinds: random.map(kinds).unwrap_or_default(),
+        invisible_percent: random
+            .and_then(|section| section.number("invisible_percent", 0.0..=100.0))
+            .unwrap_or(0.0),
+        trace: recorded.and_then(|section| trace(section, reservation.as_ref(), pool, folder)),
+        time_to_find_ms: time(&failures, "time_to_find").unwrap_or(HOUR_MS),
         by_hand_ms: time(&failures, "by_hand").unwrap_or(HOUR_MS),
         reservation: reservation
             .as_ref()
             .and_then(|section| section.whole("machines", pool.min_nodes..=MAX_MACHINES)),
-        host_repair_ms: time(&reservation, "host_repair_time").unwrap_or(24 * HOUR_MS),
+        host_repair: reservation
+            .as_ref()
+            .and_then(repair_time)
+            .unwrap_or(RepairTime { median_ms: 24 * HOUR_MS, mean_ms: 24 * HOUR_MS }),
         skips_idle_time: file.flag("skip_idle_time").unwrap_or(true),
         pool: name,
     })
+}
+
+fn trace(
+    failures: &Section<'_>,
+    reservation: Option<&Section<'_>>,
+    pool: &PoolSpec,
+    folder: &Path,
+) -> Option<Arc<Trace>> {
+    let unused = RANDOM_KEYS.map(|key| (failures, key)).into_iter();
+    for (section, key) in unused.chain(reservation.map(|section| (section, REPAIR_TIME))) {
+        if section.has(key) {
+            section.problem(key, "this key has no effect with `failures.trace`; remove the key");
+        }
+    }
+    let path = folder.join(failures.required_text("trace", "fault_trace.json")?);
+    let trace = Trace::load(&path).map_err(|message| failures.problem("trace", message)).ok()?;
+    if trace.machines > pool.min_nodes as usize {
+        let message = format!(
+            "the trace has faults of {} machines; raise `min_nodes` of pool {}, which is {}",
+            trace.machines, pool.name, pool.min_nodes
+        );
+        failures.problem("trace", message);
+        return None;
+    }
+    Some(Arc::new(trace))
+}
+
+/// Parses the host repair time, which is a duration or a map with a median and a mean.
+fn repair_time(reservation: &Section<'_>) -> Option<RepairTime> {
+    if !matches!(reservation.entry(REPAIR_TIME)?.node.value, DocumentValue::Map(_)) {
+        let ms = reservation.duration_ms(REPAIR_TIME, Zero::Refused)?;
+        return Some(RepairTime { median_ms: ms, mean_ms: ms });
+    }
+    let section = reservation.section(REPAIR_TIME, &["median", "mean"])?;
+    let [median_ms, mean_ms] = [("median", "33h"), ("mean", "189h")].map(|(key, example)| {
+        if !section.has(key) {
+            section.missing(key, example);
+        }
+        section.duration_ms(key, Zero::Refused)
+    });
+    let time = RepairTime { median_ms: median_ms?, mean_ms: mean_ms? };
+    if time.mean_ms < time.median_ms {
+        section.problem("mean", "the mean is below the median; write at least the median");
+        return None;
+    }
+    Some(time)
 }
 
 fn read_jobs(sections: &[Section<'_>], pool: &PoolSpec) -> Option<Vec<JobPlan>> {

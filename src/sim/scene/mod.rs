@@ -97,7 +97,7 @@ impl Scene {
         };
         let workload =
             scenario.training.as_ref().zip(context.hardware.clone()).map(|(plan, hardware)| {
-                Workload::new(scenario, plan, hardware, Arc::clone(&agents), &rng(3))
+                Workload::new(scenario, plan, hardware, Arc::clone(&agents), &[3, 4].map(rng))
             });
         let scene = Self {
             workload,

@@ -1,5 +1,5 @@
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -22,22 +22,37 @@ pub(crate) struct SharedHardware(Arc<Mutex<Hardware>>);
 #[derive(Default)]
 pub(crate) struct Hardware {
     reservation: Option<u32>,
+    /// The repair time of a host that is reported without a fault.
     host_repair_ms: u64,
     /// Boot duration of each allocated machine.
     machines: BTreeMap<String, u64>,
-    /// The least disruptive repair that fixes each failed machine.
-    faults: BTreeMap<String, RepairAction>,
-    /// Repairs in progress, with their end times.
+    faults: BTreeMap<String, Fault>,
+    /// Repairs in progress, with their end times. The time is `u64::MAX` during a wait for a host.
     repairs: BTreeMap<String, (RepairAction, u64)>,
+    /// The machines that have given up a broken host and wait for another, oldest first.
+    moves: VecDeque<Move>,
     /// The times at which broken, unallocated hosts return to the reservation.
     hosts_back_ms: Vec<u64>,
     /// The times at which new machines finish booting.
     boots_ms: Vec<u64>,
 }
 
+struct Fault {
+    /// The least disruptive repair that fixes the machine.
+    fixed_by: RepairAction,
+    /// How long the repair of the host takes. It is 0 once the provider has received the host.
+    host_repair_ms: u64,
+}
+
+struct Move {
+    machine: String,
+    earliest_ms: u64,
+    boot_ms: u64,
+}
+
 impl SharedHardware {
     pub(crate) fn new(plan: &TrainingPlan) -> Self {
-        let TrainingPlan { reservation, host_repair_ms, .. } = *plan;
+        let (reservation, host_repair_ms) = (plan.reservation, plan.host_repair.median_ms);
         Self(Arc::new(Mutex::new(Hardware { reservation, host_repair_ms, ..Hardware::default() })))
     }
 
@@ -48,8 +63,8 @@ impl SharedHardware {
 
 impl Hardware {
     pub(crate) fn has_free_host(&self) -> bool {
-        self.reservation
-            .is_none_or(|hosts| self.machines.len() + self.hosts_back_ms.len() < hosts as usize)
+        let taken = self.machines.len() - self.moves.len() + self.hosts_back_ms.len();
+        self.reservation.is_none_or(|hosts| taken < hosts as usize)
     }
 
     pub(crate) fn allocate(&mut self, machine: &str, boot_ms: u64, now_ms: u64) {
@@ -61,9 +76,14 @@ impl Hardware {
     pub(crate) fn release(&mut self, machine: &str, now_ms: u64) {
         self.machines.remove(machine);
         self.repairs.remove(machine);
-        if self.faults.remove(machine) >= Some(RepairAction::RepairHost) {
-            self.hosts_back_ms.push(now_ms + self.host_repair_ms);
+        self.moves.retain(|one| one.machine != machine);
+        if let Some(fault) = self.faults.remove(machine)
+            && fault.fixed_by >= RepairAction::RepairHost
+            && fault.host_repair_ms > 0
+        {
+            self.hosts_back_ms.push(now_ms + fault.host_repair_ms);
         }
+        self.assign_hosts(now_ms);
     }
 
     /// Starts a repair, unless one is already in progress for the machine.
@@ -76,30 +96,55 @@ impl Hardware {
         let takes_ms = match action {
             RepairAction::ResetGpu => RESET_MS,
             RepairAction::Reboot | RepairAction::Replace => boot_ms,
-            // The provider moves the machine to the free host.
-            RepairAction::RepairHost if self.has_free_host() => {
-                self.hosts_back_ms.push(now_ms + self.host_repair_ms);
-                REPORT_MS + boot_ms
+            RepairAction::RepairHost => {
+                let (machine, earliest_ms) = (machine.to_owned(), now_ms + REPORT_MS);
+                return self.begin_move(Move { machine, earliest_ms, boot_ms }, now_ms);
             }
-            RepairAction::RepairHost => self.host_repair_ms + boot_ms,
         };
         self.repairs.insert(machine.to_owned(), (action, now_ms + takes_ms));
     }
 
-    pub(super) fn fail(&mut self, machine: &str, fixed_by: RepairAction) {
-        self.faults.insert(machine.to_owned(), fixed_by);
+    /// Ends an operator's work on a machine. Returns `false` if the machine needs another host, in
+    /// which case [`Self::finish`] returns it once it has one.
+    pub(super) fn fix_by_hand(&mut self, machine: &str, now_ms: u64) -> bool {
+        let needs_host = self.machines.contains_key(machine)
+            && !self.repairs.contains_key(machine)
+            && self.faults.get(machine).is_some_and(|one| one.fixed_by >= RepairAction::RepairHost);
+        if needs_host {
+            let machine = machine.to_owned();
+            self.begin_move(Move { machine, earliest_ms: now_ms, boot_ms: 0 }, now_ms);
+        } else {
+            self.faults.remove(machine);
+        }
+        !needs_host
     }
 
-    pub(super) fn clear_fault(&mut self, machine: &str) {
-        self.faults.remove(machine);
+    /// Sends a machine's host to repair. The machine gets the next free host, which may be its own.
+    fn begin_move(&mut self, one: Move, now_ms: u64) {
+        let fault = self.faults.get_mut(&one.machine);
+        let takes_ms =
+            fault.map_or(self.host_repair_ms, |fault| std::mem::take(&mut fault.host_repair_ms));
+        self.hosts_back_ms.push(now_ms + takes_ms);
+        self.repairs.insert(one.machine.clone(), (RepairAction::RepairHost, u64::MAX));
+        self.moves.push_back(one);
+        self.assign_hosts(now_ms);
+    }
+
+    fn assign_hosts(&mut self, now_ms: u64) {
+        while self.has_free_host()
+            && let Some(one) = self.moves.pop_front()
+        {
+            let ends_ms = one.earliest_ms.max(now_ms) + one.boot_ms;
+            self.repairs.insert(one.machine, (RepairAction::RepairHost, ends_ms));
+        }
+    }
+
+    pub(super) fn fail(&mut self, machine: &str, fixed_by: RepairAction, host_repair_ms: u64) {
+        self.faults.insert(machine.to_owned(), Fault { fixed_by, host_repair_ms });
     }
 
     pub(super) fn is_faulty(&self, machine: &str) -> bool {
         self.faults.contains_key(machine)
-    }
-
-    pub(super) fn faulty(&self) -> impl Iterator<Item = &String> {
-        self.faults.keys()
     }
 
     pub(super) fn repair_of(&self, machine: &str) -> Option<RepairAction> {
@@ -111,11 +156,12 @@ impl Hardware {
     pub(super) fn finish(&mut self, now_ms: u64) -> Vec<(String, RepairAction)> {
         self.hosts_back_ms.retain(|at_ms| *at_ms > now_ms);
         self.boots_ms.retain(|at_ms| *at_ms > now_ms);
+        self.assign_hosts(now_ms);
         let ended = self.repairs.extract_if(.., |_, (_, at_ms)| *at_ms <= now_ms);
         let ended: Vec<_> = ended.map(|(machine, (action, _))| (machine, action)).collect();
         for (machine, action) in &ended {
-            if self.faults.get(machine).is_some_and(|least| least <= action) {
-                self.clear_fault(machine);
+            if self.faults.get(machine).is_some_and(|fault| fault.fixed_by <= *action) {
+                self.faults.remove(machine);
             }
         }
         ended
@@ -124,5 +170,41 @@ impl Hardware {
     pub(super) fn next_change_ms(&self) -> Option<u64> {
         let repairs = self.repairs.values().map(|(_, at_ms)| at_ms);
         repairs.chain(&self.hosts_back_ms).chain(&self.boots_ms).copied().min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// Returns a full reservation whose two machines were reported at time 0.
+    fn reported(repair_hours: [u64; 2]) -> Hardware {
+        let mut hardware = Hardware { reservation: Some(2), ..Hardware::default() };
+        ["a", "b"].into_iter().for_each(|machine| hardware.allocate(machine, 0, 0));
+        for (machine, hours) in ["a", "b"].into_iter().zip(repair_hours) {
+            hardware.fail(machine, RepairAction::RepairHost, hours * HOUR_MS);
+            hardware.begin(machine, RepairAction::RepairHost, 0);
+        }
+        hardware
+    }
+
+    #[test]
+    fn machine_that_has_waited_longest_gets_the_first_repaired_host() {
+        let mut hardware = reported([100, 5]);
+        assert_eq!(hardware.finish(4 * HOUR_MS), []);
+        assert_eq!(hardware.finish(5 * HOUR_MS), [("a".to_owned(), RepairAction::RepairHost)]);
+        assert_eq!(hardware.next_change_ms(), Some(100 * HOUR_MS));
+    }
+
+    #[test]
+    fn terminating_a_reported_machine_does_not_restart_the_repair_of_its_host() {
+        let mut hardware = reported([100, 100]);
+        hardware.release("a", 72 * HOUR_MS);
+        hardware.finish(99 * HOUR_MS);
+        assert!(!hardware.has_free_host());
+        hardware.finish(100 * HOUR_MS);
+        assert!(hardware.has_free_host());
     }
 }

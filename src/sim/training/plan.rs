@@ -1,4 +1,8 @@
+use std::sync::Arc;
+
 use navarch_fleet::RepairAction;
+
+use super::trace::Trace;
 
 /// The training jobs of one pool and the failure model of its machines.
 #[derive(Clone, Debug)]
@@ -9,15 +13,28 @@ pub(crate) struct TrainingPlan {
     /// all of them.
     pub(crate) rates: Vec<f64>,
     pub(crate) kinds: Vec<FailureKind>,
+    /// The share of the random machine failures that have no symptom.
+    pub(crate) invisible_percent: f64,
+    /// Recorded faults. A plan with a trace has no random failures.
+    pub(crate) trace: Option<Arc<Trace>>,
+    /// How long an operator takes to find the machine that has an invisible fault.
+    pub(crate) time_to_find_ms: u64,
     /// How long an operator takes to fix a failure that the pool may not repair or replace
     /// automatically.
     pub(crate) by_hand_ms: u64,
     /// Number of hosts in the reservation, or `None` for unlimited capacity.
     pub(crate) reservation: Option<u32>,
     /// How long the provider takes to repair a broken host.
-    pub(crate) host_repair_ms: u64,
+    pub(crate) host_repair: RepairTime,
     /// Whether the simulation fast-forwards through idle periods.
     pub(crate) skips_idle_time: bool,
+}
+
+/// A log-normal distribution of repair times. It is constant if the mean equals the median.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RepairTime {
+    pub(crate) median_ms: u64,
+    pub(crate) mean_ms: u64,
 }
 
 /// A job that runs only while it has all its machines.
@@ -42,7 +59,11 @@ pub(crate) struct FailureKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Symptom {
     Xid(u32),
+    /// A health check fails until the machine is repaired.
+    Check,
     Silent,
+    /// The machine stops its job but looks healthy, until an operator finds it.
+    Invisible,
     /// The job crashes but the machine stays healthy, so the control plane sees nothing.
     JobCrash,
 }

@@ -1,5 +1,8 @@
+use std::collections::BTreeSet;
+
 use navarch_fleet::RepairAction;
 
+use super::losses::Losses;
 use crate::scenario::Scenario;
 
 /// The strategies to compare, each with its name, its allowed repairs and whether it keeps spares.
@@ -13,7 +16,8 @@ const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
 /// A copy of a scenario with one strategy and one failure rate.
 pub struct Variant {
     pub strategy: &'static str,
-    pub rate: f64,
+    /// Failures per 1,000 node-days, or `None` if the failures come from a trace.
+    pub rate: Option<f64>,
     pub scenario: Scenario,
 }
 
@@ -22,10 +26,11 @@ pub struct Variant {
 /// the file's strategy.
 pub fn variants(scenario: &Scenario) -> Vec<Variant> {
     let vary =
-        |rate: f64, (strategy, repairs, has_spares): (&'static str, &[RepairAction], bool)| {
+        |rate: Option<f64>,
+         (strategy, repairs, has_spares): (&'static str, &[RepairAction], bool)| {
             let mut scenario = Scenario { assertions: Vec::new(), ..scenario.clone() };
             let plan = scenario.training.as_mut()?;
-            plan.rates = vec![rate];
+            plan.rates = Vec::from_iter(rate);
             let pool =
                 scenario.config.fleet.pools.iter_mut().find(|pool| pool.name == plan.pool)?;
             pool.auto_replace = !repairs.is_empty();
@@ -36,6 +41,49 @@ pub fn variants(scenario: &Scenario) -> Vec<Variant> {
             let is_new = !has_spares || pool.spares > 0 || !pool.spares_from.is_empty();
             is_new.then_some(Variant { strategy, rate, scenario })
         };
-    let rates = scenario.training.iter().flat_map(|plan| &plan.rates);
-    rates.flat_map(|rate| STRATEGIES.map(|strategy| vary(*rate, strategy))).flatten().collect()
+    let rates = scenario.training.iter().flat_map(|plan| {
+        plan.rates.iter().copied().map(Some).chain(plan.trace.as_ref().map(|_| None))
+    });
+    rates.flat_map(|rate| STRATEGIES.map(|strategy| vary(rate, strategy))).flatten().collect()
+}
+
+/// A copy of a scenario with another number of spares.
+pub struct SpareVariant {
+    pub spares: u32,
+    pub scenario: Scenario,
+    /// Number of machines in all jobs.
+    job_machines: u32,
+}
+
+impl SpareVariant {
+    /// Returns the GPU-hours that the spares were paid for. A spare costs the same while it is
+    /// idle, in a job or in repair.
+    pub fn gpu_hours_paid(&self, losses: &Losses) -> f64 {
+        losses.gpu_hours_of_jobs * f64::from(self.spares) / f64::from(self.job_machines)
+    }
+}
+
+/// Returns a variant for each of `counts` in ascending order, or none if the scenario has no jobs
+/// or failures. Without `counts`, the numbers are 0 and the powers of two up to an eighth of the
+/// jobs' machines, but at least up to 4. The pool's maximum and its reservation change by as much
+/// as its spares.
+pub fn spare_variants(scenario: &Scenario, counts: &[u32]) -> Vec<SpareVariant> {
+    let vary = |spares: u32| {
+        let mut scenario = Scenario { assertions: Vec::new(), ..scenario.clone() };
+        let plan = scenario.training.as_mut();
+        let plan = plan.filter(|plan| plan.trace.is_some() || !plan.rates.is_empty())?;
+        let pool = scenario.config.fleet.pools.iter_mut().find(|pool| pool.name == plan.pool)?;
+        let (before, least) = (pool.spares, pool.min_nodes);
+        let resize = |size: u32| size.saturating_sub(before).max(least).saturating_add(spares);
+        (pool.max_nodes, plan.reservation) = (resize(pool.max_nodes), plan.reservation.map(resize));
+        (pool.spares, pool.spares_from) = (spares, String::new());
+        let job_machines = plan.jobs.iter().map(|job| job.machines).sum();
+        Some(SpareVariant { spares, scenario, job_machines })
+    };
+    let mut counts = BTreeSet::from_iter(counts.iter().copied());
+    if counts.is_empty() {
+        let most = vary(0).map_or(0, |one| one.job_machines / 8).max(4);
+        counts.extend([0].into_iter().chain((0..=most.ilog2()).map(|power| 1 << power)));
+    }
+    counts.into_iter().filter_map(vary).collect()
 }

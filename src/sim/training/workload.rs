@@ -1,5 +1,5 @@
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -8,7 +8,7 @@ use navarch_host::SharedRng;
 use navarch_proto::fleet::{UncordonNode, proposal::Kind};
 
 use super::{
-    failures::{DrawnFailure, draw},
+    failures::{DrawnFailure, draw, replay},
     hardware::{Hardware, SharedHardware},
     jobs::Jobs,
     losses::{Cause, Losses},
@@ -28,6 +28,13 @@ const SETTLE_MS: u64 = 7_000;
 const PENDING_STEP_MS: u64 = 30_000;
 /// Maximum time step while the control plane is idle.
 const IDLE_STEP_MS: u64 = 1_800_000;
+/// A pool without a free host counts as idle from this long after the last change of its hardware.
+/// By then its controllers can only retry launches, which fail until a host returns.
+const EXHAUSTED_MS: u64 = 1_800_000;
+/// The name of the health check that a [`Symptom::Check`] fails.
+const MACHINE_CHECK: &str = "machine";
+/// The name of the failed check that stands for an operator's report of an invisible fault.
+const OPERATOR_CHECK: &str = "operator";
 
 /// Injects machine failures, performs repairs and runs the jobs. Times are milliseconds since the
 /// Unix epoch.
@@ -38,13 +45,19 @@ pub(crate) struct Workload {
     hardware: SharedHardware,
     agents: Arc<Agents>,
     jobs: Jobs,
-    /// Machines whose agents stay silent until they are repaired.
-    dead: BTreeSet<String>,
+    /// The symptom that each faulty machine shows until it is repaired.
+    symptoms: BTreeMap<String, Failure>,
+    /// The time at which an operator finds each invisible fault, and its machine, earliest first.
+    invisible: VecDeque<(u64, String)>,
     /// Completion time and machine ID of each manual repair, earliest first.
     by_hand: VecDeque<(u64, String)>,
+    /// Machines whose manual repair waits for a free host.
+    awaiting_host: BTreeSet<String>,
     /// Index of the newest processed event.
     event_index: u64,
     changed_ms: u64,
+    /// The time of the last failure, repair or return of a host.
+    hardware_changed_ms: u64,
     failed_ms: u64,
 }
 
@@ -54,21 +67,27 @@ impl Workload {
         plan: &TrainingPlan,
         hardware: SharedHardware,
         agents: Arc<Agents>,
-        rng: &SharedRng,
+        rngs: &[SharedRng; 2],
     ) -> Self {
         let pool = scenario.config.fleet.pools.iter().find(|pool| pool.name == plan.pool);
-        let slots = pool.map_or(0, |pool| pool.max_nodes as usize);
+        let (least, most) = pool.map_or((0, 0), |pool| (pool.min_nodes, pool.max_nodes));
         Self {
-            failures: draw(plan, slots, scenario.duration_ms, rng),
+            failures: match &plan.trace {
+                Some(trace) => replay(trace, least as usize, scenario.duration_ms, &rngs[0]),
+                None => draw(plan, most as usize, scenario.duration_ms, rngs),
+            },
             jobs: Jobs::new(&plan.jobs, scenario.start_ms),
             plan: plan.clone(),
             start_ms: scenario.start_ms,
             hardware,
             agents,
-            dead: BTreeSet::new(),
+            symptoms: BTreeMap::new(),
+            invisible: VecDeque::new(),
             by_hand: VecDeque::new(),
+            awaiting_host: BTreeSet::new(),
             event_index: 0,
             changed_ms: scenario.start_ms,
+            hardware_changed_ms: scenario.start_ms,
             failed_ms: 0,
         }
     }
@@ -86,7 +105,10 @@ impl Workload {
             now_ms,
             fleet.ready_spares(&self.plan.pool).map(|node| u64::from(node.gpu_count)).sum(),
         );
-        if self.next_change_ms(hardware) <= now_ms || self.event_index != fleet.last_event_index() {
+        if self.next_change_ms(hardware) <= now_ms {
+            self.hardware_changed_ms = now_ms;
+        }
+        if self.hardware_changed_ms == now_ms || self.event_index != fleet.last_event_index() {
             (self.event_index, self.changed_ms) = (fleet.last_event_index(), now_ms);
         }
         while let Some(failure) =
@@ -94,8 +116,14 @@ impl Workload {
         {
             self.fail(fleet, hardware, failure, now_ms);
         }
+        while let Some((_, node)) = self.invisible.pop_front_if(|(at_ms, _)| *at_ms <= now_ms) {
+            if hardware.is_faulty(&node) {
+                self.show(fleet, node, Failure::Check(OPERATOR_CHECK.to_owned()), now_ms);
+            }
+        }
         let mut proposals = self.begin_repairs(fleet, hardware, now_ms);
         proposals.extend(self.end_repairs(fleet, hardware, now_ms));
+        self.symptoms.retain(|id, _| hardware.is_faulty(id));
         if self.changed_ms == now_ms {
             self.jobs.schedule(fleet, &self.plan.pool, hardware);
             self.agents.set_busy(&self.plan.pool, &self.jobs.nodes());
@@ -107,8 +135,9 @@ impl Workload {
     /// Returns for how many milliseconds no activity is expected.
     pub(crate) fn idle_ms(&self, fleet: &FleetState, now_ms: u64) -> u64 {
         let hardware = self.hardware.lock();
-        let unnoticed = hardware
-            .faulty()
+        let unnoticed = self
+            .symptoms
+            .keys()
             .filter_map(|id| fleet.node(id))
             .any(|node| !node.health.latched && !node.is_lost());
         // The wait for detection is bounded because the health policy may never react to a failure.
@@ -123,18 +152,21 @@ impl Workload {
         }
         let deadline_ms = fleet.next_command_deadline().map_or(u64::MAX, |at| at.as_ms());
         let next_ms = self.next_change_ms(&hardware).min(deadline_ms).saturating_sub(now_ms);
-        next_ms.min(if self.is_pending(fleet) { PENDING_STEP_MS } else { IDLE_STEP_MS })
+        let is_exhausted =
+            !hardware.has_free_host() && now_ms >= self.hardware_changed_ms + EXHAUSTED_MS;
+        let is_pending = self.is_pending(fleet, is_exhausted);
+        next_ms.min(if is_pending { PENDING_STEP_MS } else { IDLE_STEP_MS })
     }
 
     /// Returns whether a controller may act when one of its timers expires.
-    fn is_pending(&self, fleet: &FleetState) -> bool {
+    fn is_pending(&self, fleet: &FleetState, is_exhausted: bool) -> bool {
         let waits = |node: &Arc<Node>| {
             let has_failed = !node.is_gone() && (node.health.latched || node.is_lost());
             has_failed
                 && self.by_hand.is_empty()
                 && fleet.open_commands_of(node.id.as_str()).next().is_none()
         };
-        fleet.inactive_nodes().any(waits)
+        (!is_exhausted && fleet.inactive_nodes().any(waits))
             || self
                 .agents
                 .any_faulty(|id| fleet.node(id).is_some_and(|node| !node.wants_attention()))
@@ -142,14 +174,16 @@ impl Workload {
                 let (name, wanted) = (pool.name.as_str(), fleet.wanted_size(pool));
                 let counts = fleet.pool_counts(name);
                 let scales = fleet.pool_spec(name).is_some_and(|spec| spec.autoscaling.is_some());
-                scales || counts.running != wanted || counts.occupancy() != wanted
+                let resizes = counts.running != wanted || counts.occupancy() != wanted;
+                scales || (resizes && !(is_exhausted && counts.occupancy() <= wanted))
             })
     }
 
     fn next_change_ms(&self, hardware: &Hardware) -> u64 {
         let failure = self.failures.front().map(|failure| self.start_ms + failure.at_ms);
-        let by_hand = self.by_hand.front().map(|(at_ms, _)| *at_ms);
-        [failure, by_hand, hardware.next_change_ms()]
+        let [by_hand, found] =
+            [&self.by_hand, &self.invisible].map(|queue| queue.front().map(|(at_ms, _)| *at_ms));
+        [failure, by_hand, found, hardware.next_change_ms()]
             .into_iter()
             .flatten()
             .min()
@@ -163,31 +197,38 @@ impl Workload {
         drawn: DrawnFailure,
         now_ms: u64,
     ) {
-        let failure = match drawn.kind.symptom {
-            Symptom::Xid(code) => Some(Failure::Xid(code, None)),
-            Symptom::Silent => Some(Failure::Silent),
-            Symptom::JobCrash => None,
-        };
+        let breaks_machine = drawn.kind.symptom != Symptom::JobCrash;
         let node = match drawn.slot.checked_sub(self.jobs.slot_count()) {
-            None => self.jobs.fail(drawn.slot, failure.is_some()),
+            None => self.jobs.fail(drawn.slot, breaks_machine),
             Some(nth) => {
                 let taken = self.jobs.nodes();
                 let well = fleet
                     .nodes_in_pool(&self.plan.pool)
                     .filter(|node| !node.wants_attention() || node.is_ready_spare());
                 well.map(|node| node.id.as_str())
-                    .filter(|id| !taken.contains(id))
+                    .filter(|id| !taken.contains(id) && !hardware.is_faulty(id))
                     .nth(nth)
                     .map(str::to_owned)
             }
         };
-        let (Some(node), Some(failure)) = (node, failure) else { return };
-        hardware.fail(&node, drawn.kind.fixed_by);
+        let Some(node) = node.filter(|_| breaks_machine) else { return };
+        hardware.fail(&node, drawn.kind.fixed_by, drawn.host_repair_ms);
+        let failure = match drawn.kind.symptom {
+            Symptom::Xid(code) => Failure::Xid(code, None),
+            Symptom::Check => Failure::Check(MACHINE_CHECK.to_owned()),
+            Symptom::Silent => Failure::Silent,
+            Symptom::Invisible | Symptom::JobCrash => {
+                return self.invisible.push_back((now_ms + self.plan.time_to_find_ms, node));
+            }
+        };
+        self.show(fleet, node, failure, now_ms);
+    }
+
+    /// Makes a machine's fault visible to the control plane.
+    fn show(&mut self, fleet: &FleetState, node: String, failure: Failure, now_ms: u64) {
         self.agents.fail(&node, &failure, now_ms);
         self.failed_ms = now_ms;
-        if failure == Failure::Silent {
-            self.dead.insert(node.clone());
-        }
+        self.symptoms.insert(node.clone(), failure);
         if fleet
             .pool_spec(&self.plan.pool)
             .is_some_and(|spec| !spec.auto_replace && spec.repair.is_empty())
@@ -213,7 +254,9 @@ impl Workload {
                     None => proposals.push(acknowledgement(command, true)),
                 }
             }
-            if hardware.repair_of(id) >= Some(RepairAction::Reboot) {
+            if hardware.repair_of(id) >= Some(RepairAction::Reboot)
+                && !self.awaiting_host.contains(id)
+            {
                 self.agents.fail(id, &Failure::Silent, now_ms);
             }
         }
@@ -226,24 +269,36 @@ impl Workload {
         hardware: &mut Hardware,
         now_ms: u64,
     ) -> Vec<(Kind, String)> {
-        let mut proposals = Vec::new();
+        let (mut proposals, mut fixed_by_hand) = (Vec::new(), Vec::new());
+        while let Some((_, id)) = self.by_hand.pop_front_if(|(at_ms, _)| *at_ms <= now_ms) {
+            if hardware.fix_by_hand(&id, now_ms) {
+                fixed_by_hand.push(id);
+            } else {
+                self.awaiting_host.insert(id);
+            }
+        }
         for (id, action) in hardware.finish(now_ms) {
-            let helped = !hardware.is_faulty(&id);
-            if !helped && self.dead.contains(&id) {
+            if self.awaiting_host.remove(&id) {
+                fixed_by_hand.push(id);
                 continue;
             }
-            self.dead.remove(&id);
+            let helped = !hardware.is_faulty(&id);
+            let remaining = self.symptoms.get(&id).filter(|_| !helped);
+            if remaining == Some(&Failure::Silent) {
+                continue;
+            }
             if action >= RepairAction::Reboot {
                 self.agents.reboot(&id, now_ms);
+            }
+            if let Some(check @ Failure::Check(_)) = remaining {
+                self.agents.fail(&id, check, now_ms);
             }
             self.agents.report_now(&id, now_ms);
             proposals.extend(
                 fleet.commands_for_agent(&id).map(|command| acknowledgement(command, helped)),
             );
         }
-        while let Some((_, node_id)) = self.by_hand.pop_front_if(|(at_ms, _)| *at_ms <= now_ms) {
-            hardware.clear_fault(&node_id);
-            self.dead.remove(&node_id);
+        for node_id in fixed_by_hand {
             self.agents.revive(&node_id, now_ms);
             if fleet.node(&node_id).is_some_and(|node| node.has_unhealthy_verdict()) {
                 let uncordon = UncordonNode {

@@ -232,6 +232,11 @@ impl Case<'_> {
         {
             return Some("while the breaker of its pool was open");
         }
+        if (self.act == Act::Restart || self.failure == FailureKind::NodeLost)
+            && self.is_in_dark_rack()
+        {
+            return Some("although its whole rack was unreachable");
+        }
         let is_allowed = match self.act {
             _ if is_planned => true,
             Act::Repair(remedy) => self.pool.repairs.contains(&remedy),
@@ -239,6 +244,22 @@ impl Case<'_> {
             _ => !is_replaced || self.pool.auto_replace || self.world.applied_at >= self.out_since,
         };
         (!is_allowed).then_some("although its pool does not allow that")
+    }
+
+    /// Returns whether the machine is one of at least four that went dark together, and whose outage
+    /// nothing else explains.
+    fn is_in_dark_rack(&self) -> bool {
+        let is_dark = |one: &Machine| {
+            one.dark_since.is_some_and(|at| at + REACTION <= self.sent_at && one.held_at < at)
+                && self.now < one.partitioned_until
+                && one.notices.is_empty()
+                && !one.has_stale_record
+        };
+        let rack: Vec<_> = self.world.live().filter(|one| one.rack == self.machine.rack).collect();
+        is_dark(self.machine)
+            && self.world.pools.iter().all(|pool| pool.rollout.is_none())
+            && rack.iter().filter(|one| one.number != self.machine.number).count() >= 3
+            && rack.iter().all(|one| is_dark(one))
     }
 
     fn missing_reason(&self) -> Option<&'static str> {

@@ -43,6 +43,7 @@ impl World {
             id: format!("m-{number}"),
             pool,
             labels: Arc::new(labels),
+            rack: self.setup.rack_size.map(|size| number / size),
             defect,
             launched_at: now,
             up_at: now + boot_minutes * MINUTE,

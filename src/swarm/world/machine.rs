@@ -21,6 +21,9 @@ pub(crate) struct Machine {
     pub(crate) launched_at: u64,
     pub(crate) terminated_at: Option<u64>,
     pub(crate) zone: String,
+    pub(crate) rack: Option<usize>,
+    /// When the machine, which had been working, last went dark together with its rack.
+    pub(crate) dark_since: Option<u64>,
     /// Whether the machine takes a slot of its pool's reservation.
     pub(crate) is_reserved: bool,
     /// When the current boot finishes.

@@ -1,6 +1,6 @@
 //! The requests that a machine's agent sends.
 
-use navarch_fleet::{AGENT_LABEL, PROGRAMS_LABEL, REPAIR_LABEL};
+use navarch_fleet::{AGENT_LABEL, NVLINK_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, TOPOLOGY_LABEL};
 use navarch_proto::api::{
     GpuInfo, GpuMetrics, HealthCheckResult, HealthEvent, HealthEventType, HealthStatus,
     MachineChecks, NodeMetadata, NodeMetrics, NoticeSet, RegisterNodeRequest, ReportHealthRequest,
@@ -27,6 +27,10 @@ impl Machine {
         if !self.has_old_agent {
             labels.insert(AGENT_LABEL.to_owned(), "new".to_owned());
             labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
+        }
+        if let Some(rack) = self.rack {
+            labels.insert(TOPOLOGY_LABEL.to_owned(), format!("spine-{}/leaf-{rack}", rack / 2));
+            labels.insert(NVLINK_LABEL.to_owned(), format!("rack-{rack}"));
         }
         RegisterNodeRequest {
             node_id: self.id.clone(),

@@ -2,11 +2,13 @@
 //! binary, so a new command fails this test until it is covered here.
 
 mod bench;
+mod checks;
 mod cli;
 mod fleet;
 mod local;
 mod nodes;
 mod replicas;
+mod topology;
 mod verb_tree;
 
 use navarch_chaos::proc::{CloudApi, FleetFile, Group, GroupOptions};
@@ -22,6 +24,7 @@ const POOLS: &str = "
 pools:
   a: {provider: cloud, instance_type: h100-8x, min_nodes: 1, max_nodes: 6}
   jobs: {provider: cloud, instance_type: h100-8x, max_nodes: 2, autoscaling: {type: queue, jobs_per_node: 1}}
+  checked: {provider: cloud, instance_type: h100-8x, max_nodes: 1, active_checks: {bandwidth: {nodes: 1}}}
 ";
 
 #[tokio::test]
@@ -57,6 +60,8 @@ async fn with_a_fleet(turn: &Turn, verbs: &VerbTree) {
         .await;
     cli.serves("fake-cloud", "instance list", json!([{"state": "INSTANCE_STATE_RUNNING"}])).await;
     nodes::run(&cli).await;
+    topology::run(&cli).await;
+    checks::run(&cli).await;
     fleet::run(&cli, &group).await;
     local::run(&cli).await;
     replicas::run(&cli, &mut group).await;

@@ -58,13 +58,10 @@ impl VerbTree {
         missing
     }
 
-    /// `agent` is the only command that has a subcommand and also runs without one.
+    /// Only `agent` and `topology` have subcommands and also run without one.
     fn is_runnable(&self, command: &str) -> bool {
-        self.children(command).next().is_none()
-            || self
-                .edges
-                .get(&(ROOT.to_owned(), "agent".to_owned()))
-                .is_some_and(|one| one == command)
+        let is_both = |(word, child)| ["agent", "topology"].contains(&word) && child == command;
+        self.children(command).next().is_none() || self.children(ROOT).any(is_both)
     }
 
     fn children<'a>(&'a self, command: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {

@@ -53,7 +53,8 @@ pub(super) fn explain(
     findings.extend(history(fleet, node, now));
     let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
     let keys = [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&node.zone_key())];
-    findings.extend(breakers(fleet, keys, now));
+    let domains = node.domains().map(BreakerKey::domain);
+    findings.extend(breakers(fleet, keys.into_iter().chain(domains), now));
     findings.extend(instance(fleet, node));
     let summary = format!("{status}: {why}");
     Ok(ExplainResponse { summary, findings, ..ExplainResponse::default() })

@@ -62,12 +62,14 @@ pub(super) fn explain(
 }
 
 /// Returns the keys of the fleet breaker and the pool's breaker. If the fleet has state stored for
-/// any breaker, also returns the keys of the breakers of the pool's zones.
+/// any breaker, also returns the keys of the breakers of the pool's zones and domains.
 fn breakers_of(fleet: &FleetState, pool: &str) -> Vec<BreakerKey> {
     let mut keys = vec![BreakerKey::fleet(), BreakerKey::pool(pool)];
     if fleet.breakers().next().is_some() {
         let zones = fleet.nodes_in_pool(pool).map(|node| BreakerKey::zone(&node.zone_key()));
-        keys.extend(zones.collect::<std::collections::BTreeSet<_>>());
+        let domains =
+            fleet.nodes_in_pool(pool).flat_map(|node| node.domains().map(BreakerKey::domain));
+        keys.extend(zones.chain(domains).collect::<std::collections::BTreeSet<_>>());
     }
     keys
 }

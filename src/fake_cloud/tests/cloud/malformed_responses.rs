@@ -179,3 +179,22 @@ async fn provider_tls_trusts_only_the_configured_ca_file() {
         "{refused}"
     );
 }
+
+#[tokio::test]
+async fn provider_has_topology_once_a_listing_contains_a_valid_location() {
+    let label = (labels::CLUSTER, "c");
+    for (fields, path) in [
+        (r#""topology":"spine/leaf","nvlink_domain":null"#, "spine/leaf"),
+        (r#""topology":["spine"],"nvlink_domain":7"#, ""),
+        (r#""zone":"a""#, ""),
+    ] {
+        let machine = r#""id":"m","state":"running","labels":{"navarch.cluster":"c"}"#;
+        let page = format!(r#"{{"instances":[{{{machine},{fields}}}]}}"#);
+        let server = Canned::start(answer("200 OK", "connection: close\r\n", &page)).await;
+        let provider = provider(&server.url());
+        assert!(!provider.has_topology());
+        assert_eq!(provider.list(label).await.unwrap().len(), 1, "{fields}");
+        assert_eq!(provider.has_topology(), !path.is_empty(), "{fields}");
+        assert_eq!(provider.locations(label, &["m"]).await.unwrap()[0].path, path);
+    }
+}

@@ -11,6 +11,7 @@ use std::{collections::BTreeMap, fmt};
 
 use navarch_proto::fleet::Witness;
 
+pub(crate) use self::usage::PER_HOUR_PERCENT;
 use self::usage::Usage;
 use super::{Cause, LIFECYCLE_LEVEL, Operation, Rollout, RolloutId, RolloutLoad, Step};
 use crate::{

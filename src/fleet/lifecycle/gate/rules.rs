@@ -116,7 +116,7 @@ impl Request<'_> {
     fn breaker(&self) -> Option<Objection> {
         if !matches!(
             self.cause(),
-            Cause::Fault | Cause::Unreachable | Cause::Orphan | Cause::Planned
+            Cause::Fault | Cause::Unreachable | Cause::Orphan | Cause::Planned | Cause::Check
         ) {
             return None;
         }

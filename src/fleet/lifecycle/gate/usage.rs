@@ -8,7 +8,7 @@ use crate::{
 /// Default percentage of a pool's target that may be out of service concurrently.
 const AT_ONCE_PERCENT: u32 = 20;
 /// Default percentage of a pool's target that may be replaced per hour.
-const PER_HOUR_PERCENT: u32 = 10;
+pub(crate) const PER_HOUR_PERCENT: u32 = 10;
 const HOUR_MS: u64 = 3_600_000;
 
 /// What is left of a pool's disruption budget. Each limit is at least one machine.
@@ -96,9 +96,12 @@ fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogT
         Cause::Fault => node.faults().next().is_some() || operation.has_done(Step::Drain),
         Cause::Unreachable | Cause::Operator => true,
         Cause::Interruption => operation.step() == Some(Step::LaunchReplacement),
-        Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::NotJoined | Cause::Planned => {
-            false
-        }
+        Cause::ScaleDown
+        | Cause::Orphan
+        | Cause::Preflight
+        | Cause::NotJoined
+        | Cause::Planned
+        | Cause::Check => false,
     };
     let is_stalled = operation.state == OperationState::Blocked
         || (operation.cause != Cause::Operator && fleet.is_protected(node, now));

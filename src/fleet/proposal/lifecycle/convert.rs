@@ -22,6 +22,10 @@ use crate::{
 const SILENT_HOST: &str = "silent-host";
 
 pub(in crate::proposal) fn convert(state: &mut FleetState, context: &mut Context<'_>) {
+    let located = state.nodes.iter().filter(|node| node.location_by_agent().is_some());
+    for id in located.map(|node| node.id.clone()).collect::<Vec<_>>() {
+        crate::proposal::record_locations::follow_agent(state, context, id.as_str());
+    }
     let is_affected = |node: &&Arc<Node>| {
         let has_commands = !state.commands_of(node.id.as_str()).is_empty();
         !node.is_gone() && (node.wants_attention() || node.scheduler.is_some() || has_commands)

@@ -3,16 +3,19 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `reports` | health reports and other sources of conditions |
+//! | `reports`, `findings` | conditions from agents, and from the leader |
 //! | `holds` | cordon, drain and uncordon |
 //! | `requests` | proposals that create, cancel, retry or refresh operations |
 //! | `rollouts`, `rollout_turns` | rollouts, and the turns of their nodes |
+//! | `sweeps`, `check_runs` | sweeps of active checks, and their runs |
 //! | `steps`, `step_commands` | the start of a step, through the gate |
 //! | `results` | the end of a step |
 //! | `operations` | the creation and end of an operation |
 //! | `convert` | the conversion of the state when the level is raised |
 
+mod check_runs;
 pub(super) mod convert;
+pub(super) mod findings;
 pub(super) mod holds;
 mod operations;
 pub(super) mod reports;
@@ -22,6 +25,7 @@ pub(super) mod rollout_turns;
 pub(super) mod rollouts;
 mod step_commands;
 pub(super) mod steps;
+pub(super) mod sweeps;
 
 use std::{mem::discriminant, sync::Arc};
 
@@ -83,6 +87,18 @@ pub(super) fn settle_affected(state: &mut FleetState, context: &mut Context<'_>)
     ids.dedup();
     for id in ids {
         settle(state, context, &id);
+    }
+}
+
+/// Ends the active check that holds a node, if one does.
+pub(super) fn interrupt_check(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    reason: &str,
+) {
+    if node.is_being_checked() {
+        operations::finish(state, context, node.id.as_str(), OperationState::Canceled, reason);
     }
 }
 

@@ -133,6 +133,14 @@ pub(super) fn finish(
         }
     });
     rollout_turns::end(state, context, operation, end, &message);
+    match operation.cause {
+        // Its sweep keeps the record, so that a burn-in does not displace those of repairs.
+        Cause::Check => return,
+        Cause::Fault | Cause::Unreachable | Cause::Operator if operation.has_tried_repair() => {
+            state.nodes.update(id, |node| node.count_repair(operation.cause, context.now));
+        }
+        _ => {}
+    }
     let finished = Operation {
         pool: node.pool.clone(),
         state: end,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus},
-    fleet::{Accepted, Observation, RecordMachineEnd, RecordVerdict, not_ready::Verdict},
+    fleet::{Observation, RecordVerdict},
 };
 
 use super::{Note, edit, settle_from};
@@ -14,17 +14,12 @@ use crate::{
     limits::{MAX_CONDITIONS, MAX_ID_BYTES, MAX_REASON_BYTES},
     machine_facts,
     model::{Health, HealthFinding, Node, kept_event, verdict_word},
-    outcome::Refusal,
     proposal::{gpu_records, launch_failures, shared},
-    readiness::SCHEDULER_RULE,
     repairs::RepairAction,
     state::FleetState,
     text::{cut, stored},
     time::LogTime,
 };
-
-/// The name of the condition for the end of a machine.
-const END_RULE: &str = "capacity-end";
 
 /// Records a health report. The caller has validated it.
 pub(in crate::proposal) fn record(
@@ -118,50 +113,8 @@ pub(in crate::proposal) fn record_at_registration(
     conclude(state, context, node);
 }
 
-/// Draws the consequences of a change in whether the node's scheduler can use it.
-pub(in crate::proposal) fn follow_readiness(
-    state: &mut FleetState,
-    context: &mut Context<'_>,
-    node: &Node,
-) {
-    let (id, now) = (node.id.as_str(), context.now);
-    let fault = state.not_ready(node).filter(|one| one.verdict() == Verdict::Fault).map(|one| {
-        let finding = finding(SCHEDULER_RULE, &one.reason, None, now);
-        Condition::new(ConditionSource::Scheduler, ConditionClass::Fault, finding)
-    });
-    edit(state, id, |lifecycle| match fault {
-        Some(fault) => merge(lifecycle, fault),
-        None => lifecycle.conditions.retain(|one| one.source != ConditionSource::Scheduler),
-    });
-    follow_conditions(state, context, node);
-}
-
-/// Replaces or withdraws the end of a node's machine.
-pub(in crate::proposal) fn record_end(
-    proposal: &RecordMachineEnd,
-    state: &mut FleetState,
-    context: &mut Context<'_>,
-) -> Result<Accepted, Refusal> {
-    let (node, now) = (shared::node(state, &proposal.node_id)?, context.now);
-    let at = LogTime::optional(proposal.at_ms);
-    if node.machine_end() != at && state.instance_of(&node).is_some_and(|one| one.is_live()) {
-        let end = at.map(|at| {
-            let leaves_at = Some(at.to_timestamp());
-            let event = DecidingEvent { gpu_index: -1, leaves_at, ..DecidingEvent::default() };
-            let finding = finding(END_RULE, &proposal.reason, Some(&event), now);
-            Condition::new(ConditionSource::Provider, ConditionClass::Interruption, finding)
-        });
-        edit(state, node.id.as_str(), |lifecycle| {
-            lifecycle.conditions.retain(|one| one.source != ConditionSource::Provider);
-            end.into_iter().for_each(|end| merge(lifecycle, end));
-        });
-        follow_conditions(state, context, &node);
-    }
-    Ok(Accepted::default())
-}
-
 /// Updates the health of a node whose conditions may have changed since it was `node`.
-fn follow_conditions(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
+pub(super) fn follow_conditions(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
     let (id, now) = (node.id.as_str(), context.now);
     match state.nodes.get(id).filter(|one| one.lifecycle != node.lifecycle).cloned() {
         Some(edited) => {
@@ -231,7 +184,12 @@ fn observations(proposal: &RecordVerdict) -> Vec<Observation> {
     [first].into_iter().chain(others).collect()
 }
 
-fn finding(rule: &str, reason: &str, event: Option<&DecidingEvent>, now: LogTime) -> HealthFinding {
+pub(super) fn finding(
+    rule: &str,
+    reason: &str,
+    event: Option<&DecidingEvent>,
+    now: LogTime,
+) -> HealthFinding {
     HealthFinding {
         rule: stored(rule, MAX_REASON_BYTES),
         reason: stored(reason, MAX_REASON_BYTES),

@@ -6,7 +6,7 @@ use navarch_proto::fleet::{
     Accepted, CancelOperation, CreateOperation, RefreshNodes, RetryOperation,
 };
 
-use super::{Note, edit, edit_operation, operations, rollout_turns, settle, settle_from};
+use super::{Note, edit, edit_operation, operations, rollout_turns, settle, settle_from, sweeps};
 use crate::{
     event::{Context, EventKind},
     lifecycle::{Cause, Need, Operation, OperationId, OperationState, OperatorHold, Step},
@@ -116,7 +116,7 @@ pub(in crate::proposal) fn cancel(
         (true, reason) => format!("{} canceled operation {id}: {reason}", context.actor),
         (false, reason) => reason.to_owned(),
     };
-    let message = match operation.command {
+    let message = match operation.command.as_ref().filter(|_| operation.cause != Cause::Check) {
         Some(_) => {
             format!("{reason}; a program that the agent has already started runs to its end")
         }
@@ -125,7 +125,7 @@ pub(in crate::proposal) fn cancel(
     rollout_turns::leave_out(state, context, &node, &reason);
     operations::finish(state, context, node_id, OperationState::Canceled, &message);
     let stays_out = match operation.cause {
-        Cause::Operator => false,
+        Cause::Operator | Cause::Check => false,
         Cause::Planned => operation.explains_outage(),
         _ => true,
     };
@@ -142,9 +142,11 @@ pub(in crate::proposal) fn cancel(
 /// Cancels the operations of a restored snapshot. Their nodes may have returned to service since, so
 /// their drains prove nothing. Conditions that remain start new operations.
 pub(in crate::proposal) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>) {
+    let reason = "the fleet was restored from a snapshot";
+    sweeps::cancel_restored(state, context, reason);
     let nodes = state.operations().map(|(node, _)| node).filter(|node| !state.is_leaving(node));
     for node in nodes.cloned().collect::<Vec<_>>() {
-        let reason = "the fleet was restored from a snapshot".to_owned();
+        let reason = reason.to_owned();
         operations::finish(state, context, node.id.as_str(), OperationState::Canceled, &reason);
         settle_from(state, context, &node, Note { kind: None, reason });
     }

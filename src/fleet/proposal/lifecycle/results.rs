@@ -107,6 +107,13 @@ impl CommandEnd<'_> {
     ) {
         let error = self.error.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
         match self.result(state, node) {
+            // The leader ends the operation once it has the results of all nodes of the run.
+            Some(_) if node.is_being_checked() => {}
+            None if node.is_being_checked() => {
+                let error = if error.is_empty() { "the program could not run" } else { error };
+                let error = stored(error, MAX_REASON_BYTES);
+                edit_operation(state, node.id.as_str(), |operation| operation.message = error);
+            }
             Some(StepResult::Succeeded) => {
                 conclude(state, context, node, StepResult::Succeeded, "")
             }

@@ -36,7 +36,7 @@ pub(super) fn send(
     context: &mut Context<'_>,
     node: &Node,
     step: Step,
-    _: &Permit,
+    permit: &Permit,
 ) -> Result<CommandId, Refusal> {
     let now = context.now;
     let (mut parameters, takes_ms) = details(state, node, step, now);
@@ -45,7 +45,19 @@ pub(super) fn send(
         parameters.extend([("name", action.name().to_owned()), ("boot_id", node.boot_id())]);
     }
     // Agents remember command IDs, and log indexes repeat after a restore.
-    let id = CommandId::new(&format!("{step}-{}-{}", context.index, now.as_ms()))?;
+    let id = format!("{step}-{}-{}", context.index, now.as_ms());
+    queue(state, context, node, (&id, (parameters, takes_ms)), permit)
+}
+
+/// Queues a command with the given ID and details.
+pub(super) fn queue(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    (id, (parameters, takes_ms)): (&str, Details),
+    _: &Permit,
+) -> Result<CommandId, Refusal> {
+    let (id, now) = (CommandId::new(id)?, context.now);
     let command = QueueCommand {
         command_id: id.to_string(),
         node_id: node.id.to_string(),

@@ -106,7 +106,7 @@ fn start(
             })?;
             terminate(state, context, node, &instance, permit);
         }
-        Step::LaunchReplacement | Step::AwaitCloud | Step::Verify => {
+        Step::LaunchReplacement | Step::AwaitCloud | Step::Verify | Step::Check => {
             return Err(Refusal::invalid(format!("step {step} is not started by a proposal")));
         }
     }

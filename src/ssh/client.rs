@@ -32,21 +32,26 @@ const WITHHELD: [&str; 4] = [
 
 /// The SSH connection parameters for one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Target {
+pub struct Target {
     /// The instance ID, under which the machine's host key is stored.
-    pub(super) id: String,
-    pub(super) host: String,
-    pub(super) port: u16,
-    pub(super) user: String,
-    pub(super) key: String,
-    pub(super) connect_timeout: Duration,
+    pub id: String,
+    /// The machine's address.
+    pub host: String,
+    /// The SSH server's port.
+    pub port: u16,
+    /// The login name.
+    pub user: String,
+    /// The path of the private key.
+    pub key: String,
+    /// How long a connection may take to open.
+    pub connect_timeout: Duration,
     /// Whether a login has succeeded before, in which case the host key must not change.
-    pub(super) is_known: bool,
+    pub is_known: bool,
 }
 
 /// The result of an SSH session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Session {
+pub enum Session {
     /// The session ended normally with this output.
     Ended(String),
     /// The connection failed or was lost.
@@ -66,7 +71,7 @@ impl Session {
 
 /// Runs scripts on remote machines.
 #[async_trait]
-pub(crate) trait Remote: Send + Sync {
+pub trait Remote: Send + Sync {
     /// Returns why connections with the private key at `key` cannot work, or `None` if no problem
     /// is known.
     fn fault(&self, key: &str) -> Option<String>;
@@ -83,14 +88,15 @@ pub(crate) trait Remote: Send + Sync {
 /// A host key is trusted on first use and must not change afterwards. Each machine has a separate
 /// known-hosts file in the data directory. The file is deleted after setup, because Navarch does
 /// not connect again and clouds reuse addresses.
-pub(super) struct Ssh {
+pub struct Ssh {
     clock: Clock,
     /// The directory that contains the known-hosts files.
     folder: PathBuf,
 }
 
 impl Ssh {
-    pub(super) fn new(clock: Clock, folder: PathBuf) -> Self {
+    /// Creates a client that keeps host keys in `folder`, which it empties.
+    pub fn new(clock: Clock, folder: PathBuf) -> Self {
         // A replica that was killed may have left host key files behind.
         let _ = std::fs::remove_dir_all(&folder);
         Self { clock, folder }

@@ -8,12 +8,14 @@
 /// `name => "text";` returns a `&'static str`. `name(a, b) => "{a} {}", b;` formats a `String`.
 macro_rules! texts {
     (@function $name:ident => $text:literal) => {
-        pub(crate) fn $name() -> &'static str {
+        #[doc = concat!("```text\n", $text, "\n```")]
+        pub fn $name() -> &'static str {
             $text
         }
     };
     (@function $name:ident($($parameter:ident),*) => $text:literal $(, $value:ident)*) => {
-        pub(crate) fn $name($($parameter: impl std::fmt::Display + std::fmt::Debug),*) -> String {
+        #[doc = concat!("```text\n", $text, "\n```")]
+        pub fn $name($($parameter: impl std::fmt::Display + std::fmt::Debug),*) -> String {
             format!($text $(, $value)*)
         }
     };
@@ -22,21 +24,21 @@ macro_rules! texts {
     };
 }
 
-pub(crate) mod current;
-pub(crate) mod released;
+pub mod current;
+pub mod limits;
+pub mod released;
 
 /// The first feature level that uses the texts in `current`.
-pub(crate) const CURRENT_SINCE_LEVEL: u32 = 2;
+pub const CURRENT_SINCE_LEVEL: u32 = 2;
 
 /// Returns a text in the wording of a feature level: `wording!(level, spare_activated(..))`.
+#[macro_export]
 macro_rules! wording {
     ($level:expr, $text:ident($($value:expr),* $(,)?)) => {
-        if $level >= $crate::wording::CURRENT_SINCE_LEVEL {
-            $crate::wording::current::$text($($value),*)
+        if $level >= $crate::CURRENT_SINCE_LEVEL {
+            $crate::current::$text($($value),*)
         } else {
-            $crate::wording::released::$text($($value),*)
+            $crate::released::$text($($value),*)
         }
     };
 }
-
-pub(crate) use wording;

@@ -7,9 +7,9 @@ mod instances;
 mod nodes;
 mod pools;
 
-pub(crate) use credentials::*;
-pub(crate) use group::*;
-pub(crate) use health::*;
-pub(crate) use instances::*;
-pub(crate) use nodes::*;
-pub(crate) use pools::*;
+pub use credentials::*;
+pub use group::*;
+pub use health::*;
+pub use instances::*;
+pub use nodes::*;
+pub use pools::*;

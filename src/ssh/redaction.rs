@@ -13,7 +13,7 @@ const HIDDEN: &str = "***";
 
 /// Returns only the program name of a command, because its arguments and variables may contain
 /// secrets.
-pub(super) fn program(command: &str) -> &str {
+pub fn program(command: &str) -> &str {
     let mut words = command.lines().filter(|line| !line.trim_start().starts_with('#'));
     let mut words = words.by_ref().flat_map(str::split_whitespace);
     let word = words.find(|word| !word.contains('=')).unwrap_or("sh");
@@ -21,7 +21,7 @@ pub(super) fn program(command: &str) -> &str {
 }
 
 /// Joins the last lines of `output` into one line, without control characters and secrets.
-pub(super) fn last_lines(output: &str) -> String {
+pub fn last_lines(output: &str) -> String {
     let mut lines = Vec::new();
     let mut in_key = false;
     for line in output.lines() {

@@ -20,29 +20,34 @@ const KILLED: i32 = 137;
 
 /// One of a pool's setup commands, rendered for a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Command {
+pub struct Command {
     /// The ID of the machine's instance.
-    pub(super) order: String,
+    pub order: String,
     /// The name of the command's marker file.
-    pub(super) marker: String,
+    pub marker: String,
     /// The command's position in `setup_commands`, starting at 1.
-    pub(super) number: usize,
-    pub(super) text: String,
+    pub number: usize,
+    /// The command line.
+    pub text: String,
     /// The command's timeout, in seconds.
-    pub(super) limit_s: u64,
+    pub limit_s: u64,
 }
 
 /// The result of a setup command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum CommandResult {
+pub enum CommandResult {
     /// The command succeeded, in this session or an earlier one.
     Succeeded,
     /// The command was killed because it timed out.
     TimedOut {
+        /// The end of its output.
         output: String,
     },
+    /// The command ended with another status than 0.
     Failed {
+        /// The exit status.
         status: i32,
+        /// The end of its output.
         output: String,
     },
     /// The command could not be started, for the given reason, such as a missing tool.
@@ -52,7 +57,7 @@ pub(super) enum CommandResult {
 /// Returns the marker name for `commands[index]`: a hash of the unrendered template and the number
 /// of identical earlier commands. The template is used because variables can differ between
 /// leaders.
-pub(super) fn marker(commands: &[String], index: usize) -> String {
+pub fn marker(commands: &[String], index: usize) -> String {
     let before = commands[..index].iter().filter(|one| **one == commands[index]).count();
     let hash = blake3::hash(commands[index].as_bytes()).to_hex();
     format!("{}-{before}", &hash[..16])
@@ -65,7 +70,7 @@ pub(super) fn marker(commands: &[String], index: usize) -> String {
 ///   command does not inherit the lock, because its background processes would keep holding it.
 /// - The command runs in the login shell, as in the Go implementation. Its output goes to a file,
 ///   so that background processes do not keep the SSH session open.
-pub(super) fn script(command: &Command) -> String {
+pub fn script(command: &Command) -> String {
     let Command { order, marker, number, text, limit_s } = command;
     let (order, text) = (quoted(&file_name(order)), quoted(text));
     let wait_s = limit_s + 5;
@@ -104,18 +109,18 @@ exit 0
 }
 
 /// Converts an ID into a safe file name.
-pub(super) fn file_name(id: &str) -> String {
+pub fn file_name(id: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     id.chars().map(|letter| if plain(letter) { letter } else { '_' }).collect()
 }
 
 /// Returns whether `output` shows that the script started.
-pub(super) fn has_begun(output: &str) -> bool {
+pub fn has_begun(output: &str) -> bool {
     output.contains(GREETING)
 }
 
 /// Parses the script's output. Returns `None` if the script did not run to completion.
-pub(super) fn read(output: &str, limit_s: u64) -> Option<CommandResult> {
+pub fn read(output: &str, limit_s: u64) -> Option<CommandResult> {
     let (_, answer) = output.split_once(&format!("\n{ANSWER} "))?;
     let (line, rest) = answer.split_once('\n')?;
     if let Some(reason) = line.strip_prefix("no ") {

@@ -1,0 +1,40 @@
+//! Reads the GUIDs by which `navarch topology import` recognizes this machine. Source: the kernel's
+//! `Documentation/ABI/stable/sysfs-class-infiniband`.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+/// As many as fit into a label.
+const MAX_GUIDS: usize = 48;
+
+/// Returns the node GUIDs of the InfiniBand adapters under `sys`, separated by commas.
+pub(super) fn read(sys: &Path) -> String {
+    let adapters = fs::read_dir(sys.join("class/infiniband")).into_iter().flatten().flatten();
+    let guids = adapters.filter_map(|adapter| {
+        let text = fs::read_to_string(adapter.path().join("node_guid")).ok()?;
+        // A virtual function that has not been given a GUID has zeros.
+        u64::from_str_radix(&text.trim().replace(':', ""), 16).ok().filter(|guid| *guid > 0)
+    });
+    let guids = guids.collect::<BTreeSet<_>>().into_iter().take(MAX_GUIDS);
+    guids.map(|guid| format!("{guid:016x}")).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn guids_are_sorted_and_unset_ones_left_out() {
+        let sys = tempfile::tempdir().unwrap();
+        for (name, guid) in [
+            ("a", "0C42:a103:0000:0002\n"),
+            ("b", "0000:0000:0000:0000\n"),
+            ("c", "0c42:a103:0000:0001\n"),
+        ] {
+            let adapter = sys.path().join("class/infiniband").join(name);
+            fs::create_dir_all(&adapter).unwrap();
+            fs::write(adapter.join("node_guid"), guid).unwrap();
+        }
+        assert_eq!(read(sys.path()), "0c42a10300000001,0c42a10300000002");
+        assert_eq!(read(&sys.path().join("none")), "");
+    }
+}

@@ -1,0 +1,146 @@
+use std::time::Duration;
+
+use async_trait::async_trait;
+use navarch_fleet::{EventKind, FleetState, LogTime};
+use navarch_proto::{
+    api::{CheckVerdict, Sweep, SweepState},
+    fleet::{AdvanceSweep, proposal::Kind},
+};
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
+use crate::{
+    Workload, routine, runs,
+    search::{Candidate, Search},
+    standing::Standings,
+};
+
+const BUSY_PERIOD: Duration = Duration::from_secs(2);
+const IDLE_PERIOD: Duration = Duration::from_secs(30);
+/// The most changes of one sweep that follow each other at once: results, their judgment, verdicts,
+/// the next pass, new runs and their start.
+const STEPS_AT_ONCE: usize = 6;
+
+/// The controller that starts and advances the sweeps of active checks.
+pub struct Checks(Box<dyn Workload>);
+
+fn running(fleet: &FleetState) -> impl Iterator<Item = &Sweep> {
+    fleet.sweeps().map(|one| &**one).filter(|one| one.state() == SweepState::Running)
+}
+
+impl Checks {
+    /// Creates the controller for one leader session.
+    pub fn new(workload: impl Workload + 'static) -> Self {
+        Self(Box::new(workload))
+    }
+
+    fn plan(&self, fleet: &FleetState, now: LogTime) -> Vec<Kind> {
+        let advance = |sweep: &Sweep| {
+            let change = self.advance(fleet, sweep, now)?;
+            Some(Kind::AdvanceSweep(AdvanceSweep {
+                sweep_id: sweep.id,
+                revision: sweep.revision,
+                ..change
+            }))
+        };
+        let mut steps: Vec<_> = running(fleet).filter_map(advance).collect();
+        let specs = fleet.spec().into_iter().flat_map(|spec| &spec.pools);
+        for spec in specs.filter(|spec| !spec.active_checks.is_empty() && !spec.retiring) {
+            let pool = fleet.pool(&spec.name).filter(|pool| !pool.paused);
+            let Some(pool) = pool.filter(|_| fleet.running_sweep(&spec.name).is_none()) else {
+                continue;
+            };
+            let due = spec.active_checks.iter().filter_map(|check| {
+                Some((check.nodes, routine::due(fleet, pool, check, &*self.0, now)?))
+            });
+            // A machine passes its own checks before it is anyone's partner.
+            let first = due.min_by_key(|(nodes, sweep)| (sweep.trigger, *nodes));
+            steps.extend(first.map(|(_, sweep)| Kind::StartSweep(sweep)));
+        }
+        steps
+    }
+
+    /// Returns why a sweep must end early, if it must.
+    fn cancellation(
+        &self,
+        fleet: &FleetState,
+        sweep: &Sweep,
+        now: LogTime,
+    ) -> Option<&'static str> {
+        let spec = fleet.pool_spec(&sweep.pool).filter(|spec| !spec.retiring);
+        let Some((pool, spec)) = fleet.pool(&sweep.pool).zip(spec) else {
+            return Some("the pool is being removed");
+        };
+        let is_configured = |name| spec.active_checks.iter().any(|one| one.name == name);
+        if pool.paused {
+            Some("the pool was paused")
+        } else if !sweep.check.as_ref().is_some_and(|check| is_configured(check.name.as_str())) {
+            Some("the check was removed from the configuration")
+        } else {
+            (routine::gives_way(sweep.trigger()) && self.0.has_waiting_jobs(fleet, &pool.name, now))
+                .then_some("jobs may be waiting for the nodes")
+        }
+    }
+
+    fn advance(&self, fleet: &FleetState, sweep: &Sweep, now: LogTime) -> Option<AdvanceSweep> {
+        if let Some(message) = self.cancellation(fleet, sweep, now) {
+            let (end, message) = (SweepState::Canceled.into(), message.to_owned());
+            return Some(AdvanceSweep { end, message, ..AdvanceSweep::default() });
+        }
+        if sweep.runs.iter().any(runs::is_open) {
+            return runs::advance(fleet, sweep, &*self.0, now);
+        }
+        let check = sweep.check.as_ref()?;
+        let nodes = fleet.nodes_in_pool(&sweep.pool).map(|node| {
+            let last = node.last_check(&check.name);
+            Candidate {
+                id: node.id.as_str(),
+                domain: node.nearest_domain(),
+                obstacle: fleet.check_obstacle(node, check, now),
+                is_idle: self.0.is_idle(fleet, node, now),
+                has_passed: last.is_some_and(|one| one.verdict() == CheckVerdict::Passed),
+                measurement: last.and_then(|one| one.measurement),
+            }
+        });
+        let nodes: Vec<_> = nodes.collect();
+        let distance = |one: &str, two: &str| {
+            fleet.node(one).zip(fleet.node(two)).map_or(u32::MAX, |(one, two)| one.distance(two))
+        };
+        Search { sweep, nodes: &nodes, distance: &distance, standings: Standings::of(sweep) }
+            .next(now)
+    }
+}
+
+#[async_trait]
+impl Controller for Checks {
+    fn name(&self) -> &'static str {
+        "active-checks"
+    }
+
+    fn period(&self, fleet: &FleetState, _: u64) -> Duration {
+        if running(fleet).next().is_some() { BUSY_PERIOD } else { IDLE_PERIOD }
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[
+            EventKind::CheckStarted,
+            EventKind::CommandFinished,
+            EventKind::OperationFinished,
+            EventKind::InstanceRunning,
+            EventKind::NodeReady,
+        ]
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        for _ in 0..STEPS_AT_ONCE {
+            let steps = self.plan(&leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+            if steps.is_empty()
+                || leader.apply_steps(steps, &mut report).await.is_break()
+                || report.failed > 0
+            {
+                break;
+            }
+        }
+        report
+    }
+}

@@ -1,0 +1,40 @@
+//! Active checks: programs that measure one or two idle nodes, and the search for the faulty node of
+//! a failed pair. All progress is in the fleet state, so a new leader continues where the last one
+//! stopped.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `baseline` | what counts as slow |
+//! | `standing` | what the runs so far say about each node |
+//! | `pairs` | which nodes run together next |
+//! | `search` | a sweep's next step between two rounds |
+//! | `runs` | the start and the result of a run |
+//! | `routine` | the checks that are due without a request |
+//! | `controller` | the leader's control loop |
+
+mod baseline;
+mod controller;
+mod pairs;
+mod routine;
+mod runs;
+mod search;
+mod standing;
+
+#[cfg(test)]
+mod search_test;
+
+pub use controller::Checks;
+use navarch_fleet::{FleetState, LogTime, Node, PoolName};
+
+/// What the leader knows about the work on nodes.
+pub trait Workload: Send + Sync {
+    /// Returns whether the node is known to be alive and to run no work.
+    fn is_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> bool;
+
+    /// Returns whether a cordoned node is idle, or `None` until its scheduler has confirmed the
+    /// cordon.
+    fn stays_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<bool>;
+
+    /// Returns whether jobs may be waiting for the pool's nodes.
+    fn has_waiting_jobs(&self, fleet: &FleetState, pool: &PoolName, now: LogTime) -> bool;
+}

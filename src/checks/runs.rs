@@ -1,0 +1,146 @@
+//! Starts prepared runs, and reads the results of those whose programs have ended.
+
+use std::sync::Arc;
+
+use navarch_fleet::{CommandState, FleetState, LogTime, Node, NodeCommand};
+use navarch_proto::{
+    api::{ActiveCheck, CheckRun, CheckRunState, Measurement, Sweep},
+    fleet::AdvanceSweep,
+    timestamp::to_unix_ms,
+};
+use navarch_reports::check_output::{CheckOutput, parse};
+
+use crate::Workload;
+
+/// How long a scheduler may take to confirm a cordon.
+const CONFIRM_WITHIN_MS: u64 = 120_000;
+
+/// A run's new state, message and measurement.
+type Outcome = (CheckRunState, String, Option<Measurement>);
+
+fn no_result(message: String) -> Outcome {
+    (CheckRunState::NoResult, message, None)
+}
+
+pub(crate) fn is_open(run: &CheckRun) -> bool {
+    matches!(run.state(), CheckRunState::Preparing | CheckRunState::Running)
+}
+
+/// Returns what has changed about the sweep's open runs, if anything.
+pub(crate) fn advance(
+    fleet: &FleetState,
+    sweep: &Sweep,
+    workload: &dyn Workload,
+    now: LogTime,
+) -> Option<AdvanceSweep> {
+    let (mut change, check) = (AdvanceSweep::default(), sweep.check.as_ref()?);
+    for run in sweep.runs.iter().filter(|run| is_open(run)) {
+        let held = |id: &String| {
+            let node = fleet.node(id).filter(|node| node.is_being_checked());
+            node.ok_or_else(|| no_result(format!("node {id} was needed for something else")))
+        };
+        let outcome = match run.node_ids.iter().map(held).collect::<Result<Vec<_>, _>>() {
+            Err(outcome) => Some(outcome),
+            Ok(nodes) if run.state() == CheckRunState::Running => result(fleet, check, &nodes),
+            Ok(nodes) => preparation(fleet, run, &nodes, workload, now),
+        };
+        match outcome {
+            Some((CheckRunState::Running, ..)) => change.start.push(run.number),
+            Some((state, message, measurement)) => {
+                let (number, state) = (run.number, state.into());
+                change.results.push(CheckRun {
+                    number,
+                    state,
+                    message,
+                    measurement,
+                    ..CheckRun::default()
+                });
+            }
+            None => {}
+        }
+    }
+    (change != AdvanceSweep::default()).then_some(change)
+}
+
+/// A job may have started just before the cordon. It is left alone.
+fn preparation(
+    fleet: &FleetState,
+    run: &CheckRun,
+    nodes: &[&Arc<Node>],
+    workload: &dyn Workload,
+    now: LogTime,
+) -> Option<Outcome> {
+    let is_late = run.created_at.as_ref().map_or(0, to_unix_ms) + CONFIRM_WITHIN_MS <= now.as_ms();
+    for node in nodes {
+        let why = match workload.stays_idle(fleet, node, now) {
+            Some(true) => continue,
+            Some(false) => "is no longer idle",
+            None if is_late => "was not cordoned in its scheduler in time",
+            None => return None,
+        };
+        return Some(no_result(format!("node {} {why}", node.id)));
+    }
+    Some((CheckRunState::Running, String::new(), None))
+}
+
+fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Option<Outcome> {
+    let mut commands = Vec::new();
+    for node in nodes {
+        let operation = node.operation()?;
+        let command = operation.command.as_ref().and_then(|id| fleet.command(id.as_str()));
+        match command {
+            // The partner would only wait for this node until its timeout.
+            _ if !operation.message.is_empty() => {
+                return Some(no_result(format!(
+                    "could not run on {}: {}",
+                    node.id, operation.message
+                )));
+            }
+            None => {
+                return Some(no_result(format!("the command of {} is no longer known", node.id)));
+            }
+            Some(command) => commands.push(&**command),
+        }
+    }
+    let distance = match nodes {
+        [one, two] => one.distance(two),
+        _ => 0,
+    };
+    commands
+        .iter()
+        .all(|one| one.finished_at.is_some())
+        .then(|| evaluate(check, &commands, distance))
+}
+
+/// Evaluates the commands of a run, all of which ran to their end.
+fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> Outcome {
+    let outputs: Vec<_> = commands.iter().map(|command| parse(&command.output)).collect();
+    let (mut slowest, mut incomplete) = (None::<Measurement>, None);
+    for output in outputs {
+        match output {
+            CheckOutput::Wrong(what) => return (CheckRunState::Failed, what, None),
+            CheckOutput::Measured { bytes_per_second, size_bytes } => {
+                let measurement = Measurement { bytes_per_second, size_bytes, distance };
+                slowest =
+                    slowest.into_iter().chain([measurement]).min_by_key(|one| one.bytes_per_second);
+            }
+            CheckOutput::Incomplete(why) => incomplete = Some(why),
+            CheckOutput::Nothing => {}
+        }
+    }
+    if let Some(failed) = commands.iter().find(|command| command.state == CommandState::Failed) {
+        let error = failed.error.split_whitespace().collect::<Vec<_>>().join(" ");
+        return (CheckRunState::Failed, format!("on {}: {error}", failed.node_id), None);
+    }
+    match (slowest, incomplete) {
+        (Some(measurement), _) => (CheckRunState::Measured, String::new(), Some(measurement)),
+        (None, Some(why)) => no_result(why),
+        (None, None) if check.nodes == 1 && check.min_bytes_per_second == 0 => {
+            (CheckRunState::Passed, "the program succeeded".to_owned(), None)
+        }
+        (None, None) => no_result(
+            "the program printed neither a table of nccl-tests nor a line of JSON with `busbw`"
+                .to_owned(),
+        ),
+    }
+}

@@ -1,0 +1,216 @@
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+
+use clap::Args;
+use navarch_client::rpc::StartSweep;
+use navarch_fleet::sweep_name;
+use navarch_proto::{
+    api::{CheckRunState, CheckVerdict, StartSweepRequest, Sweep, SweepState},
+    timestamp::to_unix_ms,
+};
+
+use super::{fetch, machines::Machines, present, print, report};
+use crate::{
+    duration,
+    failure::{Failure, FailureKind},
+    invocation::Invocation,
+    output::{Progress, Record as _, age, counted, message, message_value, one_line_of},
+    rows::check::{check_name, members, verdict_counts},
+    signals,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The most nodes that one message names.
+const NAMED: usize = 10;
+/// The exit code that shells report for a process that was killed by SIGINT.
+const INTERRUPTED: u8 = 130;
+
+/// `navarch check run`
+#[derive(Clone, Debug, Args)]
+pub(crate) struct RunArguments {
+    /// Pool whose nodes are checked
+    #[arg(long, value_name = "NAME")]
+    pool: String,
+    /// One of the pool's active_checks [default: its only one]
+    #[arg(long, value_name = "NAME")]
+    check: Option<String>,
+    /// Only check this node; may be repeated [default: all nodes of the pool]
+    #[arg(long = "node", value_name = "ID")]
+    node_ids: Vec<String>,
+    /// Burn-in: repeat the check with other pairs for this long, such as 4h [default: one pass]
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration::parse_positive)]
+    duration: Option<Duration>,
+    /// Return as soon as the check has started; otherwise, an explicit --timeout limits the wait
+    #[arg(long, conflicts_with = "report")]
+    no_wait: bool,
+    /// Write an HTML report for the provider to this file
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+}
+
+impl RunArguments {
+    pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        let mut report = None;
+        if let Some(path) = self.report {
+            report::check_writable(&path)?;
+            // A faulty machine may be replaced, and its record deleted, before the sweep ends.
+            report = Some((path, Machines::read(&self.pool, invocation).await?));
+        }
+        let request = StartSweepRequest {
+            pool: self.pool,
+            check: self.check.unwrap_or_default(),
+            node_ids: self.node_ids,
+            duration_ms: self.duration.map_or(0, duration::millis),
+        };
+        let interrupt = signals::stop_on_signal(&invocation.spawner)?;
+        let sweep =
+            present(invocation.call::<StartSweep>("start the check", request).await?.sweep)?;
+        let name = sweep_name(sweep.id);
+        let nodes = counted(sweep.nodes.len(), "node");
+        let started =
+            one_line_of(&format!("{name} has started: {} on {nodes}", check_name(&sweep)));
+        let commands = format!(
+            "see `navarch check status {name}`, or end it with `navarch check cancel {name}`"
+        );
+        if self.no_wait {
+            let value = message_value(Sweep::MESSAGE, &sweep)?;
+            return invocation.printer.result(&format!("{started}; {commands}"), &name, &value);
+        }
+        message(&started);
+        let progress = Progress::start();
+        let ended = interrupt.run_until_cancelled(wait(sweep, &progress, invocation)).await;
+        progress.finish();
+        let later = format!("`navarch check status {name} --report FILE` writes the report");
+        let Some(ended) = ended else {
+            message(&format!("stopped waiting, but {name} continues; {commands}"));
+            if report.is_some() {
+                message(&later);
+            }
+            return Err(Failure::new(FailureKind::Reported(INTERRUPTED), "interrupted"));
+        };
+        let sweep = ended.map_err(|failure| failure.help(commands))?;
+        let printed = print(&sweep, invocation);
+        without_verdict(&sweep)
+            .into_iter()
+            .chain(shortfall(&sweep))
+            .for_each(|line| message(&line));
+        if let Some((path, machines)) = report {
+            report::write(&path, &sweep, &machines).map_err(|failure| failure.help(later))?;
+        }
+        outcome(&sweep).and(printed)
+    }
+}
+
+/// Shows a sweep's progress until it ends.
+async fn wait(
+    mut sweep: Sweep,
+    progress: &Progress,
+    invocation: &Invocation,
+) -> Result<Sweep, Failure> {
+    let (client, started) = (invocation.client()?, invocation.clock.now());
+    let (name, mut shown) = (sweep_name(sweep.id), String::new());
+    while sweep.state() == SweepState::Running {
+        let waited = invocation.clock.now().since(started);
+        if invocation.settings.timeout_given && waited >= invocation.settings.timeout {
+            let text = format!("{name} has not ended after {waited:.1?}; it continues");
+            return Err(Failure::new(FailureKind::TimedOut, text));
+        }
+        invocation.clock.sleep(POLL_INTERVAL).await;
+        let text = match fetch(sweep.id, &client, invocation).await {
+            Ok(current) => {
+                sweep = current;
+                progress_text(&sweep)
+            }
+            // A sweep can outlast an election, or an outage of the group.
+            Err(error)
+                if matches!(error.kind(), FailureKind::Unreachable | FailureKind::TimedOut) =>
+            {
+                one_line_of(&format!("{error}; retrying"))
+            }
+            Err(error) => return Err(error),
+        };
+        if text != shown && sweep.state() == SweepState::Running {
+            progress.update(&text);
+            shown = text;
+        }
+    }
+    Ok(sweep)
+}
+
+pub(super) fn progress_text(sweep: &Sweep) -> String {
+    let count = |states: &[CheckRunState]| {
+        sweep.runs.iter().filter(|run| states.contains(&run.state())).count()
+    };
+    let open = count(&[CheckRunState::Preparing, CheckRunState::Running]);
+    let pass = if sweep.until.is_some() { format!("pass {}, ", sweep.pass) } else { String::new() };
+    let last = sweep.runs.last().filter(|run| run.pass == sweep.pass);
+    format!(
+        "{pass}round {}: {} in progress, {} ended ({} slow or failed); nodes: {}",
+        last.map_or(1, |run| run.round),
+        counted(open, "run"),
+        sweep.runs.len() - open,
+        count(&[CheckRunState::Slow, CheckRunState::Failed]),
+        verdict_counts(sweep)
+    )
+}
+
+/// Returns one line for each reason why nodes of an ended sweep have neither passed nor failed.
+pub(super) fn without_verdict(sweep: &Sweep) -> Vec<String> {
+    let nodes = members(sweep);
+    let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for node in nodes.iter().filter(|node| node.verdict() == CheckVerdict::Unknown) {
+        groups.entry(&node.reason).or_default().push(&node.node_id);
+    }
+    let line = |(reason, ids): (&str, Vec<&str>)| {
+        one_line_of(&format!("not checked, or not often enough: {}: {reason}", names(&ids)))
+    };
+    groups.into_iter().map(line).collect()
+}
+
+/// Returns a note if a burn-in was shorter than requested, which happens when a pass has no passed
+/// run or the sweep has reached its limit of runs.
+pub(super) fn shortfall(sweep: &Sweep) -> Option<String> {
+    let left_ms = to_unix_ms(&sweep.until?).saturating_sub(to_unix_ms(&sweep.finished_at?));
+    (left_ms >= 1_000).then(|| format!("the burn-in ended {} early", age::humanize(left_ms)))
+}
+
+fn names(ids: &[&str]) -> String {
+    let named = ids[..ids.len().min(NAMED)].join(", ");
+    match ids.len().saturating_sub(NAMED) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}
+
+/// Returns the failure that an ended sweep means for the command.
+pub(super) fn outcome(sweep: &Sweep) -> Result<(), Failure> {
+    let with = |verdict: CheckVerdict| -> Vec<&str> {
+        let nodes = sweep.nodes.iter().filter(|node| node.verdict() == verdict);
+        nodes.map(|node| node.node_id.as_str()).collect()
+    };
+    let (faulty, mut problems) = (with(CheckVerdict::Faulty), Vec::new());
+    if !faulty.is_empty() {
+        problems.push(format!(
+            "found {}: {}",
+            counted(faulty.len(), "faulty node"),
+            names(&faulty)
+        ));
+    }
+    match sweep.state() {
+        SweepState::Stopped => problems.push(format!("was stopped: {}", sweep.message)),
+        SweepState::Canceled => problems.push(format!("was canceled: {}", sweep.message)),
+        _ if faulty.is_empty() && with(CheckVerdict::Passed).is_empty() => {
+            problems.push("reached a verdict on no node".to_owned());
+        }
+        _ => {}
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    let text = format!("{} {}", sweep_name(sweep.id), problems.join("; it "));
+    let failure = Failure::refused(one_line_of(&text));
+    Err(match faulty.first() {
+        Some(id) => failure
+            .help(one_line_of(&format!("`navarch explain node {id}` shows what happens next"))),
+        None => failure,
+    })
+}

@@ -1,0 +1,188 @@
+use std::collections::BTreeMap;
+
+use navarch_client::rpc::ListBreakers;
+use navarch_fleet::{BreakerScope, Domain};
+use navarch_proto::api::{BreakerInfo, ListBreakersRequest, NodeInfo, NodeStatus};
+use navarch_topology::{Branch, Member};
+use serde::Serialize;
+
+use super::some_of;
+use crate::{
+    failure::Failure,
+    invocation::Invocation,
+    output::{Cell, CellStyle, Column, Format, message, one_line_of, render},
+};
+
+/// The most nodes with an unknown location that are named, unless the output is wide.
+const NAMED: usize = 5;
+/// Each node is in one state. The order is that of the columns.
+const STATES: [(&str, CellStyle); 6] = [
+    ("active", CellStyle::Plain),
+    ("spare", CellStyle::Plain),
+    ("cordoned", CellStyle::Warning),
+    ("draining", CellStyle::Warning),
+    ("unhealthy", CellStyle::Bad),
+    ("lost", CellStyle::Bad),
+];
+const COLUMNS: [Column; 10] = [
+    Column::always("Domain"),
+    Column::always("Nodes"),
+    Column::always("Active"),
+    Column::always("Spare"),
+    Column::always("Cordoned"),
+    Column::always("Draining"),
+    Column::always("Unhealthy"),
+    Column::always("Lost"),
+    Column::always("Note"),
+    Column::wide("Node IDs"),
+];
+
+#[derive(Debug, Serialize)]
+struct Row<'a> {
+    /// `switch`, `nvlink` or `unknown`.
+    kind: &'static str,
+    /// The name of the domain's breaker, or `None` for the nodes with an unknown location.
+    name: Option<String>,
+    depth: usize,
+    nodes: usize,
+    states: BTreeMap<&'static str, usize>,
+    /// The reason why the domain's breaker is open.
+    open_breaker: Option<&'a str>,
+    node_ids: Vec<&'a str>,
+}
+
+pub(super) async fn show(pool: &str, invocation: &mut Invocation) -> Result<(), Failure> {
+    let nodes = super::nodes(pool, invocation).await?;
+    // The nodes of an unreachable domain keep their state, so only the breaker shows the outage.
+    let breakers = invocation.call::<ListBreakers>("list the breakers", ListBreakersRequest {});
+    let breakers = breakers.await?.breakers;
+    let (rows, printer) = (rows(&nodes, &breakers), &mut invocation.printer);
+    match printer.format() {
+        Format::Json | Format::Yaml => printer.value(&rows),
+        Format::Name => {
+            let mut names = rows.iter().filter_map(|row| row.name.as_deref());
+            names.try_for_each(|name| printer.line(&one_line_of(name)))
+        }
+        Format::Table | Format::Wide if rows.is_empty() => {
+            message("no nodes");
+            Ok(())
+        }
+        format @ (Format::Table | Format::Wide) => {
+            let wide = format == Format::Wide;
+            let cells: Vec<_> = rows.iter().map(|row| row.cells(wide)).collect();
+            printer.line(&render(&COLUMNS, &cells, wide, printer.screen()))?;
+            if rows.iter().all(|row| row.name.is_none()) {
+                message(
+                    "no location is known; start the agents with --topology, or run `navarch \
+                     topology import`",
+                );
+            }
+            Ok(())
+        }
+    }
+}
+
+fn rows<'a>(nodes: &'a [NodeInfo], breakers: &'a [BreakerInfo]) -> Vec<Row<'a>> {
+    let open: BTreeMap<_, _> = breakers
+        .iter()
+        .filter(|one| one.open && one.scope == BreakerScope::Domain.as_str())
+        .map(|one| {
+            let reason = if one.r#override.is_empty() { &one.reason } else { &one.override_reason };
+            (Domain::named(&one.name), reason.as_str())
+        })
+        .collect();
+    let row = |Branch { domain, depth, members }: Branch<'a>| {
+        let mut states = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
+        for index in &members {
+            *states.entry(state(&nodes[*index])).or_default() += 1;
+        }
+        Row {
+            kind: match domain {
+                Some(Domain::Switch(_)) => "switch",
+                Some(Domain::Nvlink(_)) => "nvlink",
+                None => "unknown",
+            },
+            name: domain.map(|domain| domain.to_string()),
+            depth,
+            nodes: members.len(),
+            states,
+            open_breaker: domain.and_then(|domain| open.get(&domain)).copied(),
+            node_ids: members.iter().map(|index| nodes[*index].node_id.as_str()).collect(),
+        }
+    };
+    let members: Vec<_> = nodes.iter().map(Member::from).collect();
+    navarch_topology::tree(&members).into_iter().map(row).collect()
+}
+
+fn state(node: &NodeInfo) -> &'static str {
+    match node.status() {
+        _ if node.lost => "lost",
+        NodeStatus::Active => "active",
+        NodeStatus::Cordoned if node.spare => "spare",
+        NodeStatus::Cordoned => "cordoned",
+        NodeStatus::Draining => "draining",
+        NodeStatus::Unhealthy => "unhealthy",
+        NodeStatus::Terminated | NodeStatus::Unknown => "unknown",
+    }
+}
+
+impl Row<'_> {
+    fn cells(&self, wide: bool) -> Vec<Cell> {
+        let name = match self.name.as_deref() {
+            Some(path) if self.kind == "switch" => path.rsplit('/').next().unwrap_or(path),
+            name => name.unwrap_or("(unknown location)"),
+        };
+        let note = match self.open_breaker {
+            Some(reason) => Cell::styled(format!("breaker open: {reason}"), CellStyle::Bad),
+            None if self.name.is_none() && !wide => some_of(&self.node_ids, NAMED).into(),
+            None => "".into(),
+        };
+        let counts = STATES.map(|(state, style)| match self.states[state] {
+            0 => "0".into(),
+            count => Cell::styled(count.to_string(), style),
+        });
+        let first = [format!("{}{name}", "  ".repeat(self.depth)), self.nodes.to_string()];
+        let last = [note, self.node_ids.join(",").into()];
+        first.into_iter().map(Cell::from).chain(counts).chain(last).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::api::NodeLocation;
+
+    use super::*;
+    use crate::output::Screen;
+
+    #[test]
+    fn topology_table_indents_switches_counts_states_and_shows_an_open_breaker() {
+        let node = |id: &str, path: &str, status: NodeStatus| NodeInfo {
+            node_id: id.to_owned(),
+            status: status.into(),
+            location: Some(NodeLocation { path: path.to_owned(), ..Default::default() }),
+            ..Default::default()
+        };
+        let nodes = [
+            node("a", "s/l", NodeStatus::Active),
+            NodeInfo { lost: true, ..node("b", "s/l", NodeStatus::Unhealthy) },
+            NodeInfo { spare: true, ..node("c", "s", NodeStatus::Cordoned) },
+            node("d", "", NodeStatus::Cordoned),
+        ];
+        let breakers = [("domain", "s/l"), ("pool", "s")].map(|(scope, name)| BreakerInfo {
+            scope: scope.to_owned(),
+            name: name.to_owned(),
+            open: true,
+            reason: "dark".to_owned(),
+            ..Default::default()
+        });
+        let cells: Vec<_> = rows(&nodes, &breakers).iter().map(|row| row.cells(false)).collect();
+        let table = render(&COLUMNS, &cells, false, Screen::default());
+        let expected = [
+            "Domain              Nodes  Active  Spare  Cordoned  Draining  Unhealthy  Lost  Note",
+            "s                   3      1       1      0         0         0          1     -",
+            "  l                 2      1       0      0         0         0          1     breaker open: dark",
+            "(unknown location)  1      0       0      1         0         0          0     d",
+        ];
+        assert_eq!(table.lines().collect::<Vec<_>>(), expected);
+    }
+}

@@ -1,0 +1,89 @@
+//! Turns what the leader has found out about a node into conditions.
+
+use navarch_proto::{
+    api::DecidingEvent,
+    fleet::{Accepted, RecordMachineEnd, not_ready::Verdict},
+};
+
+use super::{
+    edit,
+    reports::{finding, follow_conditions, merge, with_past},
+};
+use crate::{
+    event::Context,
+    lifecycle::{Condition, ConditionClass, ConditionSource},
+    model::Node,
+    outcome::Refusal,
+    proposal::shared,
+    readiness::SCHEDULER_RULE,
+    repairs::RepairAction,
+    state::FleetState,
+    time::LogTime,
+};
+
+/// The name of the condition for the end of a machine.
+const END_RULE: &str = "capacity-end";
+/// The name of the condition for a failed active check.
+const CHECK_RULE: &str = "active-check";
+
+/// Draws the consequences of a change in whether the node's scheduler can use it.
+pub(in crate::proposal) fn follow_readiness(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+) {
+    let (id, now) = (node.id.as_str(), context.now);
+    let fault = state.not_ready(node).filter(|one| one.verdict() == Verdict::Fault).map(|one| {
+        let finding = finding(SCHEDULER_RULE, &one.reason, None, now);
+        Condition::new(ConditionSource::Scheduler, ConditionClass::Fault, finding)
+    });
+    edit(state, id, |lifecycle| match fault {
+        Some(fault) => merge(lifecycle, fault),
+        None => lifecycle.conditions.retain(|one| one.source != ConditionSource::Scheduler),
+    });
+    follow_conditions(state, context, node);
+}
+
+/// Replaces or withdraws the end of a node's machine.
+pub(in crate::proposal) fn record_end(
+    proposal: &RecordMachineEnd,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let (node, now) = (shared::node(state, &proposal.node_id)?, context.now);
+    let at = LogTime::optional(proposal.at_ms);
+    if node.machine_end() != at && state.instance_of(&node).is_some_and(|one| one.is_live()) {
+        let end = at.map(|at| {
+            let leaves_at = Some(at.to_timestamp());
+            let event = DecidingEvent { gpu_index: -1, leaves_at, ..DecidingEvent::default() };
+            let finding = finding(END_RULE, &proposal.reason, Some(&event), now);
+            Condition::new(ConditionSource::Provider, ConditionClass::Interruption, finding)
+        });
+        edit(state, node.id.as_str(), |lifecycle| {
+            lifecycle.conditions.retain(|one| one.source != ConditionSource::Provider);
+            end.into_iter().for_each(|end| merge(lifecycle, end));
+        });
+        follow_conditions(state, context, &node);
+    }
+    Ok(Accepted::default())
+}
+
+/// Gives a node the fault that an active check has found. A reboot, which trains its links again,
+/// is the first repair.
+pub(super) fn record_failed_check(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    id: &str,
+    reason: &str,
+) {
+    let Some(node) = state.nodes.get(id).filter(|node| !state.is_leaving(node)).cloned() else {
+        return;
+    };
+    let action = RepairAction::Reboot.name().to_owned();
+    let event = DecidingEvent { gpu_index: -1, action, ..DecidingEvent::default() };
+    let finding = finding(CHECK_RULE, reason, Some(&event), context.now);
+    let fault = Condition::new(ConditionSource::Event, ConditionClass::Fault, finding);
+    let fault = with_past(state, &node, fault, context.now);
+    edit(state, id, |lifecycle| merge(lifecycle, fault));
+    follow_conditions(state, context, &node);
+}

@@ -1,0 +1,146 @@
+//! The results of Pods that have terminated.
+
+use std::collections::BTreeMap;
+
+use super::{
+    api::Api,
+    gang,
+    pod::{Pod, milliseconds},
+};
+use crate::{FinishedWork, SchedulerError, WorkResult};
+
+const TERMINATED: &str = "status.phase!=Pending,status.phase!=Running,status.phase!=Unknown";
+/// The Pods of one gang or owner that fail within this time of the first count as one job, because
+/// one rank's failure ends the others.
+const TOGETHER_MS: u64 = 30_000;
+
+/// A terminated Pod, and the group of a failed one.
+type Ended = (FinishedWork, Option<String>);
+
+/// Lists the terminated Pods, which the watch of running Pods does not show.
+pub(super) async fn list(api: &Api, after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
+    let pods = api.list("pods", TERMINATED, |pod: Pod| ended(&pod)).await?;
+    Ok(jobs(pods).into_iter().filter(|work| work.ended_ms > after_ms).collect())
+}
+
+/// Returns `None` if the Pod was no work, never ran, or was ended from outside or by its memory
+/// limit. Sources: "Pod Lifecycle" and "Disruptions", Kubernetes documentation.
+fn ended(pod: &Pod) -> Option<Ended> {
+    let status = &pod.status;
+    let containers = status.container_statuses.iter().chain(&status.init_container_statuses);
+    let ends: Vec<_> = containers.filter_map(|one| one.state.terminated.as_ref()).collect();
+    let ended_ms = ends.iter().filter_map(|end| milliseconds(end.finished_at.as_deref()?)).max()?;
+    // A Pod has a reason of its own, such as `Evicted`, only if Kubernetes ended it.
+    let was_stopped = pod.is_terminating()
+        || !status.reason.is_empty()
+        || status
+            .conditions
+            .iter()
+            .any(|one| one.kind == "DisruptionTarget" && one.status == "True")
+        || ends.iter().any(|end| end.reason == "OOMKilled");
+    let owner = || pod.owner().map(|owner| format!("{}/{}", owner.kind, owner.name));
+    let (result, group) = match status.phase.as_str() {
+        _ if !pod.is_always_work() => return None,
+        "Succeeded" => (WorkResult::Succeeded, None),
+        "Failed" if !was_stopped => {
+            (WorkResult::Failed, gang::name(pod).map(str::to_owned).or_else(owner))
+        }
+        _ => return None,
+    };
+    let (user, nodes) = (pod.metadata.namespace.clone(), vec![pod.spec.node_name.clone()]);
+    Some((FinishedWork { user, nodes, ended_ms, result }, group))
+}
+
+/// Merges the Pods that failed together. A job ends with its first Pod.
+fn jobs(mut pods: Vec<Ended>) -> Vec<FinishedWork> {
+    pods.sort_by_key(|(work, _)| work.ended_ms);
+    let mut jobs: Vec<FinishedWork> = Vec::new();
+    let mut latest: BTreeMap<(String, String), usize> = BTreeMap::new();
+    for (work, group) in pods {
+        let key = group.map(|group| (work.user.clone(), group));
+        match key.as_ref().and_then(|key| latest.get(key)).copied() {
+            Some(at) if work.ended_ms - jobs[at].ended_ms <= TOGETHER_MS => {
+                jobs[at].nodes.extend(work.nodes);
+            }
+            _ => {
+                latest.extend(key.map(|key| (key, jobs.len())));
+                jobs.push(work);
+            }
+        }
+    }
+    for job in &mut jobs {
+        job.nodes.sort_unstable();
+        job.nodes.dedup();
+    }
+    jobs
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{Scheduler as _, kubernetes::mock_server::client};
+
+    fn pod(job: &str, node: &str, phase: &str, second: u32) -> Value {
+        let owner = json!({ "kind": "Job", "name": job, "controller": true });
+        let end =
+            json!({ "reason": "Error", "finishedAt": format!("1970-01-01T00:00:{second:02}Z") });
+        json!({
+            "metadata": { "namespace": "team", "ownerReferences": [owner] },
+            "spec": { "nodeName": node },
+            "status": { "phase": phase, "containerStatuses": [{ "state": { "terminated": end } }] },
+        })
+    }
+
+    #[tokio::test]
+    async fn pods_that_fail_together_are_one_job() {
+        let pods = [
+            pod("old", "a", "Failed", 1),
+            pod("old", "b", "Failed", 9),
+            pod("train", "b", "Failed", 20),
+            pod("train", "a", "Failed", 10),
+            pod("train", "a", "Failed", 11),
+            pod("train", "d", "Succeeded", 12),
+            pod("train", "c", "Failed", 41),
+        ];
+        let (kubernetes, _script, _folder) = client(vec![(200, json!({ "items": pods }))]).await;
+        let finished = kubernetes.finished_work(5_000).await.unwrap();
+        let found: Vec<_> = finished
+            .iter()
+            .map(|work| (work.nodes.join(" "), work.ended_ms, &work.result))
+            .collect();
+        let expected = [
+            ("a b".to_owned(), 10_000, &WorkResult::Failed),
+            ("d".to_owned(), 12_000, &WorkResult::Succeeded),
+            ("c".to_owned(), 41_000, &WorkResult::Failed),
+        ];
+        assert_eq!(found, expected);
+        assert_eq!(finished[0].user, "team");
+    }
+
+    #[test]
+    fn pod_that_was_stopped_or_is_no_work_has_no_result() {
+        let changes: [fn(&mut Value); 7] = [
+            |_| {},
+            |pod| pod["status"]["reason"] = json!("Evicted"),
+            |pod| {
+                pod["status"]["conditions"] =
+                    json!([{ "type": "DisruptionTarget", "status": "True" }])
+            },
+            |pod| {
+                pod["status"]["containerStatuses"][0]["state"]["terminated"]["reason"] =
+                    json!("OOMKilled")
+            },
+            |pod| pod["status"]["containerStatuses"] = json!([]),
+            |pod| pod["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:01Z"),
+            |pod| pod["metadata"]["ownerReferences"][0]["kind"] = json!("DaemonSet"),
+        ];
+        for (index, change) in changes.into_iter().enumerate() {
+            let mut failed = pod("train", "a", "Failed", 1);
+            change(&mut failed);
+            let result = ended(&serde_json::from_value(failed).unwrap());
+            assert_eq!(result.is_some(), index == 0, "change {index}");
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The results of the jobs that Slurm still lists after their end.
+
+use std::collections::HashMap;
+
+use super::{host_list, job::Job};
+use crate::{FinishedWork, WorkResult};
+
+/// A job that loses its node within this time of Navarch setting the node down was ended by Navarch.
+const EVICTION_MS: u64 = 60_000;
+/// How long it is remembered that Navarch set a node down.
+const REMEMBERED_MS: u64 = 7_200_000;
+
+/// The jobs of the last snapshot that succeeded or failed.
+#[derive(Default)]
+pub(super) struct Finished {
+    /// Each job, and its host list. The list is expanded only if the job is requested.
+    jobs: Vec<(FinishedWork, String)>,
+    /// When Navarch last set each node down, in milliseconds since the Unix epoch.
+    set_down_ms: HashMap<String, u64>,
+}
+
+impl Finished {
+    pub(super) fn update(&mut self, jobs: &[Job]) {
+        self.jobs = jobs.iter().filter_map(finished).collect();
+    }
+
+    pub(super) fn record_set_down(&mut self, node: &str, now_ms: u64) {
+        self.set_down_ms.retain(|_, at| now_ms.saturating_sub(*at) < REMEMBERED_MS);
+        self.set_down_ms.insert(node.to_owned(), now_ms);
+    }
+
+    /// Returns the jobs that ended after `after_ms`, except those that Navarch ended.
+    pub(super) fn after(&self, after_ms: u64) -> Vec<FinishedWork> {
+        let was_evicted = |work: &FinishedWork| {
+            let WorkResult::NodeFailed(node) = &work.result else { return false };
+            self.set_down_ms.get(node).is_some_and(|at| at.abs_diff(work.ended_ms) <= EVICTION_MS)
+        };
+        let jobs =
+            self.jobs.iter().filter(|(work, _)| work.ended_ms > after_ms && !was_evicted(work));
+        let expanded = |(work, list): &(FinishedWork, String)| {
+            Some(FinishedWork { nodes: host_list::expand(list).ok()?, ..work.clone() })
+        };
+        jobs.filter_map(expanded).collect()
+    }
+}
+
+/// Other final states, such as `CANCELLED`, `TIMEOUT` and `OUT_OF_MEMORY`, say nothing about the
+/// nodes. Source: "Job State Codes", Slurm documentation.
+fn finished(job: &Job) -> Option<(FinishedWork, String)> {
+    let result = job.job_state.iter().find_map(|state| match state.as_str() {
+        "COMPLETED" => Some(WorkResult::Succeeded),
+        "NODE_FAIL" if !job.failed_node.is_empty() => {
+            Some(WorkResult::NodeFailed(job.failed_node.clone()))
+        }
+        "NODE_FAIL" | "BOOT_FAIL" | "FAILED" => Some(WorkResult::Failed),
+        _ => None,
+    })?;
+    let ended_ms = job.end_time.0.filter(|_| !job.nodes.is_empty())?.saturating_mul(1_000);
+    Some((
+        FinishedWork { user: job.user(), nodes: Vec::new(), ended_ms, result },
+        job.nodes.clone(),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::slurm::job_test::job;
+
+    fn listed(state: &str, failed_node: &str) -> Finished {
+        let mut finished = Finished::default();
+        finished.update(&[job(json!({
+            "job_state": [state], "failed_node": failed_node, "nodes": "n[1-2]", "user_name": "ann",
+            "end_time": { "set": true, "infinite": false, "number": 500 },
+        }))]);
+        finished
+    }
+
+    #[test]
+    fn only_jobs_that_succeeded_or_failed_have_a_result() {
+        for (state, failed_node, result) in [
+            ("COMPLETED", "n2", Some(WorkResult::Succeeded)),
+            ("FAILED", "", Some(WorkResult::Failed)),
+            ("NODE_FAIL", "", Some(WorkResult::Failed)),
+            ("NODE_FAIL", "n2", Some(WorkResult::NodeFailed("n2".into()))),
+            ("RUNNING", "", None),
+            ("CANCELLED", "", None),
+            ("TIMEOUT", "", None),
+            ("OUT_OF_MEMORY", "", None),
+        ] {
+            let (user, nodes) = ("ann".to_owned(), vec!["n1".to_owned(), "n2".to_owned()]);
+            let expected =
+                result.map(|result| FinishedWork { user, nodes, ended_ms: 500_000, result });
+            let finished = listed(state, failed_node);
+            assert_eq!(finished.after(499_999), Vec::from_iter(expected), "{state}");
+            assert!(finished.after(500_000).is_empty(), "{state}");
+        }
+    }
+
+    #[test]
+    fn job_that_navarch_ended_has_no_result() {
+        for (node, at_ms, count) in [("n2", 500_400, 0), ("n1", 500_400, 1), ("n2", 100_000, 1)] {
+            let mut finished = listed("NODE_FAIL", "n2");
+            finished.record_set_down(node, at_ms);
+            assert_eq!(finished.after(0).len(), count, "{node} at {at_ms}");
+        }
+    }
+}
