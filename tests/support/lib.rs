@@ -19,6 +19,14 @@ pub fn workspace_path(relative: impl AsRef<Path>) -> PathBuf {
     root.join(relative)
 }
 
+/// Returns a folder for temporary files, in memory if there is room. On a shared disk, the writes of
+/// other processes can delay the syncs of all replicas beyond the leader's lease.
+pub fn quiet_temp_dir() -> PathBuf {
+    const MEMORY: &str = "/dev/shm";
+    let has_room = rustix::fs::statvfs(MEMORY).is_ok_and(|fs| fs.f_bavail * fs.f_frsize >= 1 << 30);
+    if has_room { MEMORY.into() } else { env::temp_dir() }
+}
+
 /// Reports that the current test cannot run its check on this machine.
 ///
 /// The message is appended to the file named by `NAVARCH_SKIP_LOG`, because nextest hides the

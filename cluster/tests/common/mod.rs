@@ -142,7 +142,7 @@ impl ReplicaSetup {
         Self {
             name: name.to_owned(),
             address: fresh_address(),
-            dir: TempDir::new().unwrap(),
+            dir: TempDir::new_in(navarch_testing::quiet_temp_dir()).unwrap(),
             network: SystemNetwork::shared(),
             initial_replicas: Vec::new(),
         }
