@@ -47,36 +47,53 @@ impl FleetState {
     pub fn wanted_spares(&self, pool: &str, target: u32) -> u32 {
         let spec = self.pool_spec(pool).filter(|spec| !spec.retiring);
         let Some(spec) = spec else { return 0 };
-        let domains = match spec.spares_per_nvlink_domain {
-            true => count(self.nvlink_sizes(pool).values().filter(|size| **size > spec.spares)),
-            false => 1,
-        };
+        let domains = self.lacking_spares(pool).map_or(1, |domains| count(domains.keys()));
         spec.spares.saturating_mul(domains).min(spec.max_nodes.saturating_sub(target))
     }
 
-    /// Counts a pool's running machines in each NVLink domain.
-    fn nvlink_sizes(&self, pool: &str) -> BTreeMap<&str, u32> {
-        let mut sizes = BTreeMap::new();
+    /// Returns how many ready spares each NVLink domain that is large enough for them lacks; a
+    /// surplus is negative. Returns `None` unless the pool keeps spares in each domain.
+    fn lacking_spares<'a>(&'a self, pool: &'a str) -> Option<BTreeMap<&'a str, i64>> {
+        let wanted = self.pool_spec(pool).filter(|spec| spec.spares_per_nvlink_domain)?.spares;
+        let mut domains = BTreeMap::<_, (u32, i64)>::new();
         let running = self.nodes.in_pool(pool).filter(|node| {
             self.instance_of(node).is_some_and(|one| one.state == InstanceState::Running)
         });
-        for domain in running.filter_map(|node| node.nvlink_domain()) {
-            *sizes.entry(domain).or_default() += 1;
+        for (domain, node) in running.filter_map(|node| Some((node.nvlink_domain()?, node))) {
+            let (size, lacking) = domains.entry(domain).or_insert((0, wanted.into()));
+            *size += 1;
+            *lacking -= i64::from(node.is_ready_spare() && !self.is_in_outage(node));
         }
-        sizes
+        let large = domains.into_iter().filter(|(_, (size, _))| *size > wanted);
+        Some(large.map(|(domain, (_, lacking))| (domain, lacking)).collect())
     }
 
-    /// Returns whether a pool that keeps spares in each NVLink domain lacks one in the node's. For
-    /// other pools, any node will do.
-    pub fn may_become_spare(&self, node: &Node) -> bool {
-        let Some(spec) = self.spec_of(node).filter(|spec| spec.spares_per_nvlink_domain) else {
-            return true;
-        };
-        node.nvlink_domain().is_some_and(|domain| {
-            let spares = self.ready_spares(&spec.name);
-            count(spares.filter(|one| one.nvlink_domain() == Some(domain))) < spec.spares
-                && self.nvlink_sizes(&spec.name).get(domain).is_some_and(|size| *size > spec.spares)
-        })
+    /// Returns a test for the nodes that may become spares: those in service and, if the pool keeps
+    /// spares in each NVLink domain, in a domain that lacks one.
+    pub fn may_become_spare<'a>(&'a self, pool: &'a str) -> impl Fn(&Node) -> bool {
+        let lacking = self.lacking_spares(pool);
+        move |node| {
+            let is_lacking = |all: &BTreeMap<&str, i64>| {
+                node.nvlink_domain().and_then(|own| all.get(own)).is_some_and(|one| *one > 0)
+            };
+            !node.wants_attention()
+                && !self.is_in_outage(node)
+                && lacking.as_ref().is_none_or(is_lacking)
+        }
+    }
+
+    /// Returns a spare that its NVLink domain does not need, if a node of another domain can take
+    /// its role. A pool with too many spares has none, because it is about to scale down.
+    pub fn misplaced_spare<'a>(&'a self, pool: &'a Pool) -> Option<&'a Arc<Node>> {
+        let name = pool.name.as_str();
+        let lacking = self.lacking_spares(name)?;
+        let spare = self.ready_spares(name).find(|node| {
+            node.nvlink_domain().and_then(|own| lacking.get(own)).is_none_or(|one| *one < 0)
+        })?;
+        let may_become_spare = self.may_become_spare(name);
+        let can_move = count(self.ready_spares(name)) <= self.wanted_spares(name, pool.target)
+            && self.nodes.in_pool(name).any(|node| may_become_spare(node));
+        can_move.then_some(spare)
     }
 
     /// Returns the pool's spares that can be activated immediately, sorted by id.

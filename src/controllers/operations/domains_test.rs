@@ -134,3 +134,22 @@ async fn scale_down_empties_whole_racks() {
     let removed: Vec<_> = state.operations().map(|(node, _)| node.id.as_str()).collect();
     assert_eq!(removed, ["m-i10", "m-i11", "m-i9"]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn spares_move_to_the_nvlink_domains_that_lack_one() {
+    let mut fleet = racks(6, 20, |pool| pool.spares = 4).await;
+    let state = fleet.world.fleet();
+    for spare in state.ready_spares("a") {
+        let labels = [("pool", "a"), (TOPOLOGY_LABEL, "spine-0/leaf-0"), (NVLINK_LABEL, "rack-0")];
+        fleet.register_with(&labels, spare.id.as_str(), "boot-1");
+    }
+    fleet.run(1).await;
+    assert_eq!(fleet.spare_racks(), ["0/leaf-0"; 4]);
+    fleet.configure(|spec| {
+        (spec.pools[0].spares, spec.pools[0].spares_per_nvlink_domain) = (1, true)
+    });
+    fleet.pass(300).await;
+    assert_eq!(fleet.spare_racks(), ["0/leaf-0", "0/leaf-1", "1/leaf-2", "1/leaf-3"]);
+    assert_eq!(fleet.world.events("spare-activated").len(), 3);
+    assert_eq!(fleet.world.fleet().operations().count(), 0);
+}

@@ -37,7 +37,8 @@ impl Spares {
             return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
         }
         if fleet.spares_to_reserve(pool) == 0 {
-            return None;
+            let node_id = fleet.misplaced_spare(pool)?.id.to_string();
+            return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
         }
         let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
         let mut machines = removal_order(fleet, name, pool.target, last_seen);
@@ -48,12 +49,8 @@ impl Spares {
             SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => return None,
         }
         let mut nodes = machines.iter().filter_map(|one| fleet.node_of_instance(one.id.as_str()));
-        let node_id = nodes
-            .find(|node| {
-                !node.wants_attention() && !fleet.is_in_outage(node) && fleet.may_become_spare(node)
-            })?
-            .id
-            .to_string();
+        let may_become_spare = fleet.may_become_spare(name);
+        let node_id = nodes.find(|node| may_become_spare(node))?.id.to_string();
         Some(Kind::ReserveSpare(ReserveSpare { node_id }))
     }
 

@@ -41,9 +41,9 @@ pub(super) fn reserve_if_surplus(
     };
     let running = state.instance_of(&node).filter(|one| one.state == InstanceState::Running);
     let pool = running.and_then(|instance| state.pool(instance.pool.as_str()));
-    let Some(pool) =
-        pool.filter(|pool| state.spares_to_reserve(pool) > 0 && state.may_become_spare(&node))
-    else {
+    let Some(pool) = pool.filter(|pool| {
+        state.spares_to_reserve(pool) > 0 && state.may_become_spare(pool.name.as_str())(&node)
+    }) else {
         return false;
     };
     let reason = format!("reserved as a spare of pool {}", pool.name);
@@ -81,8 +81,10 @@ pub(super) fn activate(
         return Err(Refusal::stale(format!("node {} is not a ready spare", node.id)));
     };
     let vacancies = state.vacancies(&pool);
+    let is_moved =
+        vacancies == 0 && state.misplaced_spare(&pool).is_some_and(|one| one.id == node.id);
     let exchanged = match state.shared_spare(&pool) {
-        _ if instance.pool == pool.name && vacancies > 0 => None,
+        _ if instance.pool == pool.name && (vacancies > 0 || is_moved) => None,
         Some((lender, exchanged)) if lender.name == instance.pool => exchanged.cloned(),
         _ => {
             return Err(Refusal::stale(format!(
@@ -91,8 +93,11 @@ pub(super) fn activate(
             )));
         }
     };
-    let reason =
-        wording!(state.level(), spare_activated(&pool.name, pool.target - vacancies, pool.target));
+    let reason = if is_moved {
+        format!("pool {} needs its spare in another NVLink domain", pool.name)
+    } else {
+        wording!(state.level(), spare_activated(&pool.name, pool.target - vacancies, pool.target))
+    };
     lifecycle::interrupt_check(state, context, &node, &reason);
     shared::set_administrative(
         state,
@@ -102,7 +107,9 @@ pub(super) fn activate(
         &reason,
         EventKind::NodeUncordoned,
     );
-    count_activation(state, &node, instance.pool.as_str());
+    if !is_moved {
+        count_activation(state, &node, instance.pool.as_str());
+    }
     if instance.pool != pool.name {
         move_instance(state, context, &instance, &pool.name);
     }
