@@ -72,8 +72,8 @@ async fn fetch_with_leader(
     options: &CallOptions,
     invocation: &Invocation,
 ) -> Result<Overview, Failure> {
-    let (clock, mut overview) = (&invocation.clock, fetch_overview(client, options).await?);
-    let started = clock.now();
+    let (clock, started) = (&invocation.clock, invocation.clock.now());
+    let mut overview = fetch_overview(client, options).await?;
     while !options.stale
         && overview.require_majority().is_err()
         && clock.now().since(started) < options.timeout
