@@ -16,6 +16,8 @@ use crate::{
 /// How long a sweep waits for busy nodes after its last run. A node's utilization shows its own check
 /// until the next heartbeat, and a new leader must first read the scheduler.
 const PATIENCE_MS: u64 = 120_000;
+const NOT_IDLE: &str =
+    "the node is not known to be idle; run the check again when it has no jobs and no GPU load";
 
 /// A node of the sweep's pool.
 pub(crate) struct Candidate<'a> {
@@ -194,7 +196,7 @@ impl Search<'_> {
             (None, _) => "the node has left the pool".to_owned(),
             (Some(Candidate { obstacle: Some(obstacle), .. }), _) => obstacle.clone(),
             (_, Some(run)) => format!("no result: {}", run.message),
-            (Some(node), None) if !node.is_idle => "the node is not known to be idle".to_owned(),
+            (Some(node), None) if !node.is_idle => NOT_IDLE.to_owned(),
             _ if standing.failed.is_empty() => "no idle partner was available".to_owned(),
             _ => "no further partner that has passed was available".to_owned(),
         };

@@ -177,8 +177,8 @@ fn slurm_names<'a>(members: &[Member<'a>], names: NodeNames) -> Result<Vec<&'a s
         }
         owners.insert(name, id).map_or(Ok(name), |first| {
             Err(format!(
-                "nodes {first:?} and {id:?} have the same {what} {name:?}; remove one with \
-                 `navarch node forget`, select one with `--pool`, or try `--names {other}`"
+                "nodes {first:?} and {id:?} have the same {what} {name:?}; try \
+                 `--names {other}`, or select one of them with `--pool`"
             ))
         })
     };

@@ -9,7 +9,7 @@ use navarch_checks::{Checks, Workload};
 use navarch_fleet::{ACTIVE_CHECKS_LABEL, FleetState, LogTime, Node, PROGRAMS_LABEL, PoolName};
 use navarch_proto::{
     api::{ActiveCheck, CommandResult, NodeStatus, Sweep, SweepState, SweepTrigger},
-    fleet::{AcknowledgeCommand, StartSweep, proposal::Kind},
+    fleet::{AcknowledgeCommand, BeginAdoption, PausePool, StartSweep, proposal::Kind},
 };
 
 use super::fixture::{Fixture, HOUR, NODE};
@@ -128,7 +128,7 @@ async fn busy_nodes_are_never_checked_and_a_check_that_cannot_run_blames_no_node
     let (mut fleet, _) = checked(&[]).await;
     fleet.start_sweep().await;
     fleet.run(180).await;
-    assert_eq!(fleet.sweep().nodes[0].reason, "the node is not known to be idle");
+    assert!(fleet.sweep().nodes[0].reason.starts_with("the node is not known to be idle; "));
     assert!(fleet.sweep().runs.is_empty());
     fleet.utilization = 0.0;
     fleet.start_sweep().await;
@@ -163,4 +163,29 @@ async fn weekly_check_gives_way_to_jobs_and_keeps_the_cordon_of_an_operator() {
     assert_eq!((sweeps, fleet.sweep().id), (5, 5));
     fleet.run(25 * HOUR).await;
     assert_eq!(fleet.sweep().id, 6);
+}
+
+#[rstest::rstest]
+#[tokio::test(flavor = "current_thread")]
+async fn interrupted_sweep_releases_its_nodes_and_repairs_none(
+    #[values("pause", "observe", "restore")] interruption: &str,
+) {
+    let (mut fleet, _) = checked(&[]).await;
+    fleet.utilization = 0.0;
+    fleet.start_sweep().await;
+    assert_eq!(fleet.held().len(), 4);
+    let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
+    let restore = BeginAdoption { machine_tag: "old".to_owned(), ..Default::default() };
+    match interruption {
+        "pause" => drop(fleet.world.accept(Kind::PausePool(pause))),
+        "restore" => drop(fleet.world.accept(Kind::BeginAdoption(restore))),
+        _ => fleet.configure(|spec| {
+            spec.providers[0].options.insert("mode".to_owned(), "observe".to_owned());
+        }),
+    }
+    fleet.run(2).await;
+    fleet.measure(NODE).await;
+    assert_ne!(fleet.sweep().state(), SweepState::Running);
+    let state = fleet.world.fleet();
+    assert_eq!((state.operations().count(), state.inactive_nodes().count()), (0, 0));
 }
