@@ -327,6 +327,8 @@ fn trace_is_replayed_under_each_strategy_and_invisible_faults_wait_for_the_opera
     assert!((waiting(by_hand) - 4.0).abs() < 0.1, "{compared:#}");
     assert!(waiting(replacement).max(waiting(repair)) < 1.5, "{compared:#}");
     assert!(waiting(spares) < 0.05, "{compared:#}");
+    let delay_ms = spares["jobs"]["longest_spare_delay_ms"].as_u64().unwrap();
+    assert!((1..180_000).contains(&delay_ms), "{compared:#}");
 }
 
 #[test]

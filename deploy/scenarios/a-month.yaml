@@ -44,5 +44,7 @@ failures:
 assertions:
   - name: jobs lose less than 4 % of their 7,200,000 GPU-hours
     gpu_hours_lost: {total: {min: 1, max: 288000}}
+  - name: less than 1,000 of those GPU-hours are spent waiting for a decision
+    gpu_hours_lost: {decision: {max: 1000}}
   - peak: {pool: training, max: 1266}
   - nothing_bought_twice: true

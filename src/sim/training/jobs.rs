@@ -109,6 +109,13 @@ impl Jobs {
         Some(node)
     }
 
+    /// Restarts the wait for a spare, because the node's fault has only now become visible.
+    pub(super) fn reveal(&mut self, node: &str) {
+        for vacancy in self.vacancies.iter_mut().filter(|one| one.node == node) {
+            vacancy.since_ms = self.counted_ms;
+        }
+    }
+
     /// Removes jobs from nodes that are out of service, and fills vacancies with active nodes.
     pub(super) fn schedule(&mut self, fleet: &FleetState, pool: &str, hardware: &Hardware) {
         let out: BTreeSet<&str> = fleet

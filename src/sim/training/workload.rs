@@ -118,6 +118,7 @@ impl Workload {
         }
         while let Some((_, node)) = self.invisible.pop_front_if(|(at_ms, _)| *at_ms <= now_ms) {
             if hardware.is_faulty(&node) {
+                self.jobs.reveal(&node);
                 self.show(fleet, node, Failure::Check(OPERATOR_CHECK.to_owned()), now_ms);
             }
         }
