@@ -35,10 +35,7 @@ pub(crate) fn advance(
 ) -> Option<AdvanceSweep> {
     let (mut change, check) = (AdvanceSweep::default(), sweep.check.as_ref()?);
     for run in sweep.runs.iter().filter(|run| is_open(run)) {
-        let held = |id: &String| {
-            let node = fleet.node(id).filter(|node| node.is_being_checked());
-            node.ok_or_else(|| no_result(format!("node {id} was needed for something else")))
-        };
+        let held = |id: &String| participant(fleet, id, now);
         let outcome = match run.node_ids.iter().map(held).collect::<Result<Vec<_>, _>>() {
             Err(outcome) => Some(outcome),
             Ok(nodes) if run.state() == CheckRunState::Running => result(fleet, check, &nodes),
@@ -60,6 +57,22 @@ pub(crate) fn advance(
         }
     }
     (change != AdvanceSweep::default()).then_some(change)
+}
+
+/// Returns a node of an open run, or the run's outcome if it cannot continue. What a run measures
+/// during a mass failure says nothing about its nodes.
+fn participant<'a>(
+    fleet: &'a FleetState,
+    id: &str,
+    now: LogTime,
+) -> Result<&'a Arc<Node>, Outcome> {
+    let why = match fleet.node(id) {
+        Some(node) if node.is_lost() => "sends no heartbeats",
+        Some(node) if fleet.stopped_by(node, now).is_some() => "is behind an open circuit breaker",
+        Some(node) if node.is_being_checked() => return Ok(node),
+        _ => "was needed for something else",
+    };
+    Err(no_result(format!("node {id} {why}")))
 }
 
 /// A job may have started just before the cordon. It is left alone.

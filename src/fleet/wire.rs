@@ -198,6 +198,7 @@ impl FleetState {
         let counts = self.pool_counts(name);
         let is_healthy = |node: &&Arc<Node>| {
             node.status() != api::NodeStatus::Unhealthy
+                && !self.is_in_outage(node)
                 && node.status() != api::NodeStatus::Terminated
                 && !node.health.latched
                 && !node.is_lost()

@@ -9,7 +9,10 @@ use navarch_checks::{Checks, Workload};
 use navarch_fleet::{ACTIVE_CHECKS_LABEL, FleetState, LogTime, Node, PROGRAMS_LABEL, PoolName};
 use navarch_proto::{
     api::{ActiveCheck, CommandResult, NodeStatus, Sweep, SweepState, SweepTrigger},
-    fleet::{AcknowledgeCommand, BeginAdoption, PausePool, StartSweep, proposal::Kind},
+    fleet::{
+        AcknowledgeCommand, BeginAdoption, BreakerForce, BreakerScope, OverrideBreaker, PausePool,
+        StartSweep, proposal::Kind,
+    },
 };
 
 use super::fixture::{Fixture, HOUR, NODE};
@@ -188,4 +191,22 @@ async fn interrupted_sweep_releases_its_nodes_and_repairs_none(
     assert_ne!(fleet.sweep().state(), SweepState::Running);
     let state = fleet.world.fleet();
     assert_eq!((state.operations().count(), state.inactive_nodes().count()), (0, 0));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn open_breaker_ends_the_runs_behind_it_without_a_result() {
+    let (mut fleet, _) = checked(&[]).await;
+    fleet.utilization = 0.0;
+    fleet.start_sweep().await;
+    fleet.world.accept(Kind::OverrideBreaker(OverrideBreaker {
+        scope: BreakerScope::Fleet.into(),
+        force: BreakerForce::Open.into(),
+        duration_ms: 60_000,
+        reason: "a power failure".to_owned(),
+        ..Default::default()
+    }));
+    fleet.run(2).await;
+    assert!(fleet.held().is_empty());
+    assert!(fleet.sweep().runs[0].message.ends_with("is behind an open circuit breaker"));
+    assert_eq!(fleet.sweep().message, "0 passed, 0 faulty, 5 without a verdict");
 }

@@ -71,7 +71,8 @@ async fn dark_rack_in_a_pool_of_72_is_one_incident_and_is_kept_until_an_operator
     fleet.pass(HOUR - 60).await;
     assert_eq!(fleet.incidents(), ["spine-0/leaf-1: 18 of 18 nodes are unreachable"]);
     assert_eq!((fleet.world.events("breaker-opened").len(), fleet.alerts().len()), (1, 1));
-    assert_eq!(fleet.wanted(), 72);
+    let state = fleet.world.fleet();
+    assert_eq!((fleet.wanted(), state.pool_info(state.pool("a").unwrap()).healthy_nodes), (72, 54));
     // Substitutes come at 10 % per hour, and no machine is removed for them or for a lower target.
     for wanted in [79, 86, 90, 90] {
         fleet.pass(if wanted == 79 { 300 } else { HOUR }).await;

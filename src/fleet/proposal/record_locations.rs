@@ -51,7 +51,10 @@ pub(super) fn follow_agent(state: &mut FleetState, context: &mut Context<'_>, id
 
 fn relocate(state: &mut FleetState, context: &mut Context<'_>, node: &Node, after: NodeLocation) {
     let before = node.location.as_deref().cloned().unwrap_or_default();
+    let [path, domain] =
+        [&after.path, &after.nvlink_domain].map(|one| if one.is_empty() { "unknown" } else { one });
     let event = Event::new(EventKind::NodeLocated, Subject::Node(node.id.as_str()))
+        .reason(&format!("path {path}, NVLink domain {domain}"))
         .change("path", before.path, &after.path)
         .change("path_source", before.path_source, &after.path_source)
         .change("nvlink_domain", before.nvlink_domain, &after.nvlink_domain)
