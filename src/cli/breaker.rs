@@ -113,7 +113,11 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
     let answer = invocation.call::<OverrideBreaker>(&what, request).await?;
     let breaker = require_breaker(answer.breaker, &what)?;
     let until = breaker.override_until.map(|at| at.to_string()).unwrap_or_default();
-    let effect = if open { "stop" } else { "resume; heartbeat timeouts restart now" };
+    let effect = if open {
+        "stop"
+    } else {
+        "resume where no other breaker is open; heartbeat timeouts restart now"
+    };
     let text = format!(
         "the circuit breaker of {} is forced {} until {until}: node loss detection and node \
          replacements {effect}",

@@ -65,6 +65,11 @@ async fn web_ui_groups_nodes_by_topology_and_shows_a_failing_rack_as_one_problem
     let page = shows("/ui/", command).await.unwrap();
     assert_eq!(page.matches("Replacements are stopped in").count(), 1, "{page}");
     assert_eq!(page.matches("</a> is unhealthy").count(), 1, "{page}");
+    // The rack's other name does not release it, and no message may say so.
+    let (_, text) = run(address, &command.replace("spine/leaf-a", "nvlink:rack-a"));
+    assert!(text.contains("where no other breaker is open"), "{text}");
+    let (_, text) = run(address, "explain node a0");
+    assert!(text.contains("not judged while a circuit breaker is open"), "{text}");
     assert_eq!(run(address, command).0, 0);
     shows("/ui/", "<bdi>a3</bdi></a> is unhealthy").await.unwrap();
 }

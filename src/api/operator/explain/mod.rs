@@ -84,7 +84,7 @@ fn breakers(
         let word = match (breaker.is_open(now), forced.is_some()) {
             (true, false) => "stopped by the circuit breaker of",
             (true, true) => "stopped, because an operator manually opened the circuit breaker of",
-            (false, true) => "allowed, because an operator manually closed the circuit breaker of",
+            (false, true) => "not stopped by the manually closed circuit breaker of",
             (false, false) => return None,
         };
         let since = breaker.open_since(now).map(|at| format!(", {}", when(at, now)));

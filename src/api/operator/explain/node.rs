@@ -7,6 +7,8 @@ use tonic::Status;
 use super::{breakers, conditions, finding, operation, repair, when};
 use crate::{agent::gpu_driver, call::unknown_node};
 
+const IN_OUTAGE: &str = "unreachable together with its domain";
+
 /// Explains a node's status.
 pub(super) fn explain(
     fleet: &FleetState,
@@ -71,7 +73,8 @@ fn why(fleet: &FleetState, node: &Node, now: LogTime) -> String {
             let overridden = if one.overridden { "overridden " } else { "" };
             format!("{overridden}{}: {}", one.class, one.message)
         });
-        operation.or(condition).or(hold)
+        let outage = fleet.is_in_outage(node).then(|| IN_OUTAGE.to_owned());
+        outage.or(operation).or(condition).or(hold)
     };
     is_active.then(remark).flatten().unwrap_or_else(|| {
         match node.reason() {
@@ -196,6 +199,10 @@ fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
         .map_or("no heartbeat recorded".to_owned(), |ago| format!("last recorded heartbeat {ago}"));
     match &node.liveness {
         Liveness::Beating if node.is_gone() => seen,
+        Liveness::Beating if fleet.is_in_outage(node) => format!("{IN_OUTAGE}; {seen}"),
+        Liveness::Beating if fleet.stopped_by(node, now).is_some() => {
+            format!("not judged while a circuit breaker is open; {seen}")
+        }
         Liveness::Beating => format!("sending heartbeats; {seen}"),
         Liveness::Lost(loss) => format!("lost {}: {}; {seen}", when(loss.at, now), loss.reason),
     }
