@@ -31,6 +31,8 @@ pub(super) enum Kill {
     /// The agent stops, but the machine keeps running.
     #[default]
     Stays,
+    /// The agent stops, and no restart or repair finishes until the machine is revived.
+    Breaks,
     /// The cloud terminates the machine.
     Terminates,
     /// The machine disappears from the API without a record.
@@ -236,8 +238,11 @@ impl CloudState {
                     Terminated::Unknown => (None, note),
                 }
             }
-            Kill::Stays => {
+            Kill::Stays | Kill::Breaks => {
                 let machine = inner.cloud.get(id, now_ms);
+                if kill == Kill::Breaks && machine.is_some() {
+                    inner.broken.insert(id.to_owned());
+                }
                 let off = machine.is_some() && self.host.power_off(id);
                 (machine, agent_note(id, off, false))
             }
@@ -245,8 +250,8 @@ impl CloudState {
         .await
     }
 
-    /// Restarts the agent if the machine is live. Returns the machine in any state, or `None` if
-    /// the ID is unknown.
+    /// Restarts the agent if the machine is live and not broken. Returns the machine in any state, or
+    /// `None` if the ID is unknown.
     pub(super) async fn revive(
         &self,
         request_info: &RequestInfo,
@@ -254,7 +259,8 @@ impl CloudState {
     ) -> Result<Option<Machine>, AuditLogClosed> {
         self.record(request_info, |inner, now_ms| {
             let machine = inner.cloud.get(id, now_ms);
-            let live = machine.as_ref().is_some_and(|machine| machine.state.is_live());
+            let live = machine.as_ref().is_some_and(|machine| machine.state.is_live())
+                && !inner.broken.contains(id);
             if live {
                 self.power_on(&inner.cloud, id, now_ms);
             }

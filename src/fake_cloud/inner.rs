@@ -20,6 +20,8 @@ pub(super) struct RequestInfo {
 
 /// The mutable state behind the lock in `CloudState`.
 pub(super) struct Inner {
+    /// The machines that a restart does not bring back.
+    pub(super) broken: HashSet<String>,
     pub(super) cloud: SimulatedCloud,
     pub(super) faults: Faults,
     /// Sequence number of the last audit log entry.
@@ -49,6 +51,7 @@ pub(super) struct Note {
 impl Inner {
     pub(super) fn new(options: CloudOptions, ids: MachineIds) -> Self {
         Self {
+            broken: HashSet::new(),
             cloud: SimulatedCloud::new(options).with_ids(ids),
             faults: Faults::default(),
             seq: 0,

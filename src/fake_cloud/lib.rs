@@ -22,7 +22,7 @@
 //! | `GET /v1/ledger` | JSON lines, see [`audit_log::AuditLogEntry`] |
 //! | `PUT /v1/faults`, `GET /v1/faults` | sets or returns the fault plan, see [`faults::FaultPlan`] |
 //! | `PUT /v1/admin/cloud-fault` | sets a cloud-wide fault: `{"kind": K}`, where K is a [`CloudFault`](navarch_provider::fake::CloudFault) such as `never-boots`. Omit `kind` to clear it. A restart also clears it |
-//! | `POST /v1/admin/instances/{id}/kill` | stops a machine's agent. Optional body: `{"machine": M}`, where M is `stays` (the default: the machine keeps running), `terminates` (the cloud reclaims it, like a spot instance) or `vanishes` (no longer listed, 404 by ID). Returns 200 with the machine, or 404 |
+//! | `POST /v1/admin/instances/{id}/kill` | stops a machine's agent. Optional body: `{"machine": M}`, where M is `stays` (the default: the machine keeps running), `breaks` (restarts and repairs have no effect until it is revived), `terminates` (the cloud reclaims it, like a spot instance) or `vanishes` (no longer listed, 404 by ID). Returns 200 with the machine, or 404 |
 //! | `POST /v1/admin/instances/{id}/revive` | restarts an agent. Returns 200 with the machine, 404, or 409 if the machine is not live |
 //! | `GET /v1/admin/receipts` | JSON lines, one per node command that a simulated agent received, see [`agents::Receipt`] |
 //! | `GET /v1/admin/beats` | JSON lines, one per simulated node: `node_id` and `stretches`, a list of [`agents::HeartbeatPeriod`] |

@@ -1,7 +1,7 @@
-use std::{collections::BTreeSet, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use navarch_chaos::{
-    proc::{CloudApi, FleetFile, Group, GroupOptions},
+    proc::{CloudApi, FleetFile, Group, GroupOptions, http},
     until,
 };
 
@@ -118,10 +118,21 @@ async fn spare_node_replaces_a_host_under_repair_across_leader_failover() {
         let active = cli_output(&addresses, "list --status active -o name").await;
         let machines = running(&client, "a").await;
         let broken = machines.iter().find(|one| active.contains(&one.provider_ref)).unwrap();
-        kill(&turn.host, &group, broken, "stays").await;
+        // An instant repair could end before a spare is needed.
+        kill(&turn.host, &group, broken, "breaks").await;
+        wait("events --since 0", "spare-activated").await;
         wait("cost", "1 activated").await;
+        let request = if cloud == CloudApi::Gcp { "/reportHostAsFaulty" } else { "/repair" };
+        until(&turn.host, "the request for a repair", LIMIT, || async {
+            let ledger = fs::read_to_string(group.directory().join("fake-cloud.jsonl")).unwrap();
+            if ledger.contains(request) { Ok(()) } else { Err(ledger) }
+        })
+        .await
+        .unwrap();
         let leader = group.leader(LIMIT).await.unwrap();
         group.kill(leader).await.unwrap();
+        let revive = format!("/v1/admin/instances/{}/revive", broken.provider_ref);
+        http::post(&turn.host, &group.cloud_address(), &revive, "", LIMIT).await.unwrap();
         wait(&format!("explain node {}", broken.provider_ref), "reserved as a spare").await;
         let [launched, ended] = launches_and_terminations(&turn.host, &group).await;
         assert_eq!((launched.len(), ended.len()), (4, 0));

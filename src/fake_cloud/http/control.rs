@@ -83,6 +83,16 @@ pub(super) async fn kill(
 
 /// Handles `POST /v1/admin/instances/{id}/revive`.
 pub(super) async fn revive(
+    service: State<Service>,
+    request_info: RequestInfo,
+    id: Path<String>,
+) -> Response {
+    service.cloud_state.lock().broken.remove(id.as_str());
+    restart(service, request_info, id).await
+}
+
+/// Handles `POST /v1/instances/{id}/restart` and `POST /v1/instances/{id}/repair`.
+pub(super) async fn restart(
     State(service): State<Service>,
     mut request_info: RequestInfo,
     Path(id): Path<String>,
