@@ -43,8 +43,14 @@ pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagno
             command.parameters
         ));
     };
-    if shared.probe.processes().await.is_ok_and(|processes| processes > 0) {
-        return Outcome::could_not_run("a process uses the GPUs");
+    match shared.probe.processes().await {
+        Ok(1..) => return Outcome::could_not_run("a process uses the GPUs"),
+        Err(error) if shared.settings().gpus > 0 => {
+            return Outcome::could_not_run(format!(
+                "cannot tell whether the GPUs are in use: {error}"
+            ));
+        }
+        Ok(0) | Err(_) => {}
     }
     let own_limit = shared.config.diagnostic_timeout;
     let canceled = async {

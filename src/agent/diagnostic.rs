@@ -91,6 +91,12 @@ impl Diagnostic {
         command_id: &str,
         environment: &[(&str, String)],
     ) -> Option<Outcome> {
+        if diagnostic_socket::is_socket(&self.program) {
+            return Some(Outcome::could_not_run(format!(
+                "{} is a socket, which cannot run an active check; name a program in --diagnostic",
+                self.program.display()
+            )));
+        }
         let mut command = self.command(command_id);
         command.envs(environment.iter().cloned());
         match run_program(clock, command, limit, MAX_CHECK_OUTPUT).await {
