@@ -131,7 +131,7 @@ const LIBRARY_USERS: &[(&str, &[&str])] = &[
     ("kube", &["scheduler"]),
     ("k8s-openapi", &["scheduler"]),
     ("nvml-wrapper", &["agent", "nvml-fabric"]),
-    ("reqwest", &["agent", "notify", "outbound", "provider", "scaling", "scheduler"]),
+    ("reqwest", &["agent", "chaos", "notify", "outbound", "provider", "scaling", "scheduler"]),
 ];
 
 #[derive(Deserialize)]

@@ -70,6 +70,10 @@ pub enum ChaosError {
 }
 
 impl ChaosError {
+    pub(crate) fn tool(program: &str, problem: impl ToString) -> Self {
+        Self::Tool { program: program.to_owned(), problem: problem.to_string() }
+    }
+
     /// Returns a closure that wraps an I/O error with the attempted operation.
     pub(crate) fn system(what: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         let what = what.into();

@@ -9,7 +9,7 @@ use navarch_client::Client;
 use tempfile::TempDir;
 
 use super::{
-    GroupOptions, Process, ReplicaPaths, free_ports,
+    GroupOptions, Process, ReplicaPaths, Security, free_ports,
     links::{LinkEndpoint, Links},
 };
 use crate::{error::ChaosError, host::Host, shim::FaultControls};
@@ -181,7 +181,7 @@ impl Group {
     /// # Errors
     /// Fails if a replica address is invalid.
     pub fn client(&self) -> Result<Client, ChaosError> {
-        self.host.client(&self.addresses())
+        self.client_for(&self.addresses())
     }
 
     /// Returns a client that connects only to replica `index`, through its proxy if any.
@@ -323,11 +323,12 @@ impl Group {
         let controls =
             shim.map(|shim| shim.controls(&self.directory.path(), &paths)).transpose()?;
         let mut environment = self.options.environment.clone();
+        environment.extend(self.options.security.iter().flat_map(Security::environment));
         environment.extend(controls.iter().flat_map(FaultControls::environment));
         let process = Process::new(name, program, arguments.collect(), paths.log.clone())
             .with_environment(environment);
-        let client = self.host.client(std::slice::from_ref(&paths.reach))?;
-        let probe = self.host.client(std::slice::from_ref(&paths.address))?;
+        let client = self.client_for(std::slice::from_ref(&paths.reach))?;
+        let probe = self.client_for(std::slice::from_ref(&paths.address))?;
         self.open_links(self.members.len(), &paths)?;
         self.members.push(Member { paths, process, client, probe, controls });
         Ok(())

@@ -11,6 +11,7 @@
 //! | [`links`] | proxies between all processes that block or delay traffic per direction |
 //! | `network`, `membership` | a group's proxies; adding and removing replicas |
 //! | `replica_paths` | a replica's ports, files and configuration |
+//! | [`Security`] (`security`) | the certificates and tokens of a group with TLS |
 //! | [`http`] | a minimal HTTP client for probes |
 //! | [`free_ports`], [`navarch_program`], [`named_program`] | finding free ports and binaries |
 
@@ -27,6 +28,7 @@ mod process;
 mod program;
 mod proxy;
 mod replica_paths;
+mod security;
 mod watch;
 
 pub use agents::{Agent, Agents};
@@ -38,4 +40,5 @@ pub use process::{Process, log_tail};
 pub use program::{named_program, navarch_program};
 pub use proxy::{CallObserver, Exchange, Proxy};
 pub use replica_paths::ReplicaPaths;
+pub use security::Security;
 pub use watch::GroupView;

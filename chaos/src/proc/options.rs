@@ -1,5 +1,6 @@
 use std::{path::PathBuf, time::Duration};
 
+use super::Security;
 use crate::shim::Shim;
 
 /// Options for starting a group of replica processes.
@@ -25,6 +26,10 @@ pub struct GroupOptions {
     pub shim: Option<Shim>,
     /// The shortest election timeout of the replicas. `None` keeps the default timings.
     pub election_timeout: Option<Duration>,
+    /// Unindented lines for the `cluster:` section.
+    pub cluster: Vec<String>,
+    /// The certificates and tokens, or `None` for a group without TLS and authentication.
+    pub security: Option<Security>,
 }
 
 impl GroupOptions {
@@ -40,6 +45,8 @@ impl GroupOptions {
             linked: false,
             shim: None,
             election_timeout: None,
+            cluster: Vec::new(),
+            security: None,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::options::GroupOptions;
+use super::{GroupOptions, Security};
 
 /// A replica's network addresses and file paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,13 +71,17 @@ impl ReplicaPaths {
         let data_dir = quoted(&data_dir.to_string_lossy());
         let mut text =
             format!("server:\n  address: \"{address}\"\n  external_address: \"{reach}\"\n");
-        for line in &fleet.server {
+        let (server_tls, cluster_tls) = options.security.as_ref().map(Security::tls_lines).unzip();
+        for line in fleet.server.iter().chain(&server_tls) {
             let _ = writeln!(text, "  {line}");
         }
         let _ = write!(
             text,
             "cluster:\n  replica: {name}\n  data_dir: {data_dir}\n  peer_address: \"{peer_address}\"\n"
         );
+        for line in options.cluster.iter().chain(&cluster_tls) {
+            let _ = writeln!(text, "  {line}");
+        }
         if let Some(timeout) = options.election_timeout {
             let (min, max) = (timeout.as_millis(), timeout.as_millis() * 3 / 2);
             let _ = writeln!(text, "  timings: {{election_min: {min}ms, election_max: {max}ms}}");
@@ -115,7 +119,7 @@ fn local(port: u16) -> String {
 }
 
 /// Quotes `text` for YAML. A JSON string is a valid YAML double-quoted scalar.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 

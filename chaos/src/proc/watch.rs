@@ -63,7 +63,7 @@ impl Group {
     ///
     /// Returns a message if the replica does not respond.
     pub async fn readiness(&self, index: usize, limit: Duration) -> Result<http::Answer, String> {
-        http::get(&self.host, self.address(index), "/readyz", limit).await
+        self.get(index, "/readyz", limit).await
     }
 
     /// Starts the stopped replica `index` and waits until it is ready.

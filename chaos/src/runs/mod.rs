@@ -9,6 +9,7 @@
 //! | [`commands`](fn@commands) | each agent command runs once and its result is recorded, despite dropped responses |
 //! | [`outbox`](fn@outbox) | agents deliver every health event despite being disconnected and killed |
 //! | [`etcd`](fn@etcd) | durable write performance, compared with a three-member etcd cluster |
+//! | [`agents`](fn@agents) | what agents with their own TLS connections cost the replicas |
 //! | [`fleet`](fn@fleet) | memory, restart time and snapshot overhead for a large fleet |
 //! | [`rest`](fn@rest) | elections, memory and CPU time of an idle group |
 //! | [`scale`](fn@scale) | how resource usage and latency grow with fleet size |
@@ -26,6 +27,7 @@
 //! | [`recheck`](fn@recheck) | the consistency of a saved history |
 //! | [`durability`](fn@durability) | each write was synced on a majority before it was acknowledged |
 
+mod agents;
 mod availability;
 mod bench;
 mod build;
@@ -54,6 +56,7 @@ mod upgrade;
 mod watcher_load;
 mod watchers;
 
+pub use agents::{AgentsOptions, AgentsReport, agents, generate_load};
 pub use availability::{
     AvailabilityOptions, AvailabilityReport, Loads, MeasuredFault, availability,
 };

@@ -5,12 +5,17 @@ use std::io::{self, IsTerminal as _, Write as _};
 pub(super) fn print_progress(done: usize, of: usize, what: &str) {
     let terminal = io::stderr().is_terminal();
     if terminal || done.is_multiple_of(10) || done == of {
-        // A failure to print progress must not fail the run.
-        let _ = match of {
-            0 => writeln!(io::stderr(), "{done}: {what}"),
-            of => writeln!(io::stderr(), "{done} of {of}: {what}"),
-        };
+        print_step(done, of, what);
     }
+}
+
+/// Prints one step to stderr, whether or not it is a terminal.
+pub(super) fn print_step(done: usize, of: usize, what: &str) {
+    // A failure to print progress must not fail the run.
+    let _ = match of {
+        0 => writeln!(io::stderr(), "{done}: {what}"),
+        of => writeln!(io::stderr(), "{done} of {of}: {what}"),
+    };
 }
 
 /// Prints that part of a run was skipped, which counts as neither a pass nor a failure.

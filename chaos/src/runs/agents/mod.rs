@@ -1,0 +1,164 @@
+//! Measures what a fleet of agents costs the replicas. Each agent has its own TLS connection and
+//! secret.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `fleet` | starts a group and its load generators |
+//! | `generator`, `network` | a process that runs agents, and its connections |
+//! | `emulated` | the calls of 0.2.0 agents and Go daemons |
+//! | `sample` | counters of the replicas and generators |
+//! | `faults` | what happens during the measurement |
+//! | `latency` | the delay of commands and XIDs |
+//! | `peers` | the same number of heartbeats at Nomad and etcd |
+//! | `report` | medians, ratios and targets |
+
+mod emulated;
+mod faults;
+mod fleet;
+mod generator;
+mod latency;
+mod network;
+mod peers;
+mod report;
+mod sample;
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::{Args, ValueEnum, value_parser};
+use navarch_config::parse_duration;
+use serde::{Deserialize, Serialize};
+
+use self::{
+    faults::Fault,
+    fleet::Fleet,
+    peers::Peer,
+    report::{Metrics, Series, Subject},
+    sample::Sample,
+};
+pub use self::{generator::generate_load, report::AgentsReport};
+use super::progress::print_step;
+use crate::{
+    error::ChaosError,
+    host::Host,
+    proc::{GroupOptions, named_program},
+};
+
+/// The default heartbeat interval. Other loops run at multiples of it.
+const INTERVAL: Duration = Duration::from_secs(30);
+
+/// Options for `navarch-chaos agents`.
+#[derive(Args, Clone, Debug)]
+pub struct AgentsOptions {
+    /// Number of agents, each with 8 GPUs
+    #[arg(long, default_value_t = 2_000, value_parser = value_parser!(u32).range(10..=1_000_000))]
+    agents: u32,
+    /// How long each round measures, after about 45 s in which the agents start
+    #[arg(long, default_value = "60s", value_parser = duration)]
+    duration: Duration,
+    /// Number of rounds; the report shows medians
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(1..))]
+    rounds: u8,
+    /// Kinds of agents to measure, separated by commas
+    #[arg(long, value_enum, default_value = "current", value_delimiter = ',')]
+    kinds: Vec<AgentKind>,
+    /// A binary of 0.2.0 to measure in alternating rounds, with the agents of that release
+    #[arg(long, value_name = "FILE", value_parser = named_program)]
+    against: Option<PathBuf>,
+    /// Other systems to measure, separated by commas; run tests/peers/install.sh first
+    #[arg(long, value_enum, value_delimiter = ',', conflicts_with = "fault")]
+    peers: Vec<Peer>,
+    /// A fault to inject during the measurement
+    #[arg(long, value_enum, conflicts_with = "kinds")]
+    fault: Option<Fault>,
+    /// Give the agents one address, which leads to a random replica
+    #[arg(long, conflicts_with = "kinds")]
+    load_balancer: bool,
+    /// Also fail if a result that depends on the machine misses its documented target
+    #[arg(long)]
+    judge: bool,
+}
+
+fn duration(text: &str) -> Result<Duration, String> {
+    match parse_duration(text).map_err(|error| error.to_string())? {
+        duration if duration >= INTERVAL => Ok(duration),
+        _ => Err("measure for at least one heartbeat interval, 30s".to_owned()),
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+enum AgentKind {
+    /// The real agent of this build
+    Current,
+    /// The calls of a 0.2.0 agent
+    #[value(name = "0.2.0")]
+    Released,
+    /// The calls of the Go implementation's daemon, half over HTTP/1.1 and half over HTTP/2
+    Go,
+}
+
+impl AgentsOptions {
+    fn subjects(&self) -> Vec<Subject> {
+        let own = || self.kinds.iter().copied().map(Subject::Tested);
+        let baselines = own().filter_map(Subject::baseline).filter(|_| self.against.is_some());
+        let mut subjects = Vec::new();
+        for subject in own().chain(baselines).chain(self.peers.iter().copied().map(Subject::Peer)) {
+            if !subjects.contains(&subject) {
+                subjects.push(subject);
+            }
+        }
+        subjects
+    }
+}
+
+/// Measures each build and kind of agent once per round, on a new group.
+///
+/// # Errors
+///
+/// Fails if a group, its agents or a peer cannot be started.
+pub async fn agents(
+    host: &Host,
+    group: GroupOptions,
+    options: AgentsOptions,
+) -> Result<AgentsReport, ChaosError> {
+    peers::require(&options.peers)?;
+    let mut all: Vec<_> = options.subjects().into_iter().map(Series::new).collect();
+    for round in 1..=options.rounds {
+        for series in &mut all {
+            let metrics = match (series.subject, &options.against) {
+                (Subject::Peer(peer), _) => peers::measure(peer, &options).await?,
+                (Subject::Baseline(kind), Some(program)) => {
+                    let group = GroupOptions { program: program.clone(), ..group.clone() };
+                    measure(host, group, kind, &options).await?
+                }
+                (Subject::Tested(kind) | Subject::Baseline(kind), _) => {
+                    measure(host, group.clone(), kind, &options).await?
+                }
+            };
+            let progress = format!("{}: {metrics:.2?}", series.name);
+            print_step(round.into(), options.rounds.into(), &progress);
+            series.rounds.push(metrics);
+        }
+    }
+    Ok(AgentsReport::new(all, &options))
+}
+
+async fn measure(
+    host: &Host,
+    group: GroupOptions,
+    kind: AgentKind,
+    options: &AgentsOptions,
+) -> Result<Metrics, ChaosError> {
+    let mut fleet = Fleet::start(host, group, kind, options).await?;
+    let metrics = match options.fault {
+        Some(fault) => fault.measure(&mut fleet, options.duration).await?,
+        None => {
+            let before = Sample::take(&fleet).await?;
+            host.clock.sleep(options.duration).await;
+            let mut metrics = Sample::take(&fleet).await?.cost_since(&before, &fleet);
+            metrics.extend(latency::measure(&fleet).await?);
+            metrics
+        }
+    };
+    fleet.check_running()?;
+    Ok(metrics)
+}

@@ -1,0 +1,75 @@
+//! Runs the script that measures heartbeats at other systems.
+
+use std::path::Path;
+
+use clap::ValueEnum;
+use serde::Deserialize;
+use tokio::process::Command;
+
+use super::{
+    AgentsOptions, INTERVAL,
+    report::{Metric, Metrics},
+};
+use crate::error::ChaosError;
+
+const PYTHON: &str = "target/peers/bin/python";
+const SCRIPT: &str = "tests/peers/heartbeat_cost.py";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Peer {
+    /// Three Nomad servers, whose nodes send only heartbeats
+    Nomad,
+    /// Three etcd members, with one lease per node
+    Etcd,
+}
+
+impl Peer {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Nomad => "nomad",
+            Self::Etcd => "etcd",
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Measured {
+    cpu_seconds: f64,
+    seconds: f64,
+    heartbeats: f64,
+    failed: f64,
+    memory_bytes: f64,
+}
+
+/// Fails early if the peers cannot be measured.
+pub(super) fn require(peers: &[Peer]) -> Result<(), ChaosError> {
+    let remedy =
+        "not found; --peers works in the root of the sources, after tests/peers/install.sh";
+    match [PYTHON, SCRIPT].into_iter().find(|file| !peers.is_empty() && !Path::new(file).exists()) {
+        Some(missing) => Err(ChaosError::tool(missing, remedy)),
+        None => Ok(()),
+    }
+}
+
+pub(super) async fn measure(peer: Peer, options: &AgentsOptions) -> Result<Metrics, ChaosError> {
+    let output = Command::new(PYTHON)
+        .args([SCRIPT, peer.name()])
+        .arg(format!("--nodes={}", options.agents))
+        .arg(format!("--interval={}", INTERVAL.as_secs()))
+        .arg(format!("--duration={}", options.duration.as_secs()))
+        .kill_on_drop(true)
+        .output()
+        .await
+        .map_err(ChaosError::system(format!("run {SCRIPT}")))?;
+    let measured = serde_json::from_slice(&output.stdout).ok().filter(|_| output.status.success());
+    let measured: Measured = measured
+        .ok_or_else(|| ChaosError::tool(SCRIPT, String::from_utf8_lossy(&output.stderr)))?;
+    let nodes = f64::from(options.agents);
+    let node_minutes = nodes * measured.seconds / 60.0;
+    Ok(Metrics::from([
+        (Metric::CpuMs, measured.cpu_seconds * 1e3 / node_minutes),
+        (Metric::Calls, measured.heartbeats / node_minutes),
+        (Metric::MemoryKib, measured.memory_bytes / 1024.0 / nodes),
+        (Metric::FailedCalls, measured.failed),
+    ]))
+}
