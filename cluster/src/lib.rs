@@ -32,6 +32,7 @@ mod hand_over;
 mod leader_watch;
 mod leadership;
 mod levels;
+mod log_growth;
 mod log_store;
 mod membership;
 mod peer_probe;

@@ -1,5 +1,6 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
+use futures::FutureExt as _;
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::mpsc;
 
@@ -184,7 +185,8 @@ impl GroupStart {
         let config = raft_config(&self.context.config, identity)
             .validate()
             .map_err(|error| StartError::Config(error.to_string()))?;
-        Group::new(
+        let growth = applier.growth();
+        let raft = Group::new(
             identity.replica_id,
             Arc::new(config),
             NetworkFactory::new(Arc::clone(&self.context)),
@@ -192,7 +194,11 @@ impl GroupStart {
             applier,
         )
         .await
-        .map_err(raft_error)
+        .map_err(raft_error)?;
+        let stop = self.context.stop.clone();
+        let compaction = stop.run_until_cancelled_owned(growth.compact(raft.clone()));
+        self.context.raft_tasks.spawn("compaction", compaction.map(drop));
+        Ok(raft)
     }
 
     fn set_running(&self, identity: GroupIdentity, raft: Group) {

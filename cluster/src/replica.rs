@@ -16,7 +16,7 @@ use crate::{
     membership::Membership,
     proposer::{Applied, Proposer},
     read_index::ReadIndexer,
-    relay::RelayClient,
+    relay::{RelayClient, Urgency},
     replica_error::{
         ExportError, MembershipError, ProposeError, ReadError, RelayError, StartError,
     },
@@ -96,7 +96,23 @@ impl Replica {
     /// Forwards `body` to the leader's relay handler and returns the response.
     pub async fn relay(&self, body: Bytes, deadline: Instant) -> Result<Bytes, RelayError> {
         let deadline = self.inner.context.local_deadline(deadline);
-        self.inner.relay.relay(body, deadline).await
+        self.inner.relay.relay(body, deadline, Urgency::Immediate).await
+    }
+
+    /// Like [`Replica::relay`], but the call may wait up to 50 ms to share a message with others.
+    pub async fn relay_batched(&self, body: Bytes, deadline: Instant) -> Result<Bytes, RelayError> {
+        let deadline = self.inner.context.local_deadline(deadline);
+        self.inner.relay.relay(body, deadline, Urgency::Batched).await
+    }
+
+    /// Returns the recent round-trip time to another replica, if it responds.
+    pub fn round_trip(&self, id: ReplicaId) -> Option<Duration> {
+        self.inner.context.vitals.round_trip(id.0)
+    }
+
+    /// Returns the interval between the leader's heartbeats.
+    pub fn heartbeat_interval(&self) -> Duration {
+        self.inner.context.config.timings.heartbeat
     }
 
     /// Subscribes to leadership changes. `local` also becomes false when the leader's lease

@@ -1,6 +1,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
+    time::Duration,
 };
 
 use navarch_proto::peer;
@@ -16,14 +17,33 @@ pub struct Vitals {
     pub certificate_ends: i64,
 }
 
-/// This replica's vitals and the latest vitals reported by each peer.
+/// A round-trip time is the shortest of this many samples, because one may include a handshake or
+/// a busy moment.
+const ROUND_TRIP_SAMPLES: usize = 3;
+
+/// This replica's vitals, and the latest vitals and round-trip times of each peer.
 #[derive(Debug, Default)]
 pub(crate) struct AllVitals {
     own: Mutex<Option<Vitals>>,
     others: Mutex<BTreeMap<u64, Vitals>>,
+    round_trips: Mutex<BTreeMap<u64, Vec<Duration>>>,
 }
 
 impl AllVitals {
+    /// Records the duration of a call to a peer, or `None` if the call failed.
+    pub(crate) fn record_round_trip(&self, id: u64, took: Option<Duration>) {
+        let mut all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(took) = took else { return drop(all.remove(&id)) };
+        let samples = all.entry(id).or_default();
+        samples.insert(0, took);
+        samples.truncate(ROUND_TRIP_SAMPLES);
+    }
+
+    pub(crate) fn round_trip(&self, id: u64) -> Option<Duration> {
+        let all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        all.get(&id).filter(|samples| samples.len() == ROUND_TRIP_SAMPLES)?.iter().min().copied()
+    }
+
     pub(crate) fn set_own(&self, vitals: Vitals) {
         *self.own.lock().unwrap_or_else(PoisonError::into_inner) = Some(vitals);
     }

@@ -174,3 +174,20 @@ async fn new_replica_catches_up_by_snapshot_after_log_purge() {
     solo.replica.promote(id, solo.clock.now() + Duration::from_secs(20)).await.unwrap();
     assert_eq!(live.read().await.len(), total);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn few_large_entries_cause_a_snapshot() {
+    let setup = ReplicaSetup::new("solo");
+    let mut config = setup.config();
+    config.bootstrap = true;
+    let solo = setup.start_with(config).await.unwrap();
+    leader(std::slice::from_ref(&solo)).await;
+    let entry = "x".repeat(4 << 20);
+    for _ in 0..32 {
+        assert_eq!(solo.replica.status().snapshot, 0);
+        solo.entries.lock().unwrap().clear();
+        solo.write(&entry).await;
+    }
+    let has_snapshot = async || (solo.replica.status().snapshot > 0).then_some(());
+    common::within(Duration::from_secs(60), "a snapshot after 128 MiB", has_snapshot).await;
+}

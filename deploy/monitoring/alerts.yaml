@@ -115,6 +115,14 @@ groups:
           summary: The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a write
           runbook_url: docs/runbook.md#a-disk-is-slow
 
+      - alert: ConnectionsRefused
+        expr: rate(navarch_connections_refused_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica {{ $labels.instance }} keeps refusing connections
+          runbook_url: docs/deploy.md#size-the-replicas
+
       - alert: ManyLeaders
         # A rolling upgrade causes three leader changes.
         expr: changes(max by (job) (navarch_session)[15m:15s]) > 4

@@ -358,3 +358,19 @@ tests:
             exp_annotations:
               summary: "Blocked operations in pool a: 3"
               runbook_url: docs/monitoring.md#a-blocked-operation
+
+  # r2 refuses connections only briefly, as when a fleet reconnects.
+  - name: connections are refused
+    interval: 1m
+    input_series:
+      - {series: 'navarch_connections_refused_total{job="navarch",instance="r1"}', values: '0+5x20'}
+      - {series: 'navarch_connections_refused_total{job="navarch",instance="r2"}', values: '0 900x20'}
+    alert_rule_test:
+      - {alertname: ConnectionsRefused, eval_time: 9m, exp_alerts: []}
+      - alertname: ConnectionsRefused
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: navarch, instance: r1}
+            exp_annotations:
+              summary: Replica r1 keeps refusing connections
+              runbook_url: docs/deploy.md#size-the-replicas

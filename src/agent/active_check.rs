@@ -47,7 +47,7 @@ pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagno
         Ok(1..) => return Outcome::could_not_run("a process uses the GPUs"),
         Err(error) if shared.settings().gpus > 0 => {
             return Outcome::could_not_run(format!(
-                "cannot tell whether the GPUs are in use: {error}"
+                "cannot determine whether the GPUs are in use: {error}"
             ));
         }
         Ok(0) | Err(_) => {}

@@ -31,7 +31,7 @@ pub(super) async fn run(shared: &Shared) {
         if shared.outbox.has_ended() {
             return shared.fail(AgentError::EventsNotKept);
         }
-        if !shared.pause(COLLECT_EVERY).await {
+        if !shared.pause(COLLECT_EVERY.max(shared.least_local_interval)).await {
             // Persist the events that arrived since the last poll before exiting.
             return collector.collect(shared);
         }

@@ -1,22 +1,16 @@
 use std::time::Duration;
 
-use navarch_client::{
-    Backoff, CallError, CallOptions, Failure,
-    rpc::{AckCommand, PollCommands},
-};
-use navarch_proto::api::{
-    AckCommandRequest, CommandResult, NodeCommand, NodeCommandType, PollCommandsRequest,
-};
+use navarch_client::{Backoff, CallError, CallOptions, Failure, rpc::AckCommand};
+use navarch_proto::api::{AckCommandRequest, CommandResult, NodeCommand, NodeCommandType};
 
 use super::{
     active_check,
     command_history::{CommandHistory, CommandStatus, Outcome},
+    polls::Poller,
     repair, rollout,
     shared::Shared,
 };
 
-/// Long-poll timeout for commands. This is the maximum that the group allows.
-const POLL: Duration = Duration::from_secs(30);
 /// A poll that returns no commands in less than this time is followed by a backoff.
 const MIN_POLL_DURATION: Duration = Duration::from_secs(1);
 /// Initial and maximum backoff after a poll that returned early or a failed acknowledgment.
@@ -32,9 +26,10 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(1_500);
 pub(super) async fn run(shared: &Shared, mut history: CommandHistory) {
     let mut idle = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
     let mut failing = Backoff::new(FAILURE_BACKOFF_RANGE.0, FAILURE_BACKOFF_RANGE.1);
+    let mut poller = Poller::new();
     loop {
         let started = shared.clock.now();
-        let Some(polled) = shared.until_stopped(poll(shared)).await else {
+        let Some(polled) = shared.until_stopped(poller.poll(shared)).await else {
             return;
         };
         let pause = match polled {
@@ -56,23 +51,6 @@ pub(super) async fn run(shared: &Shared, mut history: CommandHistory) {
         }
         if shared.stop.is_cancelled() {
             return;
-        }
-    }
-}
-
-/// Long-polls for commands. Returns `None` if the call failed.
-async fn poll(shared: &Shared) -> Option<Vec<NodeCommand>> {
-    let registrations = shared.settings().registrations;
-    let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
-    let options = CallOptions { tries: 1, ..CallOptions::within(POLL) };
-    match shared.client().call::<PollCommands>(request, &options).await {
-        Ok(answer) => Some(answer.message.commands),
-        Err(error) => {
-            if shared.is_unknown(&error) {
-                shared.may_be_forgotten(registrations, error.retry_after());
-            }
-            tracing::debug!(node = shared.config.node_id, %error, "command poll failed");
-            None
         }
     }
 }

@@ -113,7 +113,8 @@ impl AgentConfig {
 pub fn client_options(clock: Clock, spawner: Arc<dyn Spawner>) -> ClientOptions {
     ClientOptions {
         balance: Balance::Sticky,
-        keepalive: Duration::from_secs(7),
+        // Longer than the default heartbeat interval, so that heartbeats make pings unnecessary.
+        keepalive: Duration::from_secs(40),
         unreachable_after: None,
         ..ClientOptions::new(clock, spawner)
     }

@@ -39,8 +39,8 @@ struct Reporter {
     recent: RecentEvents,
 }
 
-/// Reports health until the agent stops. Checks are reported once per interval and on request, and
-/// events shortly after they occur.
+/// Reports health until the agent stops. Checks run once per interval and on request, and events are
+/// reported shortly after they occur.
 pub(super) async fn run(shared: &Shared) {
     let now = shared.clock.now();
     let backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
@@ -54,6 +54,7 @@ impl Reporter {
     /// Sends the reports that are due, and then waits for new events or the next deadline.
     async fn next(&mut self, shared: &Shared) {
         if shared.check_requests.take_request() {
+            shared.repeated_reports.reset();
             self.due = shared.clock.now();
         }
         if shared.check_requests.take_notice_request() {
@@ -141,7 +142,7 @@ async fn report_events(shared: &Shared, recent: &mut RecentEvents) -> bool {
     let Some(batch) = shared.outbox.batch(MAX_BATCH) else { return true };
     let request = ReportHealthRequest { events: batch.events.clone(), ..Default::default() };
     match report(shared, request, Some(batch.request_id.clone())).await {
-        Ok(()) => {
+        Ok(_) => {
             shared.outbox.acknowledged(&batch);
             recent.extend(&batch.events);
             true
@@ -168,18 +169,27 @@ async fn report_checks(shared: &Shared, repair: u64) {
     };
     results.extend(of_machine);
     let notices = shared.notice_set();
-    if !results.is_empty() || notices.is_some() {
-        let request = ReportHealthRequest { results, notices, machine_facts, ..Default::default() };
-        // Do not retry a failed report, because the next check results supersede it.
-        shared.check_requests.send_unless_held(repair, report(shared, request, None)).await;
+    let is_empty = results.is_empty() && notices.is_none();
+    let request = ReportHealthRequest { results, notices, machine_facts, ..Default::default() };
+    if is_empty || shared.repeated_reports.skips(&request) {
+        return;
     }
+    let send = async {
+        // Do not retry a failed report, because the next check results supersede it.
+        if let Ok(health_version) = report(shared, request.clone(), None).await {
+            shared.repeated_reports.acknowledged(&request, health_version);
+        }
+    };
+    shared.check_requests.send_unless_held(repair, send).await;
 }
 
+/// Sends a report, and returns the `health_version` of the response.
 async fn report(
     shared: &Shared,
     mut request: ReportHealthRequest,
     request_id: Option<String>,
-) -> Result<(), CallError> {
+) -> Result<u64, CallError> {
+    shared.repeated_reports.reset();
     let registrations = shared.settings().registrations;
     request.node_id.clone_from(&shared.config.node_id);
     let options = CallOptions { request_id, tries: TRIES, ..CallOptions::within(CALL_TIMEOUT) };
@@ -199,7 +209,7 @@ async fn report(
             tracing::warn!(node = shared.config.node_id, %error, "failed to report health");
         }
     }
-    answer.map(drop)
+    answer.map(|answer| answer.message.health_version)
 }
 
 /// Returns whether the error is permanent, so that resending the same events would fail again.

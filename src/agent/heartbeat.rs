@@ -10,6 +10,7 @@ use navarch_proto::{
 };
 
 use super::{
+    polls,
     shared::{Shared, jittered},
     system::System,
 };
@@ -117,12 +118,19 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
     };
     let options =
         CallOptions { attempt_timeout: longest_try(failures), ..CallOptions::within(LONGEST_CALL) };
-    match shared.client().call::<Heartbeat>(request, &options).await {
+    let version = shared.repeated_reports.version();
+    let answer = shared.client().call::<Heartbeat>(request, &options).await;
+    shared.poll_route.follow(answer.as_ref().ok().map(|answer| &answer.endpoint));
+    match answer {
         Ok(answer) => {
             if failures >= WARN_AFTER_FAILURES {
                 tracing::info!(node = shared.config.node_id, failures, "heartbeats recovered");
             }
             shared.next_interval(answer.message.next_interval_ms);
+            shared.repeated_reports.observe(version, answer.message.health_version);
+            if answer.message.reconnect {
+                polls::reconnect(shared);
+            }
             true
         }
         Err(error) if error.failure() == Failure::NotFound => {

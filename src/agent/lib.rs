@@ -9,11 +9,11 @@
 //! | `registration` | Registers, and re-registers (rate-limited) if the registration is lost or outdated |
 //! | [`heartbeat`] | Heartbeats at the interval that the group sets |
 //! | `collector` | Moves GPU events into the outbox |
-//! | `health`, `checks`, `check_requests`, `recent_events` | Reports health events and, separately, the configured health checks |
+//! | `health`, `checks`, `check_requests`, `recent_events`, `repeated_reports` | Reports health events and, separately, the configured health checks |
 //! | `outbox/` | Stores health events until the group acknowledges them |
 //! | `kernel_log/` | Reads XIDs from the kernel log |
 //! | [`NoticeSource`] (`notices`), `notice_reader`, `notice_dates` | Polls the cloud for interruption notices |
-//! | `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
+//! | `polls`, `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
 //! | `repair` | GPU resets and reboots |
 //! | `dcgm/` | Polls DCGM's health watches |
 //! | [`MachineOptions`] (`machine/`) | Checks fabric ports, NVLink, PCIe, memory and disks, and runs custom checks |
@@ -51,10 +51,12 @@ mod notice_dates;
 mod notice_reader;
 mod notices;
 mod outbox;
+mod polls;
 mod recent_events;
 mod registration;
 mod renewal;
 mod repair;
+mod repeated_reports;
 mod rollout;
 mod secret_files;
 mod shared;

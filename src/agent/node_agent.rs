@@ -1,4 +1,4 @@
-use std::{path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use navarch_client::Client;
 use navarch_fleet::{GUIDS_LABEL, limits::MAX_LABELS};
@@ -31,6 +31,8 @@ pub struct Agent {
     notices: Option<NoticeSource>,
     dcgm: Option<PathBuf>,
     machine: Option<MachineOptions>,
+    /// See [`Agent::for_load_test`].
+    load_test: Option<(PathBuf, Duration)>,
 }
 
 impl Agent {
@@ -42,7 +44,16 @@ impl Agent {
         clock: Clock,
         spawner: Arc<dyn Spawner>,
     ) -> Self {
-        Self { config, client, clock, spawner, notices: None, dcgm: None, machine: None }
+        Self {
+            config,
+            client,
+            clock,
+            spawner,
+            notices: None,
+            dcgm: None,
+            machine: None,
+            load_test: None,
+        }
     }
 
     /// Enables reporting of the cloud's interruption and maintenance notices.
@@ -61,6 +72,15 @@ impl Agent {
     #[must_use]
     pub fn with_machine_checks(self, options: MachineOptions) -> Self {
         Self { machine: Some(options), ..self }
+    }
+
+    /// Lets thousands of agents share a process without changing their calls. The node's secret is
+    /// kept in `secret_dir`, because a state directory needs a thread, and GPU events are collected
+    /// at most once per `local_interval`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn for_load_test(self, secret_dir: PathBuf, local_interval: Duration) -> Self {
+        Self { load_test: Some((secret_dir, local_interval)), ..self }
     }
 
     /// Registers the node and runs until `stop` is canceled or a terminate command is acknowledged.
@@ -104,7 +124,8 @@ impl Agent {
         claim: Option<Arc<StateDir>>,
         stop: CancellationToken,
     ) -> Result<Shared, AgentError> {
-        let Self { mut config, client, clock, spawner, notices, dcgm, machine } = self;
+        let Self { mut config, client, clock, spawner, notices, dcgm, machine, load_test } = self;
+        let (secret_dir, local_interval) = load_test.unzip();
         let sys = machine.as_ref().and_then(|options| options.sys_dir.as_deref());
         let guids = sys.map(crate::adapter_guids::read).filter(|guids| !guids.is_empty());
         if let Some(guids) = guids.filter(|_| config.all_labels().len() < MAX_LABELS) {
@@ -126,7 +147,7 @@ impl Agent {
                 KernelLog::follow(options, &clock, &*spawner)?
             }
         };
-        let folder = config.state_dir.as_deref();
+        let folder = config.state_dir.as_deref().or(secret_dir.as_deref());
         let credential = Credential::open(client, &config.node_id, folder)?;
         let parts = Parts {
             config,
@@ -141,7 +162,9 @@ impl Agent {
             machine,
             stop,
         };
-        Ok(Shared::new(parts))
+        let mut shared = Shared::new(parts);
+        shared.least_local_interval = local_interval.unwrap_or_default();
+        Ok(shared)
     }
 }
 

@@ -90,7 +90,7 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
 /// or the error that blocks a repair has changed.
 async fn until_outdated(shared: &Shared, registered: &Registered) {
     loop {
-        shared.clock.sleep(COMPARE_EVERY).await;
+        shared.clock.sleep(COMPARE_EVERY.max(shared.least_local_interval)).await;
         if shared.repair_wait() != registered.repair_wait {
             return;
         }

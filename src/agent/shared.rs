@@ -22,6 +22,8 @@ use super::{
     kernel_log::KernelLog,
     machine::Monitor,
     outbox::Outbox,
+    polls::PollRoute,
+    repeated_reports::RepeatedReports,
 };
 
 /// Lower bound on the heartbeat interval that the group can set.
@@ -59,6 +61,10 @@ pub(super) struct Shared {
     /// Notified when a repair has been acknowledged, whether or not it succeeded.
     pub(super) repaired: Notify,
     pub(super) check_requests: CheckRequests,
+    pub(super) repeated_reports: RepeatedReports,
+    pub(super) poll_route: PollRoute,
+    /// The shortest interval at which the loops look for changes on the machine.
+    pub(super) least_local_interval: Duration,
     /// All current cloud notices. `None` until they are known.
     notice_set: Mutex<Option<NoticeSet>>,
     repair_wait: Mutex<Option<String>>,
@@ -143,6 +149,9 @@ impl Shared {
             resets_gpus: AtomicBool::new(false),
             repaired: Notify::new(),
             check_requests: CheckRequests::default(),
+            repeated_reports: RepeatedReports::default(),
+            poll_route: PollRoute::default(),
+            least_local_interval: Duration::ZERO,
             notice_set: Mutex::new(None),
             repair_wait: Mutex::new(None),
             failure: Mutex::new(None),

@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_cluster::Replica;
+use navarch_cluster::{Replica, ReplicaId};
 use navarch_connect::listener::ListenerCounts;
 use navarch_fleet::{Gate, LogTime, Node, NodeId};
 use navarch_host::{Clock, Instant, Spawner};
@@ -25,7 +25,10 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 use uuid::Builder;
 
 use super::{
-    agent::{clock_skew::ClockSkews, machine_checks::Majorities},
+    agent::{
+        clock_skew::ClockSkews, machine_checks::Majorities, rebalancer::Rebalancer,
+        unchanged_reports::PendingReports,
+    },
     auth::{
         principal::Principal,
         state::AuthState,
@@ -56,6 +59,8 @@ pub struct Api {
     pub(super) health_evaluator: navarch_health::HealthEvaluator,
     pub(super) majorities: Majorities,
     pub(super) clock_skews: ClockSkews,
+    pub(super) pending_reports: PendingReports,
+    pub(super) rebalancer: Rebalancer,
     pub(super) reports: ControllerReports,
     pub(super) autoscalers: Autoscalers,
     pub(super) providers: OnceLock<ProviderSource>,
@@ -98,6 +103,8 @@ impl Api {
             health_evaluator: navarch_health::HealthEvaluator::default(),
             majorities: Majorities::default(),
             clock_skews: ClockSkews::default(),
+            pending_reports: PendingReports::default(),
+            rebalancer: Rebalancer::default(),
             reports: parts.reports,
             autoscalers: parts.autoscalers,
             providers: OnceLock::new(),
@@ -153,12 +160,15 @@ impl Api {
         let _ = self.delivery.set(delivery);
     }
 
-    /// Runs the API's background tasks until `stop` is canceled: waking command polls, recording
-    /// deliveries and failed authentication, sampling pools, and publishing disk usage.
+    /// Runs the API's background tasks until `stop` is canceled: waking command polls, balancing
+    /// agents, recording deliveries and failed authentication, sampling pools, and publishing disk
+    /// usage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let Self { store, replica, liveness, auth, dispatch, metrics, .. } = &*self;
         tokio::join!(
             Arc::clone(&dispatch.waiters).run(store.clone(), stop.clone()),
+            stop.run_until_cancelled(dispatch.waiters.watch_leader(replica, store.clock())),
+            stop.run_until_cancelled(self.rebalancer.run(&self)),
             stop.run_until_cancelled(dispatch.deliveries.run(store, replica)),
             stop.run_until_cancelled(auth.failures.run(store, replica)),
             stop.run_until_cancelled(metrics.pool_history.run(store, liveness, &metrics.gpus)),
@@ -227,6 +237,11 @@ pub(super) struct CallContext {
     pub may_be_retry: bool,
     /// Whether the caller knows only this replica and therefore cannot fail over.
     pub knows_one_replica: bool,
+    /// The number of addresses that the caller has for the group. Only Navarch's clients state it;
+    /// it is 0 for others.
+    pub address_count: u32,
+    /// The replica that forwarded the call to this one, if any.
+    pub forwarded_by: Option<ReplicaId>,
 }
 
 /// The shared state and per-call context that a handler receives.

@@ -41,6 +41,11 @@ impl ReplicaAddresses {
     }
 }
 
+/// Returns the number of addresses that the caller has for the group, or 0 if it does not say.
+pub(super) fn address_count(headers: &HeaderMap) -> u32 {
+    headers.get(SERVERS).and_then(|count| count.to_str().ok()?.parse().ok()).unwrap_or(0)
+}
+
 fn knows_others(headers: &HeaderMap) -> bool {
     match headers.get(SERVERS) {
         Some(count) => count != "1",

@@ -98,6 +98,10 @@ impl Overview {
         if fleet.single_replica_nodes > 0 && self.group.replicas.len() > 1 {
             pairs.push(("Agents", single_replica(fleet)));
         }
+        if !self.group.timing_warning.is_empty() {
+            let warning = self.group.timing_warning.as_str();
+            pairs.push(("Timings", Cell::styled(warning, CellStyle::Warning)));
+        }
         for warning in &fleet.cost_warnings {
             pairs.push(("Costs", Cell::styled(warning.clone(), CellStyle::Warning)));
         }

@@ -173,7 +173,7 @@ fn value(overview: &Overview) -> Result<Value, Failure> {
         Outlook::NoMajority | Outlook::NoLeader | Outlook::Unknown => None,
     };
     if let (Value::Object(object), Value::Object(mut group)) = (&mut value, group) {
-        for key in ["replicas", "leader_id", "answered_by"] {
+        for key in ["replicas", "leader_id", "answered_by", "timing_warning"] {
             object.insert(key.to_owned(), group.remove(key).unwrap_or_default());
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));

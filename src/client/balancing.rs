@@ -73,6 +73,7 @@ impl Client {
                 network: options.network,
                 connect_timeout: options.connect_timeout,
                 keepalive: options.keepalive,
+                balance: options.balance,
             }),
             unreachable_after: options.unreachable_after,
             endpoints,
@@ -162,6 +163,12 @@ impl Client {
         let limit = Some(frame::MAX_MESSAGE);
         let status = http::StatusCode::OK;
         Ok(Streaming::new_response(decoder, reply.body, status, None, limit))
+    }
+
+    /// Makes later calls use new connections, which a load balancer may pass to other replicas. Calls
+    /// in flight are not affected.
+    pub fn reconnect(&self) {
+        self.inner.picker.replicas().iter().for_each(Replica::disconnect);
     }
 
     /// Returns the `host:port` of each configured replica, in the configured order.

@@ -19,7 +19,7 @@ use navarch_host::{Clock, FakeClock, Network, ServerSocket, Stream, SystemSpawne
 use navarch_proto::api::HeartbeatRequest;
 use tokio_util::sync::CancellationToken;
 
-use crate::{CallOptions, Client, ClientOptions, Failure, rpc::Heartbeat};
+use crate::{Balance, CallOptions, Client, ClientOptions, Failure, rpc::Heartbeat};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -70,6 +70,10 @@ impl Fixture {
     }
 
     fn with_latency(latency: Duration) -> Self {
+        Self::with(latency, Balance::EachCall)
+    }
+
+    fn with(latency: Duration, balance: Balance) -> Self {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let replica = Arc::new(SlowReplica {
@@ -81,6 +85,7 @@ impl Fixture {
         let options = ClientOptions {
             network: Arc::clone(&replica) as Arc<dyn Network>,
             keepalive: 7 * SECOND,
+            balance,
             ..ClientOptions::new(clock, SystemSpawner::current())
         };
         Self { time, replica, client: Client::new(&["replica:1".to_owned()], options).unwrap() }
@@ -149,4 +154,19 @@ async fn connection_is_replaced_only_after_one_second_without_response() {
         opened.push(fixture.time_out(SECOND * 4 / 10).await);
     }
     assert_eq!(opened, [1, 1, 1, 2]);
+}
+
+#[tokio::test]
+async fn only_a_sticky_client_closes_a_connection_that_it_has_not_used_for_a_minute() {
+    for (balance, idle_s, connections) in
+        [(Balance::Sticky, 50, 1), (Balance::Sticky, 80, 2), (Balance::EachCall, 80, 1)]
+    {
+        let fixture = Fixture::with(Duration::ZERO, balance);
+        fixture.time_out(SECOND).await;
+        for _ in 0..idle_s {
+            fixture.time.advance(SECOND).await;
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(fixture.time_out(SECOND).await, connections, "{balance:?} after {idle_s} s");
+    }
 }

@@ -20,6 +20,9 @@ const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 8 << 20;
 /// Maximum size in bytes of response headers, which include metadata and error messages.
 const MAX_HEADERS: u32 = 64 << 10;
+/// Size in bytes of the compression table for response headers. The replica keeps it for each
+/// connection, and would fill a larger one with dates and log indexes that never repeat.
+const HEADER_TABLE: u32 = 512;
 /// Upper bound on the adaptive ping timeout, unless [`Keepalive::least`] is greater.
 const MAX_PING_TIMEOUT: Duration = Duration::from_secs(8);
 /// Minimum time without any data before a connection is replaced. A call's last attempt may time
@@ -66,6 +69,8 @@ pub(super) struct Keepalive {
     pub(super) period: Duration,
     /// Timeout for the first ping, which is sent as soon as the connection opens.
     pub(super) first: Duration,
+    /// How long the connection stays open without calls.
+    pub(super) idle_limit: Option<Duration>,
 }
 
 impl Keepalive {
@@ -74,7 +79,7 @@ impl Keepalive {
     /// busy replica is not repeatedly mistaken for a dead one.
     pub(super) fn after(period: Duration, early_closes: u32) -> Self {
         let doubled = Self::least(period).saturating_mul(1 << early_closes.min(8));
-        Self { period, first: doubled.min(Self::most(period)) }
+        Self { period, first: doubled.min(Self::most(period)), idle_limit: None }
     }
 
     fn least(period: Duration) -> Duration {
@@ -175,6 +180,7 @@ impl Connection {
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_header_list_size(MAX_HEADERS)
             .initial_max_send_streams(FIRST_STREAMS)
+            .header_table_size(HEADER_TABLE)
             .enable_push(false)
             .handshake(Unvectored(io))
             .await?;
@@ -233,12 +239,12 @@ where
             Ok(()) => tracing::trace!("connection closed"),
             Err(error) => tracing::debug!(%error, "connection lost"),
         },
-        () = alive => tracing::debug!("connection closed: ping timed out"),
+        () = alive => tracing::debug!("connection closed: unused, or a ping timed out"),
     }
 }
 
-/// Pings the replica and returns when a ping times out. Pings are sent when the connection opens,
-/// when in-flight calls receive nothing, and on request.
+/// Pings the replica and returns when a ping times out or the idle limit is reached. Pings are sent
+/// when the connection opens, when in-flight calls receive nothing, and on request.
 async fn keep_alive(
     ping_pong: Option<PingPong>,
     keepalive: Keepalive,
@@ -264,6 +270,7 @@ async fn keep_alive(
             Ok(Err(_)) => return std::future::pending().await,
             Err(_) => return state.abandon(),
         }
+        let mut used = clock.now();
         loop {
             if clock.timeout(keepalive.period, state.ping.notified()).await.is_ok() {
                 break;
@@ -271,8 +278,12 @@ async fn keep_alive(
             let current_count = state.data_count.load(Ordering::Relaxed);
             let silent = current_count == data_count;
             data_count = current_count;
-            if silent && state.in_flight.load(Ordering::Relaxed) > 0 {
+            if !silent {
+                used = clock.now();
+            } else if state.in_flight.load(Ordering::Relaxed) > 0 {
                 break;
+            } else if keepalive.idle_limit.is_some_and(|limit| clock.now().since(used) >= limit) {
+                return;
             }
         }
     }
@@ -309,7 +320,7 @@ mod tests {
             });
             let clock = Clock::fake(Arc::clone(&fake));
             let spawner = SystemSpawner::current();
-            let keepalive = Keepalive { period: PERIOD, first: FIRST };
+            let keepalive = Keepalive { period: PERIOD, first: FIRST, idle_limit: None };
             let connection =
                 Connection::open(near, keepalive, clock.clone(), &*spawner).await.unwrap();
             let (_requests, _in_flight) = connection.clone().begin();

@@ -63,15 +63,21 @@ pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata
         headers.insert(header::AUTHORIZATION, authorization.clone());
     }
     if let Some(id) = metadata.request_id {
-        headers.insert(REQUEST_ID, id.clone());
+        headers.insert(REQUEST_ID, unindexed(id.clone()));
     }
     if metadata.stale {
         headers.insert(CONSISTENCY, HeaderValue::from_static("stale"));
     }
     if let Some(value) = metadata.timeout.and_then(grpc_timeout) {
-        headers.insert(GRPC_TIMEOUT, value);
+        headers.insert(GRPC_TIMEOUT, unindexed(value));
     }
     request
+}
+
+/// Keeps a value that rarely repeats out of the replica's header table (RFC 7541, section 6.2.3).
+fn unindexed(mut value: HeaderValue) -> HeaderValue {
+    value.set_sensitive(true);
+    value
 }
 
 /// Formats a `grpc-timeout` value in milliseconds, or in seconds if that would take more than 8

@@ -11,11 +11,23 @@ pub enum Balance {
     #[default]
     EachCall,
     /// One randomly chosen replica for all calls, avoided for at least a minute after a failure.
-    /// Suits many clients that make few calls, because each keeps only one connection.
+    /// Suits many clients that make few calls, because each closes the connections that it has not
+    /// used for a minute.
     Sticky,
 }
 
 impl Balance {
+    /// Returns how long an unused connection stays open.
+    pub(super) fn idle_limit(self) -> Option<Duration> {
+        (self == Self::Sticky).then_some(Duration::from_secs(60))
+    }
+
+    /// Returns the extra time for handshakes once a replica has accepted the TCP connection. If many
+    /// clients started over after a slow handshake, they would keep the replica busy.
+    pub(super) fn handshake_grace(self) -> Duration {
+        Duration::from_secs(if self == Self::Sticky { 4 } else { 0 })
+    }
+
     /// Returns how long a replica is tried last after a failure. A busy client can retry it soon. A
     /// client that calls every 30 seconds needs a longer cooldown, or every call would start with
     /// the dead replica.
@@ -50,6 +62,7 @@ pub struct ClientOptions {
     /// benefit from more.
     pub connections_per_replica: usize,
     /// Combined timeout for DNS lookup and the TCP, TLS and HTTP/2 handshakes. Defaults to 1 s.
+    /// With [`Balance::Sticky`], the last two may take 4 s longer.
     pub connect_timeout: Duration,
     /// Keepalive period. Defaults to 250 ms. Agents use several seconds, because there are many of
     /// them.

@@ -55,6 +55,11 @@ impl Replica {
         self.slots[turn].connection(&self.address, dialler).await
     }
 
+    /// Releases the connections, which close when their last call ends.
+    pub(super) fn disconnect(&self) {
+        self.slots.iter().for_each(Slot::disconnect);
+    }
+
     /// Returns whether the replica is in its failure cooldown, so that others should be tried
     /// first.
     pub(super) fn is_suspect(&self, now: Instant) -> bool {

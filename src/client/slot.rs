@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;
 
 use super::{
+    Balance,
     address::Address,
     connection::{Connection, Keepalive},
     error::TryError,
@@ -24,6 +25,7 @@ pub(super) struct Dialler {
     pub(super) network: Arc<dyn Network>,
     pub(super) connect_timeout: Duration,
     pub(super) keepalive: Duration,
+    pub(super) balance: Balance,
 }
 
 /// A pending connection attempt, shared by all calls that wait for it.
@@ -72,7 +74,9 @@ impl Slot {
             match &state.dial {
                 Some(dial) => dial.clone(),
                 None => {
-                    let keepalive = state.next_keepalive(dialler.keepalive);
+                    let idle_limit = dialler.balance.idle_limit();
+                    let keepalive =
+                        Keepalive { idle_limit, ..state.next_keepalive(dialler.keepalive) };
                     let dial = self.start_dial(address.clone(), Arc::clone(dialler), keepalive);
                     state.dial.insert(dial).clone()
                 }
@@ -88,11 +92,9 @@ impl Slot {
         let (sender, receiver) = oneshot::channel();
         let (slot, spawner) = (self.clone(), Arc::clone(&dialler.spawner));
         spawner.spawn("client dial", async move {
-            let limit = dialler.connect_timeout;
+            let limit = dialler.connect_timeout + dialler.balance.handshake_grace();
             let dialled = dialler.clock.timeout(limit, dial(&address, &dialler, keepalive)).await;
-            let result = dialled.unwrap_or_else(|_| {
-                Err(TryError::Connect(format!("no connection within {limit:?}").into()))
-            });
+            let result = dialled.unwrap_or_else(|_| Err(timed_out(limit)));
             let mut state = slot.state();
             (state.connection, state.dial) = (result.as_ref().ok().cloned(), None);
             drop(state);
@@ -100,6 +102,10 @@ impl Slot {
             let _ = sender.send(result);
         });
         receiver.shared()
+    }
+
+    pub(super) fn disconnect(&self) {
+        self.state().connection = None;
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -113,8 +119,9 @@ async fn dial(
     keepalive: Keepalive,
 ) -> Result<Connection, TryError> {
     let port = address.authority.port_u16().unwrap_or_default();
-    let stream = dialler.network.connect(address.host(), port).await?;
-    let clock = dialler.clock.clone();
+    let (clock, limit) = (dialler.clock.clone(), dialler.connect_timeout);
+    let connected = clock.timeout(limit, dialler.network.connect(address.host(), port)).await;
+    let stream = connected.map_err(|_| timed_out(limit))??;
     let opened = match &dialler.tls {
         Some(config) if address.tls => {
             let name = ServerName::try_from(address.host().to_owned()).map_err(io::Error::other)?;
@@ -125,6 +132,10 @@ async fn dial(
         _ => Connection::open(stream, keepalive, clock, &*dialler.spawner).await,
     };
     opened.map_err(|error| TryError::Connect(error.to_string().into()))
+}
+
+fn timed_out(limit: Duration) -> TryError {
+    TryError::Connect(format!("no connection within {limit:?}").into())
 }
 
 /// Converts a TLS handshake error, identifying the permanent cases: an untrusted certificate and a

@@ -182,6 +182,7 @@ impl ReplicaService for Replica {
             ..api::ReplicaInfo::default()
         };
         Ok(Response::new(api::ListReplicasResponse {
+            timing_warning: String::new(),
             replicas: vec![replica(1, "leader", None), replica(2, "follower", Some(90))],
             cluster_id: "c".to_owned(),
             leader_id: 1,

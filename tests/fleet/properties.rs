@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{Applied, FleetState, Instance, Node};
+use navarch_fleet::{Applied, FleetState, Instance, LogTime, Node};
+use navarch_proto::api::HealthStatus;
 use navarch_proto::fleet::{
-    Envelope, RefreshNodes, SetLevel, outcome::Result as OutcomeResult, proposal::Kind,
-    refresh_nodes::Entry,
+    Envelope, RecordVerdict, RefreshNodes, SetLevel, outcome::Result as OutcomeResult,
+    proposal::Kind, refresh_nodes::Entry,
 };
 use proptest::prelude::*;
 
 use super::{
-    harness::Fleet,
+    harness::{Fleet, verdict},
     steps::{Step, step},
 };
 
@@ -112,6 +113,29 @@ fn check_order(fleet: &Fleet, envelope: &Envelope) {
     }
 }
 
+/// Asserts that a verdict that the leader would not log changes nothing. That covers the step's own
+/// verdict if it is repeated, and a healthy report of each node.
+fn check_skipped_verdicts(fleet: &Fleet, envelope: &Envelope) {
+    let own = match envelope.proposal.clone().and_then(|proposal| proposal.kind) {
+        Some(Kind::RecordVerdict(own)) => Some(RecordVerdict { request_id: "new".into(), ..own }),
+        _ => None,
+    };
+    let healthy = fleet.state.nodes().map(|node| RecordVerdict {
+        node_incarnation: node.incarnation,
+        policy_revision: fleet.state.policy_revision(),
+        ..verdict(node.id.as_str(), HealthStatus::Healthy, HealthStatus::Unknown)
+    });
+    let mut copy = fleet.clone();
+    for verdict in own.into_iter().chain(healthy) {
+        let envelope = copy.envelope(Kind::RecordVerdict(verdict.clone()));
+        if copy.state.is_unchanged_by(&verdict, LogTime::from_ms(envelope.log_time_ms)) {
+            let applied = copy.apply_envelope(&envelope);
+            assert!(is_accepted(&applied) && applied.events.is_empty(), "{verdict:?}");
+            assert_eq!(records(&copy.state), records(&fleet.state), "{verdict:?}");
+        }
+    }
+}
+
 fn run(fleet: &mut Fleet, step: &Step) -> Applied {
     let envelope = step.envelope(fleet);
     let before = fleet.state.clone();
@@ -125,6 +149,7 @@ fn run(fleet: &mut Fleet, step: &Step) -> Applied {
     fleet.check_indexes();
     check_joins(&fleet.state);
     check_refresh_settles(fleet);
+    check_skipped_verdicts(fleet, &envelope);
     check_replacements(&fleet.state);
     check_retirement(&fleet.state);
     check_journal(&fleet.state, &applied, before.last_event_index());

@@ -122,10 +122,10 @@ async fn spare_node_replaces_a_host_under_repair_across_leader_failover() {
         kill(&turn.host, &group, broken, "breaks").await;
         wait("events --since 0", "spare-activated").await;
         wait("cost", "1 activated").await;
-        let request = if cloud == CloudApi::Gcp { "/reportHostAsFaulty" } else { "/repair" };
         until(&turn.host, "the request for a repair", LIMIT, || async {
             let ledger = fs::read_to_string(group.directory().join("fake-cloud.jsonl")).unwrap();
-            if ledger.contains(request) { Ok(()) } else { Err(ledger) }
+            let (_, after_kill) = ledger.split_once("\"on\":false").unwrap();
+            if after_kill.contains("POST") { Ok(()) } else { Err(ledger) }
         })
         .await
         .unwrap();

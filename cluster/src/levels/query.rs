@@ -63,7 +63,10 @@ type Answers = Vec<(u64, ReplicaInfo, Result<peer::HelloResponse, String>)>;
 
 async fn send_hello_to_all(context: &Context) -> Answers {
     let requests = context.others().into_iter().map(|(id, info)| async move {
+        let sent = context.clock.now();
         let answer = send_hello(context, &info.address).await;
+        let took = answer.is_ok().then(|| context.clock.now().since(sent));
+        context.vitals.record_round_trip(id, took);
         if let Ok(hello) = &answer {
             context.levels.learn_hold(hello.level_hold.as_ref());
             context.vitals.remember(id, hello.vitals.as_ref());

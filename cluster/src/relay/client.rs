@@ -1,14 +1,17 @@
 use std::{collections::HashMap, sync::Arc};
 
 use bytes::Bytes;
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use navarch_host::{Clock, Instant};
 use navarch_proto::peer;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::batch::{BATCHES_IN_FLIGHT, BODY_BYTES_MAX, CALLS_PER_BATCH, fit};
+use super::{
+    batch::{BATCHES_IN_FLIGHT, BODY_BYTES_MAX, CALLS_PER_BATCH, fit},
+    gather::{WINDOW, gather},
+};
 use crate::{
     context::Context, replica_error::RelayError, replica_id::ReplicaId, responder::Responder,
     transport::Lane, types::ReplicaInfo,
@@ -18,6 +21,13 @@ type Answer = Result<Bytes, RelayError>;
 
 const STOPPED: &str = "this replica stopped";
 const BROKEN: &str = "the connection to the leader was lost";
+
+/// Whether a call may wait for others.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    Immediate,
+    Batched,
+}
 
 struct Call {
     body: Bytes,
@@ -32,6 +42,7 @@ struct Call {
 pub(crate) struct RelayClient {
     context: Arc<Context>,
     queue: mpsc::Sender<Call>,
+    routine: mpsc::Sender<Call>,
 }
 
 impl RelayClient {
@@ -40,12 +51,16 @@ impl RelayClient {
         let (queue, calls) = mpsc::channel(context.config.limits.relayed_calls);
         let task = forward_calls(Arc::clone(&context), calls);
         context.raft_tasks.spawn("relay", task);
-        Self { context, queue }
+        let (routine, delayed) = mpsc::channel(context.config.limits.relayed_calls);
+        let task = gather(context.clock.clone(), delayed, queue.clone());
+        let task = context.stop.clone().run_until_cancelled_owned(task);
+        context.raft_tasks.spawn("relay batches", task.map(drop));
+        Self { context, queue, routine }
     }
 
     /// Forwards `body` to the leader and returns the response. If no leader is known, waits for one
     /// until `deadline`.
-    pub(crate) async fn relay(&self, body: Bytes, deadline: Instant) -> Answer {
+    pub(crate) async fn relay(&self, body: Bytes, deadline: Instant, urgency: Urgency) -> Answer {
         if self.context.stop.is_cancelled() {
             return Err(RelayError::Stopping);
         }
@@ -66,7 +81,9 @@ impl RelayClient {
         }
         let (answer, answered) = Responder::channel();
         let call = Call { body, deadline, answer };
-        self.queue.try_send(call).map_err(|error| match error {
+        let may_wait = urgency == Urgency::Batched && deadline.since(clock.now()) > 10 * WINDOW;
+        let queue = if may_wait { &self.routine } else { &self.queue };
+        queue.try_send(call).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => {
                 RelayError::Overloaded { limit: self.context.config.limits.relayed_calls }
             }

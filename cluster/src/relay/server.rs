@@ -1,6 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
-use futures::{Stream, StreamExt as _};
+use futures::{FutureExt as _, Stream, StreamExt as _, stream::FuturesUnordered};
 use navarch_proto::peer;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tonic::{Status, Streaming};
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{context::Context, replica_id::ReplicaId};
 
-/// Serves one follower's relay stream. Each call runs in its own task, up to the concurrency limit.
+/// Serves one follower's relay stream. Its calls run concurrently, up to a limit.
 pub(crate) async fn serve(
     context: Arc<Context>,
     handler: Arc<dyn RelayHandler>,
@@ -22,7 +22,7 @@ pub(crate) async fn serve(
     })??;
     let from = ReplicaId(context.admit(first.envelope.as_ref())?);
     let limit = context.config.limits.relayed_calls;
-    let (replies, reply_queue) = mpsc::channel(limit);
+    let (replies, reply_queue) = mpsc::channel(CALLS_PER_BATCH);
     let follower = Follower {
         from,
         permits: Arc::new(Semaphore::new(limit)),
@@ -35,10 +35,11 @@ pub(crate) async fn serve(
 }
 
 /// The leader's state for one follower's relay stream.
+#[derive(Clone)]
 struct Follower {
     from: ReplicaId,
     permits: Arc<Semaphore>,
-    replies: mpsc::Sender<peer::RelayReply>,
+    replies: mpsc::Sender<Vec<peer::RelayReply>>,
     handler: Arc<dyn RelayHandler>,
     context: Arc<Context>,
 }
@@ -48,13 +49,7 @@ impl Follower {
         let mut calls = first;
         loop {
             self.wait_for_first_quorum().await;
-            for call in calls {
-                // Waiting for a permit applies backpressure to a follower that exceeds the limit.
-                let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else {
-                    return;
-                };
-                self.start(call, permit).await;
-            }
+            self.start(calls).await;
             let batch = tokio::select! {
                 () = self.context.stop.cancelled() => return,
                 () = self.replies.closed() => return,
@@ -79,47 +74,72 @@ impl Follower {
         }
     }
 
-    async fn start(&self, call: peer::RelayCall, permit: OwnedSemaphorePermit) {
-        let replies = self.replies.clone();
-        if !self.context.leadership.borrow().local {
-            let refusal =
-                peer::RelayReply { id: call.id, not_leader: true, body: bytes::Bytes::new() };
-            // The send fails only if the stream has ended, which the follower detects itself.
-            let _ = replies.send(refusal).await;
-            return;
-        }
-        let (handler, from) = (Arc::clone(&self.handler), self.from);
-        let clock = self.context.clock.clone();
-        self.context.outer_tasks.spawn("relayed call", async move {
-            let timeout = Duration::from_millis(call.timeout_ms.into());
-            let answered = clock.timeout(timeout, handler.relayed(from, call.body, timeout));
-            // A late response is dropped, because the caller has already timed out.
-            if let Ok(body) = answered.await {
-                if body.len() > BODY_BYTES_MAX {
-                    tracing::error!(
-                        bytes = body.len(),
-                        "dropping the response to a relayed call because it is too large"
-                    );
-                    return;
-                }
-                let reply = peer::RelayReply { id: call.id, not_leader: false, body };
-                let _ = replies.send(reply).await;
+    /// Starts the calls of one message.
+    async fn start(&self, calls: Vec<peer::RelayCall>) {
+        let mut running = Vec::with_capacity(calls.len());
+        for call in calls {
+            if self.permits.available_permits() == 0 {
+                self.spawn(std::mem::take(&mut running));
             }
-            drop(permit);
+            // Waiting for a permit applies backpressure to a follower that exceeds the limit.
+            let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
+            running.push((call, permit));
+        }
+        self.spawn(running);
+    }
+
+    /// Runs calls concurrently in one task, so that replies that are ready together stay together.
+    fn spawn(&self, calls: Vec<(peer::RelayCall, OwnedSemaphorePermit)>) {
+        let follower = self.clone();
+        self.context.outer_tasks.spawn("relayed calls", async move {
+            let running: FuturesUnordered<_> = calls
+                .into_iter()
+                .map(|(call, permit)| follower.answer(call).map(|reply| (reply, permit)))
+                .collect();
+            let mut finished = running.ready_chunks(CALLS_PER_BATCH);
+            while let Some(ready) = finished.next().await {
+                let (replies, _permits): (Vec<_>, Vec<_>) = ready.into_iter().unzip();
+                // The send fails only if the stream has ended, which the follower detects itself.
+                let _ = follower.replies.send(replies.into_iter().flatten().collect()).await;
+            }
         });
+    }
+
+    /// Runs one call. A late response is dropped, because the caller has already timed out.
+    async fn answer(&self, call: peer::RelayCall) -> Option<peer::RelayReply> {
+        if !self.context.leadership.borrow().local {
+            return Some(peer::RelayReply { id: call.id, not_leader: true, ..Default::default() });
+        }
+        let timeout = Duration::from_millis(call.timeout_ms.into());
+        let answered = self.handler.relayed(self.from, call.body, timeout);
+        let body = self.context.clock.timeout(timeout, answered).await.ok()?;
+        if body.len() > BODY_BYTES_MAX {
+            let bytes = body.len();
+            tracing::error!(
+                bytes,
+                "dropping the response to a relayed call because it is too large"
+            );
+            return None;
+        }
+        Some(peer::RelayReply { id: call.id, not_leader: false, body })
     }
 }
 
 /// Batches the replies that are ready into messages.
 fn batch_replies(
-    replies: mpsc::Receiver<peer::RelayReply>,
+    replies: mpsc::Receiver<Vec<peer::RelayReply>>,
 ) -> impl Stream<Item = Result<peer::RelayReplyBatch, Status>> + Send + 'static {
     futures::stream::unfold((replies, Vec::new()), |(mut replies, mut waiting)| async move {
-        if waiting.is_empty() {
-            replies.recv_many(&mut waiting, CALLS_PER_BATCH).await;
+        while waiting.is_empty() {
+            waiting = replies.recv().await?;
+        }
+        while waiting.len() < CALLS_PER_BATCH
+            && let Ok(more) = replies.try_recv()
+        {
+            waiting.extend(more);
         }
         let count = fit(waiting.iter().map(|reply: &peer::RelayReply| reply.body.len()));
         let rest = waiting.split_off(count);
-        (count > 0).then(|| (Ok(peer::RelayReplyBatch { replies: waiting }), (replies, rest)))
+        Some((Ok(peer::RelayReplyBatch { replies: waiting }), (replies, rest)))
     })
 }

@@ -23,6 +23,7 @@ use super::{
 use crate::{
     error::StoreError,
     fatal::FatalHook,
+    log_growth::LogGrowth,
     snapshot_store::{SnapshotFile, SnapshotStore},
     types::{
         Answer, Entry, LeaderId, LogEntryPayload, LogId, ReplicaInfo, SnapshotMeta,
@@ -47,6 +48,7 @@ pub(crate) struct Applier {
     snapshots: Arc<SnapshotStore>,
     spawner: Arc<dyn Spawner>,
     fatal: FatalHook,
+    growth: Arc<LogGrowth>,
 }
 
 impl Applier {
@@ -68,7 +70,13 @@ impl Applier {
             snapshots,
             spawner,
             fatal,
+            growth: Arc::default(),
         }
+    }
+
+    /// Returns the size of the entries that were applied since the last snapshot.
+    pub(crate) fn growth(&self) -> Arc<LogGrowth> {
+        Arc::clone(&self.growth)
     }
 
     fn machine(&mut self) -> Result<&mut Box<dyn StateMachine>, StoreError> {
@@ -77,6 +85,7 @@ impl Applier {
 
     /// Captures the current state, applied log ID and membership for writing on another thread.
     pub(crate) fn snapshot_job(&mut self) -> SnapshotJob {
+        self.growth.reset();
         let image = self.machine().ok().map(|machine| machine.image());
         SnapshotJob {
             image: Exclusive::new(image),
@@ -105,6 +114,7 @@ impl Applier {
     }
 
     fn apply_payload(&mut self, index: u64, payload: &[u8]) -> Result<Bytes, io::Error> {
+        self.growth.add(payload.len());
         let highest = self.highest_level;
         let machine = self.machine().map_err(StoreError::into_io)?;
         let outcome = catch_unwind(AssertUnwindSafe(|| machine.apply(index, payload)));

@@ -10,11 +10,13 @@
 //! | `voters_logs` | the last log IDs that voters reported in an election |
 //! | `snapshots` | chunked snapshot transfer |
 //! | `service` | the gRPC service on the peer port |
+//! | `heartbeats` | acknowledges heartbeats while the disk is slow |
 //! | `listener` | the peer port's socket |
 //! | `hello` | the call that identifies a peer |
 
 mod append_stream;
 mod channels;
+mod heartbeats;
 mod hello;
 mod limits;
 mod listener;

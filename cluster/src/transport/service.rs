@@ -8,6 +8,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     answer_hello,
+    heartbeats::Heartbeats,
     messages::{
         decode_append, decode_vote_request, encode_append_result, encode_vote_response, last_of,
         required_vote,
@@ -39,6 +40,7 @@ pub(crate) struct PeerPortService {
     handler: Arc<dyn RelayHandler>,
     invitations: mpsc::Sender<JoinDecision>,
     snapshots: snapshots::Inbox,
+    heartbeats: Heartbeats,
 }
 
 impl PeerPortService {
@@ -49,7 +51,7 @@ impl PeerPortService {
         invitations: mpsc::Sender<JoinDecision>,
         snapshots: snapshots::Inbox,
     ) -> Self {
-        Self { context, reads, handler, invitations, snapshots }
+        Self { context, reads, handler, invitations, snapshots, heartbeats: Heartbeats::default() }
     }
 
     /// Checks the envelope and returns the caller's replica ID and the running Raft state.
@@ -144,7 +146,8 @@ impl PeerService for PeerPortService {
         let (_, running) = self.admit(call.envelope.as_ref())?;
         let request = decode_append(call).map_err(malformed)?;
         let (previous, last) = (request.prev_log_id, last_of(&request));
-        let response = self.within(running.raft.append_entries(request)).await?;
+        let appended = self.heartbeats.append(&self.context, &running.raft, request);
+        let response = self.within(appended).await?;
         if !matches!(response, openraft::raft::AppendEntriesResponse::HigherVote(_)) {
             self.context.record_leader_contact();
         }

@@ -37,6 +37,11 @@ impl ClockSkews {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns whether the node's last heartbeat was beyond the limit.
+    pub(super) fn has(&self, node_id: &str) -> bool {
+        self.lock().by_node.contains_key(node_id)
+    }
+
     /// Records a heartbeat that was sent at `own_ms` and received at `seen_ms`.
     pub(super) fn note(&self, node_id: &str, (own_ms, seen_ms): (u64, u64), rule: Rule) {
         let (ms, mut skews) = (own_ms.abs_diff(seen_ms), self.lock());

@@ -7,6 +7,7 @@ use navarch_proto::{
 use navarch_store::liveness::interval_hint_ms;
 use tonic::Status;
 
+use super::unchanged_reports::health_version;
 use crate::{
     auth::principal::agent_author,
     call::{Answer, Call, register_after, require_node_id},
@@ -55,6 +56,15 @@ pub(crate) async fn heartbeat(
         let clear = ClearLost { node_id: request.node_id, seen_ms: now_ms };
         index = call.propose(Kind::ClearLost(clear), &author).await?.index;
     }
-    let message = HeartbeatResponse { acknowledged: true, next_interval_ms: hint_ms };
+    let is_balanced = call.context.address_count == 1 && !knows_one;
+    let message = HeartbeatResponse {
+        acknowledged: true,
+        next_interval_ms: hint_ms,
+        health_version: match call.context.address_count {
+            0 => 0,
+            1.. => health_version(&call.api, &view.fleet, node),
+        },
+        reconnect: is_balanced && call.api.rebalancer.note(call.context.forwarded_by),
+    };
     Ok(Answer { message, index })
 }

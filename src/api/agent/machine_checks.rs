@@ -74,7 +74,7 @@ fn of_pool<'a>(fleet: &'a FleetState, node: &Node) -> Option<&'a MachineChecks> 
     fleet.pool_spec(node.pool.as_ref()?.as_str())?.machine_checks.as_ref()
 }
 
-fn settings(api: &Api, fleet: &FleetState, node: &Node) -> GetMachineChecksResponse {
+pub(super) fn settings(api: &Api, fleet: &FleetState, node: &Node) -> GetMachineChecksResponse {
     if !fleet.has_operations() {
         return GetMachineChecksResponse::default();
     }

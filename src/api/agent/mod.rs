@@ -14,9 +14,11 @@ mod list_instances;
 mod list_nodes;
 pub(super) mod machine_checks;
 mod poll_commands;
+pub(super) mod rebalancer;
 mod register_node;
 mod renew_node;
 mod report_health;
+pub(super) mod unchanged_reports;
 
 pub(super) use self::{
     ack_command::ack_command,

@@ -1,58 +1,90 @@
 use std::time::Duration;
 
-use navarch_fleet::CommandState;
+use navarch_fleet::{CommandState, FleetState};
 use navarch_proto::api::{PollCommandsRequest, PollCommandsResponse};
-use navarch_store::View;
 use tonic::Status;
 
-use crate::call::{Answer, Call, require_node_id, unknown_node};
+use crate::call::{Answer, Call, Consistency, require_node_id, unknown_node};
 
-/// The maximum duration of a long poll.
-const LONGEST_WAIT: Duration = Duration::from_secs(30);
-/// An empty response is sent this long before the caller's deadline. Capped at a tenth of the
-/// remaining time.
-const MARGIN: Duration = Duration::from_millis(500);
+/// A shorter poll asks which commands are open now, so even an empty response must be up to date.
+/// Agents use such polls to learn that a repair was canceled.
+const SHORTEST_LOCAL_POLL: Duration = Duration::from_secs(10);
 
 /// Returns the node's unacknowledged commands. If there are none, waits for one until shortly
-/// before the caller's deadline.
+/// before the caller's deadline. Waiting needs no quorum.
 pub(crate) async fn poll_commands(
     call: Call,
     request: PollCommandsRequest,
 ) -> Result<Answer<PollCommandsResponse>, Status> {
-    require_node_id(&request.node_id)?;
-    let clock = call.api.clock().clone();
-    let timeout = call.context.deadline.since(clock.now());
-    let timeout = timeout.saturating_sub(MARGIN.min(timeout / 10)).min(LONGEST_WAIT);
-    let until = clock.now() + timeout;
-    // This replica may lag, so it catches up first. Otherwise it could miss a node or command that
-    // another replica has confirmed.
-    call.view().await?;
-    let waiter = call.api.dispatch.waiters.enter(&request.node_id);
+    let (node_id, api) = (request.node_id.as_str(), &call.api);
+    require_node_id(node_id)?;
+    let timeout = call.context.deadline.since(api.clock().now());
+    let until = call.context.deadline - margin(timeout);
+    let secrets = secrets_of(&api.store.view().fleet, node_id);
+    let waiter = api.dispatch.waiters.enter(node_id);
+    let mut needs_quorum = timeout < SHORTEST_LOCAL_POLL || api.replica().is_cut_off();
     loop {
         // The wakeup is enabled before checking for commands, so that no command is missed.
         let mut woken = std::pin::pin!(waiter.woken());
         woken.as_mut().enable();
-        let view = call.api.store.view();
-        let answer = answer(&view, &request.node_id)?;
-        if !answer.message.commands.is_empty() {
-            let queued = view.fleet.commands_for_agent(&request.node_id);
-            let queued = queued.filter(|command| command.state == CommandState::Queued);
-            call.api.dispatch.deliveries.note(&request.node_id, queued.map(|command| &command.id));
-            return Ok(answer);
+        let view = api.store.view();
+        let mut index = view.index;
+        needs_quorum |= view.fleet.node(node_id).is_none()
+            || view.fleet.commands_for_agent(node_id).next().is_some();
+        // Holding the view would keep an old copy of the fleet in memory for minutes.
+        drop(view);
+        if std::mem::take(&mut needs_quorum) {
+            let answer = Box::pin(confirmed_commands(&call, node_id, &secrets)).await?;
+            if !answer.message.commands.is_empty() {
+                return Ok(answer);
+            }
+            index = answer.index;
         }
+        let empty = Answer { message: PollCommandsResponse::default(), index };
         tokio::select! {
             () = woken => {}
-            () = clock.sleep_until(until) => return Ok(answer),
-            () = call.api.closing.cancelled() => return Ok(answer),
+            () = api.clock().sleep_until(until) => return Ok(empty),
+            () = api.closing.cancelled() => return Ok(empty),
+        }
+        if api.replica().is_cut_off() && call.context.consistency != Consistency::Stale {
+            return Err(Status::unavailable(
+                "this replica has no contact with a leader, so it may miss commands; poll another \
+                 replica",
+            ));
         }
     }
 }
 
-fn answer(view: &View, node_id: &str) -> Result<Answer<PollCommandsResponse>, Status> {
+/// Returns how long before the caller's deadline an empty response is sent.
+fn margin(timeout: Duration) -> Duration {
+    Duration::from_millis(500).clamp(timeout / 60, timeout / 10)
+}
+
+fn secrets_of(fleet: &FleetState, node_id: &str) -> Vec<[u8; 32]> {
+    fleet.node(node_id).into_iter().flat_map(|node| node.secrets().copied()).collect()
+}
+
+/// Catches up with the group and returns the node's commands. A replica that lags could otherwise
+/// reject a new node or deliver a canceled command. `secrets` are those at the start of the poll.
+async fn confirmed_commands(
+    call: &Call,
+    node_id: &str,
+    secrets: &[[u8; 32]],
+) -> Result<Answer<PollCommandsResponse>, Status> {
+    call.view().await?;
+    let (view, principal) = (call.api.store.view(), &call.context.principal);
     if view.fleet.node(node_id).is_none() {
         return Err(unknown_node(node_id));
     }
-    let commands =
-        view.fleet.commands_for_agent(node_id).map(|command| command.to_message()).collect();
+    principal.revalidate(&view.fleet, call.now())?;
+    if principal.role().is_none() && secrets_of(&view.fleet, node_id) != secrets {
+        return Err(Status::aborted("the node's secret changed during the poll; poll again"));
+    }
+    let open = || view.fleet.commands_for_agent(node_id);
+    let commands: Vec<_> = open().map(|command| command.to_message()).collect();
+    if !commands.is_empty() {
+        let queued = open().filter(|command| command.state == CommandState::Queued);
+        call.api.dispatch.deliveries.note(node_id, queued.map(|command| &command.id));
+    }
     Ok(Answer { message: PollCommandsResponse { commands }, index: view.index })
 }

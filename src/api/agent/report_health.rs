@@ -2,12 +2,15 @@ use navarch_fleet::LogTime;
 use navarch_health::Verdict;
 use navarch_proto::{
     api::{ReportHealthRequest, ReportHealthResponse},
-    fleet::{RecordVerdict, RejectionCode, proposal::Kind},
+    fleet::{Accepted, RecordVerdict, RejectionCode, proposal::Kind},
 };
 use navarch_store::{Committed, ProposeError};
 use tonic::Status;
 
-use super::{gpu_driver, machine_checks};
+use super::{
+    gpu_driver, machine_checks,
+    unchanged_reports::{health_version, unchanged_view},
+};
 use crate::{
     auth::principal::agent_author,
     call::{Answer, Call, require_node_id, unknown_node},
@@ -18,28 +21,22 @@ use crate::{
 /// history changed before the commit, which serializes concurrent reports of one node.
 const MAX_EVALUATIONS: u32 = 8;
 
-/// Evaluates a health report against the policy, then proposes the resulting verdict.
+/// Evaluates a health report against the policy, then records the resulting verdict.
 pub(crate) async fn report_health(
     call: Call,
     mut request: ReportHealthRequest,
 ) -> Result<Answer<ReportHealthResponse>, Status> {
     require_node_id(&request.node_id)?;
-    let author = agent_author(&request.node_id);
     evaluate_driver(&call, &mut request);
     machine_checks::complete(&call.api, &mut request);
     let mut last = None;
     for _ in 0..MAX_EVALUATIONS {
         let (verdict, proposal) = evaluate(&call, &request).await?;
-        let proposed =
-            call.api.store.propose(Kind::RecordVerdict(proposal), &author, call.context.deadline);
-        match proposed.await {
+        match record(&call, proposal).await {
             Ok(committed) => {
                 call.api.metrics.health.record(&verdict);
                 let committed = recover(&call, &request).await.unwrap_or(committed);
-                let node_status = committed.accepted.node_status;
-                let machine_checks_digest = machine_checks::digest(&call.api, &request.node_id);
-                let message =
-                    ReportHealthResponse { acknowledged: true, node_status, machine_checks_digest };
+                let message = response(&call, &request.node_id, &committed);
                 return Ok(Answer { message, index: committed.index });
             }
             Err(error) if stale(&error) => last = Some(error),
@@ -50,6 +47,36 @@ pub(crate) async fn report_health(
         || Status::internal("internal error: the node's health report was not evaluated"),
         |error| errors::from_propose(&error),
     ))
+}
+
+/// Writes a verdict to the log, unless it would change nothing.
+async fn record(call: &Call, verdict: RecordVerdict) -> Result<Committed, ProposeError> {
+    let (api, node_id) = (&call.api, verdict.node_id.clone());
+    if let Some(view) = unchanged_view(call, &verdict)
+        && let Some(node) = view.fleet.node(&node_id)
+    {
+        let accepted = Accepted { node_status: node.status().into(), ..Accepted::default() };
+        return Ok(Committed { index: view.index, accepted });
+    }
+    api.metrics.logged_reports.inc();
+    api.pending_reports.begin(&node_id, &call.context.request_id);
+    let (kind, author) = (Kind::RecordVerdict(verdict), agent_author(&node_id));
+    let proposed = api.store.propose(kind, &author, call.context.deadline).await;
+    if matches!(proposed, Ok(_) | Err(ProposeError::Rejected { .. })) {
+        api.pending_reports.finish(&node_id, &call.context.request_id);
+    }
+    proposed
+}
+
+fn response(call: &Call, node_id: &str, committed: &Committed) -> ReportHealthResponse {
+    let fleet = call.api.store.view().fleet;
+    let node = fleet.node(node_id).filter(|_| call.context.address_count > 0);
+    ReportHealthResponse {
+        acknowledged: true,
+        node_status: committed.accepted.node_status,
+        machine_checks_digest: machine_checks::digest(&call.api, node_id),
+        health_version: node.map_or(0, |node| health_version(&call.api, &fleet, node)),
+    }
 }
 
 fn evaluate_driver(call: &Call, request: &mut ReportHealthRequest) {

@@ -13,7 +13,7 @@ use super::principal::{NODE_PREFIX, Principal, TOKEN_PREFIX};
 use crate::{
     call::{Api, CallContext, Consistency},
     dispatch::routes,
-    other_replicas::ReplicaAddresses,
+    other_replicas::{ReplicaAddresses, address_count},
 };
 
 /// The timeout for calls that set no deadline.
@@ -148,6 +148,8 @@ impl TokenAuthorizer {
             consistency,
             may_be_retry,
             knows_one_replica: false,
+            address_count: address_count(headers),
+            forwarded_by: None,
         })
     }
 }

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use navarch_cluster::{ReplicaId, ReplicaStatus};
 use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo};
 use tonic::Status;
@@ -21,8 +23,12 @@ impl Api {
     /// Returns the replicas and their states as seen by this replica.
     pub(crate) fn replica_list(&self) -> ListReplicasResponse {
         let status = self.replica().status();
+        let info = |one: &ReplicaStatus| info(one, status.term, self.replica().round_trip(one.id));
+        let replicas: Vec<_> = status.replicas.iter().map(info).collect();
+        let warning = timing_warning(&status.name, &replicas, self.replica().heartbeat_interval());
         let mut group = ListReplicasResponse {
-            replicas: status.replicas.iter().map(|replica| info(replica, status.term)).collect(),
+            replicas,
+            timing_warning: warning.unwrap_or_default(),
             cluster_id: status.cluster_id.unwrap_or_default(),
             leader_id: status.leader.map_or(0, |id| id.0),
             answered_by: status.local.map_or(0, |id| id.0),
@@ -32,8 +38,25 @@ impl Api {
     }
 }
 
+/// Returns a warning if the longest round trip exceeds half of the heartbeat interval, because the
+/// leader ignores a response that takes longer than the interval.
+fn timing_warning(from: &str, replicas: &[ReplicaInfo], heartbeat: Duration) -> Option<String> {
+    let farthest = replicas.iter().max_by_key(|replica| replica.round_trip_us)?;
+    let (to, ms) = (&farthest.name, u128::from(farthest.round_trip_us?) / 1_000);
+    let (current, advised) = (heartbeat.as_millis(), (3 * ms).next_multiple_of(100));
+    (2 * ms > current).then(|| {
+        format!(
+            "a round trip from {from} to {to} takes {ms} ms, more than half of the heartbeat of \
+             {current} ms, so the group may lose its leader; on every replica, set cluster.timings \
+             to {{heartbeat: {advised}ms, election_min: {}ms, election_max: {}ms}}",
+            advised * 5 / 2,
+            advised * 5
+        )
+    })
+}
+
 /// Converts a replica's status to its API message.
-fn info(replica: &ReplicaStatus, term: u64) -> ReplicaInfo {
+fn info(replica: &ReplicaStatus, term: u64, round_trip: Option<Duration>) -> ReplicaInfo {
     let vitals = replica.vitals.unwrap_or_default();
     ReplicaInfo {
         id: replica.id.0,
@@ -53,6 +76,7 @@ fn info(replica: &ReplicaStatus, term: u64) -> ReplicaInfo {
         disk_size_bytes: vitals.disk_size_bytes,
         certificate_ends: vitals.certificate_ends,
         state: String::new(),
+        round_trip_us: round_trip.and_then(|took| took.as_micros().try_into().ok()),
     }
 }
 

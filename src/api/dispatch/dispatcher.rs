@@ -8,8 +8,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use http::{HeaderMap, Request, Response, Uri};
+use futures::{
+    FutureExt as _, TryFutureExt as _,
+    future::{BoxFuture, ready},
+};
+use http::{HeaderMap, Request, Response, Uri, request::Parts};
 use navarch_host::Spawner;
 use tokio::sync::oneshot;
 use tonic::{Code, Status, body::Body, service::Routes};
@@ -86,43 +89,40 @@ impl Dispatcher {
 }
 
 impl Inner {
-    async fn pass(&self, request: Request<Body>) -> Result<Response<Body>, Status> {
-        let context = request.extensions().get::<CallContext>().cloned();
-        let (Some(context), Some(route)) = (context, routes::find(request.uri().path())) else {
-            let Ok(response) = self.others.clone().oneshot(request).await;
-            return Ok(response);
-        };
-        let (parts, body) = request.into_parts();
-        let context = self.with_deadline(context, &parts.headers)?;
+    /// Serves a call to a Navarch method. Every agent has a poll that waits in this future, so it
+    /// holds no headers and boxes its larger steps.
+    async fn serve(
+        &self,
+        route: Route,
+        uri: Uri,
+        body: Body,
+        context: CallContext,
+    ) -> Result<Response<Body>, Status> {
         let frame = frame::read_request(body).await?;
-        let checked = self.api.store.require_level((route.level)(&frame)).await;
+        let checked = Box::pin(self.api.store.require_level((route.level)(&frame))).await;
         checked.map_err(|error| from_propose(&error))?;
-        let (uri, started) = (parts.uri.clone(), self.api.clock().now());
-        let answer = self.dispatch(route, parts.uri, frame, context).await;
+        let started = self.api.clock().now();
+        let answer = match route.handler {
+            Handler::Streaming(handler) => {
+                let stream = async {
+                    route.check_scope(&context.principal, &self.api.store, &frame)?;
+                    handler(Call { api: Arc::clone(&self.api), context }, frame).await
+                };
+                Box::pin(stream).await.map(frame::stream_response)
+            }
+            Handler::Unary(handler) => {
+                let call = UnaryCall { uri: uri.clone(), route, handler, frame, context };
+                let answer = match route.target {
+                    RouteTarget::Here => self.handle(call).boxed(),
+                    RouteTarget::Leader | RouteTarget::LeaderIfAny => self.answer(call).boxed(),
+                };
+                answer.await.map(frame::response)
+            }
+        };
         let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);
         let took = self.api.clock().now().since(started);
         self.api.metrics.calls.ended(routes::method_name(uri.path()), code, took);
         answer
-    }
-
-    async fn dispatch(
-        &self,
-        route: Route,
-        uri: Uri,
-        frame: Bytes,
-        context: CallContext,
-    ) -> Result<Response<Body>, Status> {
-        match route.handler {
-            Handler::Streaming(handler) => {
-                route.check_scope(&context.principal, &self.api.store, &frame)?;
-                let call = Call { api: Arc::clone(&self.api), context };
-                Ok(frame::stream_response(handler(call, frame).await?))
-            }
-            Handler::Unary(handler) => {
-                let call = UnaryCall { uri, route, handler, frame, context };
-                Ok(frame::response(self.answer(call).await?))
-            }
-        }
     }
 
     fn with_deadline(
@@ -150,7 +150,7 @@ impl Inner {
                 Ok(handled)
             }
             RouteTarget::LeaderIfAny if self.should_try_leader(&call.context) => {
-                self.forward_or_handle(call).await
+                Box::pin(self.forward_or_handle(call)).await
             }
             RouteTarget::LeaderIfAny | RouteTarget::Here => self.handle(call).await,
         }
@@ -234,10 +234,18 @@ impl Service<Request<axum::body::Body>> for Dispatcher {
 
     fn call(&mut self, request: Request<axum::body::Body>) -> Self::Future {
         let inner = Arc::clone(&self.0);
-        Box::pin(async move {
-            let outcome = inner.pass(request.map(Body::new)).await;
-            Ok(inner.finish(outcome))
-        })
+        let context = request.extensions().get::<CallContext>().cloned();
+        let (Some(context), Some(route)) = (context, routes::find(request.uri().path())) else {
+            let response = inner.others.clone().oneshot(request.map(Body::new));
+            return response.map_ok(move |response| inner.finish(Ok(response))).boxed();
+        };
+        let (Parts { uri, headers, .. }, body) = request.into_parts();
+        match inner.with_deadline(context, &headers) {
+            Ok(context) => Box::pin(async move {
+                Ok(inner.finish(inner.serve(route, uri, Body::new(body), context).await))
+            }),
+            Err(status) => ready(Ok(inner.finish(Err(status)))).boxed(),
+        }
     }
 }
 

@@ -183,6 +183,7 @@ async fn relay(api: &Api, call: &UnaryCall) -> Attempt {
         request_id: context.request_id.to_string(),
         may_be_retry: context.may_be_retry,
         knows_one_replica: context.knows_one_replica,
+        address_count: context.address_count,
         by_old_secret: context.principal.is_by_old_secret(),
         origin: context
             .origin
@@ -192,7 +193,11 @@ async fn relay(api: &Api, call: &UnaryCall) -> Attempt {
         frame: frame.clone(),
     };
     let body = Bytes::from(call.encode_to_vec());
-    match api.replica().relay(body, context.deadline).await {
+    let relayed = match route.is_routine {
+        true => api.replica().relay_batched(body, context.deadline).await,
+        false => api.replica().relay(body, context.deadline).await,
+    };
+    match relayed {
         Ok(answer) => match RelayedAnswer::decode(answer) {
             Ok(answer) => unpack(answer),
             Err(error) => Attempt::Unknown(format!("cannot decode the leader's response: {error}")),

@@ -43,7 +43,7 @@ impl RelayedCalls {
         let _ = self.ready.set(api);
     }
 
-    async fn handle(&self, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
+    async fn handle(&self, from: ReplicaId, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
         let Some(api) = self.ready.get() else {
             return no_effect("this replica is starting");
         };
@@ -79,7 +79,11 @@ impl RelayedCalls {
             Ok(principal)
         });
         let context = match checked {
-            Ok(principal) => CallContext { deadline, ..context(api, principal, &call, timeout) },
+            Ok(principal) => CallContext {
+                deadline,
+                forwarded_by: Some(from),
+                ..context(api, principal, &call, timeout)
+            },
             Err(status) => return failed(status),
         };
         match handler(Call { api: Arc::clone(api), context }, call.frame).await {
@@ -93,9 +97,9 @@ impl RelayedCalls {
 
 #[async_trait]
 impl RelayHandler for RelayedCalls {
-    async fn relayed(&self, _from: ReplicaId, body: Bytes, timeout: Duration) -> Bytes {
+    async fn relayed(&self, from: ReplicaId, body: Bytes, timeout: Duration) -> Bytes {
         let answer = match RelayedCall::decode(body) {
-            Ok(call) => self.handle(call, timeout).await,
+            Ok(call) => self.handle(from, call, timeout).await,
             Err(error) => {
                 failed(Status::internal(format!("cannot decode a forwarded call: {error}")))
             }
@@ -180,6 +184,8 @@ fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duratio
         consistency: Consistency::Linearizable,
         may_be_retry: call.may_be_retry,
         knows_one_replica: call.knows_one_replica,
+        address_count: call.address_count,
+        forwarded_by: None,
     }
 }
 

@@ -51,13 +51,24 @@ pub(crate) struct Route {
     pub level: fn(&Bytes) -> u32,
     /// Whether the method scans the whole fleet and may therefore be slow.
     pub scans: bool,
+    /// Whether a follower may delay the call briefly to forward it together with others.
+    pub is_routine: bool,
     pub handler: Handler,
 }
 
 /// Returns a route that requires the operator role and fleet-wide scope.
 const fn at(target: RouteTarget, handler: Handler) -> Route {
     let (role, scope_rule) = (TokenRole::Operator, ScopeRule::Fleet);
-    Route { target, agents: false, role, scope_rule, level: |_| 0, scans: false, handler }
+    Route {
+        target,
+        agents: false,
+        role,
+        scope_rule,
+        level: |_| 0,
+        scans: false,
+        is_routine: false,
+        handler,
+    }
 }
 
 impl Route {
@@ -105,6 +116,10 @@ impl Route {
 
     const fn above_level(self, level: fn(&Bytes) -> u32) -> Self {
         Self { level, ..self }
+    }
+
+    const fn routine(self) -> Self {
+        Self { is_routine: true, ..self }
     }
 
     const fn scanning(self) -> Self {
@@ -197,8 +212,10 @@ fn control_plane_route(method: &str) -> Option<Route> {
     Some(match method {
         "RegisterNode" => at(Leader, unary!(agent::register_node)).for_new_nodes(),
         "ReportHealth" => at(Leader, unary!(agent::report_health)).for_agents(),
-        "SendHeartbeat" | "Heartbeat" => at(Leader, unary!(agent::heartbeat)).for_agents(),
-        "GetNodeCommands" => at(Leader, unary!(agent::get_node_commands)).for_agents(),
+        "SendHeartbeat" | "Heartbeat" => {
+            at(Leader, unary!(agent::heartbeat)).for_agents().routine()
+        }
+        "GetNodeCommands" => at(Leader, unary!(agent::get_node_commands)).for_agents().routine(),
         "RenewNode" => at(Leader, unary!(agent::renew_node)).for_agents().above_level(|_| 1),
         "GetMachineChecks" => at(Leader, unary!(agent::get_machine_checks)).for_agents(),
         "AckCommand" => at(Leader, unary!(agent::ack_command)).for_agents(),

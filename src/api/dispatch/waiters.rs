@@ -4,6 +4,8 @@ use std::{
     time::Duration,
 };
 
+use navarch_cluster::Replica;
+use navarch_host::Clock;
 use navarch_store::{FleetStore, View};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -14,6 +16,7 @@ const EVENTS_PER_CHECK: usize = 10_000;
 /// The minimum interval between checks for new events. It bounds the extra latency of a command
 /// during a burst of changes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The long polls that are waiting for commands, indexed by node so that a command wakes only its
 /// node's polls.
@@ -46,23 +49,38 @@ impl Waiters {
         Waiter { waiters: Arc::clone(self), node_id: node_id.to_owned(), notify }
     }
 
-    /// Wakes the polls of nodes that receive a command, until `stop` is canceled.
+    /// Wakes the polls of nodes that have a new event, until `stop` is canceled.
     pub(crate) async fn run(self: Arc<Self>, store: FleetStore, stop: CancellationToken) {
         let mut views = store.paced_views(CHECK_INTERVAL);
         let mut seen = views.newest().fleet.last_event_index();
         while let Some(Some(View { fleet, .. })) = stop.run_until_cancelled(views.next()).await {
             let newest = fleet.last_event_index();
             if newest.saturating_sub(seen) > EVENTS_PER_CHECK as u64 {
-                self.lock().values().for_each(|waiting| waiting.notify.notify_waiters());
+                self.wake_all();
             } else {
                 for event in fleet.events_since(seen, EVENTS_PER_CHECK) {
-                    if event.kind == "command-queued" {
-                        self.wake(event.subject.strip_prefix("node/").unwrap_or_default());
+                    if let Some(node_id) = event.subject.strip_prefix("node/") {
+                        self.wake(node_id);
                     }
                 }
             }
             seen = newest;
         }
+    }
+
+    /// Wakes all polls while the replica is cut off from its group, because it would not learn of
+    /// their commands. Never returns.
+    pub(crate) async fn watch_leader(&self, replica: &Replica, clock: &Clock) {
+        loop {
+            clock.sleep(LEADER_CHECK_INTERVAL).await;
+            if replica.is_cut_off() {
+                self.wake_all();
+            }
+        }
+    }
+
+    fn wake_all(&self) {
+        self.lock().values().for_each(|waiting| waiting.notify.notify_waiters());
     }
 
     fn wake(&self, node_id: &str) {

@@ -133,6 +133,8 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     gauge(registry, "raft_replicas", help, status.replicas.len() as u64);
     let help = "Index of the last log entry in the latest snapshot";
     gauge(registry, "raft_snapshot_index", help, status.snapshot);
+    let help = "Health reports that this replica proposed to the log; others changed nothing";
+    counter(registry, "health_reports_logged", help, api.metrics.logged_reports.get());
     let syncs = status.log_syncs;
     let help = "Batches written to the log and synced since this replica started";
     counter(registry, "log_syncs", help, syncs.count);
@@ -158,10 +160,18 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     );
 }
 
-/// Registers the voter metrics. Only the leader exports them, because a follower does not know
-/// which voters are live.
+/// Registers the metrics of the other replicas. Only the leader counts voters, because a follower
+/// does not know which are live.
 fn voter_series(registry: &mut Registry, api: &Api) {
     let group = api.replica_list();
+    let round_trips = Family::<[(&str, String); 1], Real>::default();
+    for peer in &group.replicas {
+        if let Some(us) = peer.round_trip_us {
+            round_trips.get_or_create(&[("peer", peer.name.clone())]).set(f64::from(us) / 1e6);
+        }
+    }
+    let help = "Round-trip time from this replica to another, in seconds";
+    registry.register("peer_round_trip_seconds", help, round_trips);
     let redundancy = Redundancy::of(&group);
     if let Some(live) = redundancy.live() {
         gauge(registry, "raft_voters", "Number of voting replicas", redundancy.voters() as u64);
@@ -176,7 +186,8 @@ fn connection_series(registry: &mut Registry, api: &Api) {
     gauge(registry, "connections_open", open, connections.open() as u64);
     let accepted = "Client connections accepted since this replica started";
     counter(registry, "connections_accepted", accepted, connections.accepted());
-    let refused = "Client connections refused because the connection limit was reached";
+    let refused =
+        "Client connections refused because of the connection limit or a backlog of TLS handshakes";
     counter(registry, "connections_refused", refused, connections.refused());
 }
 

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use navarch_connect::listener::ListenerCounts;
 use navarch_provider::CallCounts;
 use navarch_store::backup::Outcomes;
+use prometheus_client::metrics::counter::Counter;
 
 use super::{
     call_series::CallSeries, exposition::Exposition, gpu_metrics::GpuMetricsCache,
@@ -11,6 +12,7 @@ use super::{
 
 /// The counters and samples that a replica keeps in memory. They are not replicated.
 pub(crate) struct MetricsState {
+    pub(crate) logged_reports: Counter,
     pub(crate) calls: CallSeries,
     pub(crate) health: HealthSeries,
     pub(crate) backups: Arc<Outcomes>,
@@ -25,6 +27,7 @@ impl MetricsState {
     /// Creates empty metrics that report the API port's `connections`.
     pub(crate) fn new(connections: Arc<ListenerCounts>) -> Self {
         Self {
+            logged_reports: Counter::default(),
             calls: CallSeries::default(),
             health: HealthSeries::default(),
             backups: Arc::default(),

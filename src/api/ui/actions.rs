@@ -292,6 +292,8 @@ pub(super) async fn call<Q: Message, R: Message + Default>(
         consistency: Consistency::Linearizable,
         may_be_retry: !request_id.is_empty(),
         knows_one_replica: false,
+        address_count: 0,
+        forwarded_by: None,
     };
     let body =
         frame::encode(message).map_err(|_| Status::invalid_argument("the request is too large"))?;

@@ -33,7 +33,12 @@ pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
     let redundancy = Redundancy::of(group);
     let class = if redundancy.is_critical() { "bad" } else { "warn" };
     let class = (!redundancy.is_complete()).then_some(class);
-    html! { span class=[class] { "Redundancy: " (untrusted(&redundancy.to_string())) "." } }
+    html! {
+        span class=[class] { "Redundancy: " (untrusted(&redundancy.to_string())) "." }
+        @if !group.timing_warning.is_empty() {
+            " " span class="warn" { "Timings: " (untrusted(&group.timing_warning)) "." }
+        }
+    }
 }
 
 fn title(redundancy: Redundancy<'_>) -> &'static str {

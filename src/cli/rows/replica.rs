@@ -18,6 +18,7 @@ impl Record for ReplicaInfo {
         Column::always("Last contact"),
         Column::always("Build"),
         Column::wide("Free disk"),
+        Column::wide("Round trip"),
     ];
 
     fn name(&self) -> String {
@@ -27,6 +28,7 @@ impl Record for ReplicaInfo {
     fn cells(&self, _now_ms: u64) -> Vec<Cell> {
         let if_known =
             |value: Option<u64>| value.map(|value| value.to_string()).unwrap_or_default();
+        let round_trip = self.round_trip_us.map(|us| format!("{:.1}ms", f64::from(us) / 1e3));
         vec![
             self.id.to_string().into(),
             self.name.as_str().into(),
@@ -40,6 +42,7 @@ impl Record for ReplicaInfo {
             last_contact(self).into(),
             self.version.as_str().into(),
             free_disk(self).into(),
+            round_trip.unwrap_or_default().into(),
         ]
     }
 }

@@ -21,7 +21,8 @@ pub struct ListenerConfig {
     /// How long a client may leave a response unread before it is disconnected.
     pub write_timeout: Duration,
     /// The interval between keep-alive pings to an idle HTTP/2 client, and also the timeout for its
-    /// reply.
+    /// reply. The default exceeds the agents' heartbeat interval, so that they need no pings, and is
+    /// below the 60 s after which many proxies close an idle connection.
     pub keepalive_interval: Duration,
     /// The maximum number of concurrent calls on one HTTP/2 connection.
     pub max_streams: u32,
@@ -41,7 +42,7 @@ impl ListenerConfig {
             opening_timeout: Duration::from_secs(10),
             idle_timeout: Duration::from_secs(120),
             write_timeout: Duration::from_secs(60),
-            keepalive_interval: Duration::from_secs(20),
+            keepalive_interval: Duration::from_secs(50),
             max_streams: 1_024,
             max_header_bytes: 64 * 1024,
             drain: Duration::from_secs(5),

@@ -1,18 +1,20 @@
 use std::{io, pin::pin, sync::Arc};
 
+use futures::TryFutureExt as _;
 use hyper::{Request, body::Incoming, service::service_fn};
 use hyper_util::{rt::TokioIo, server::conn::auto};
 use navarch_host::{Clock, Spawner, Stream};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tracing::debug;
 
 use super::{
-    ClientAddress, ListenerConfig,
+    ClientAddress, ListenerConfig, ListenerCounts,
     executor::SpawnerExecutor,
+    handshakes::HandshakeQueue,
     io::{GuardedIo, Opening},
     pending_responses::PendingResponses,
     timer::ClockTimer,
@@ -36,6 +38,7 @@ pub(super) struct Connections {
     clock: Clock,
     config: ListenerConfig,
     tls: Option<TlsAcceptor>,
+    handshakes: HandshakeQueue,
     http1: auto::Builder<SpawnerExecutor>,
     http2: auto::Builder<SpawnerExecutor>,
 }
@@ -46,6 +49,7 @@ impl Connections {
         config: ListenerConfig,
         clock: Clock,
         spawner: Arc<dyn Spawner>,
+        counts: Arc<ListenerCounts>,
     ) -> Self {
         let timer = ClockTimer::new(clock.clone());
         let mut builder = auto::Builder::new(SpawnerExecutor(spawner));
@@ -63,6 +67,7 @@ impl Connections {
             .max_header_list_size(config.max_header_bytes);
         Self {
             bridge,
+            handshakes: HandshakeQueue::new(clock.clone(), counts),
             clock,
             tls: config.tls.clone().map(TlsAcceptor::from),
             config,
@@ -71,39 +76,39 @@ impl Connections {
         }
     }
 
-    /// Serves one connection until it closes.
+    /// Serves one connection until it closes. Every agent has a connection, so the opening is boxed
+    /// to free its memory afterward.
     pub(super) async fn serve(&self, stream: Stream, from: ClientAddress) {
-        let (tls, stream) = match (&self.tls, stream) {
-            (Some(tls), Stream::Tcp(stream)) => (tls, stream),
-            (None, stream) => return self.serve_http(stream, from).await,
-            (Some(_), Stream::Other(_)) => {
-                return debug!("TLS is supported only on real TCP connections");
-            }
+        let opened = tokio::select! {
+            opened = Box::pin(self.open(stream)) => opened,
+            // No request has arrived yet, so closing the connection loses nothing.
+            () = self.bridge.stopping().cancelled() => return,
         };
-        let handshake = self.clock.timeout(self.config.opening_timeout, accept_tls(tls, stream));
-        match handshake.await {
-            Ok(Ok(stream)) => self.serve_http(stream, from).await,
-            Ok(Err(error)) => debug!(%error, "a TLS handshake failed"),
-            Err(_) => debug!("a TLS handshake timed out"),
+        match opened {
+            Ok((stream, opening)) => self.serve_http(stream, opening, from).await,
+            Err(error) => debug!(%error, "a connection ended before its first request"),
         }
     }
 
-    async fn serve_http<I>(&self, mut stream: I, from: ClientAddress)
-    where
-        I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
+    /// Performs the TLS handshake, if any, and reads the first bytes.
+    async fn open(&self, stream: Stream) -> io::Result<(Stream, Opening)> {
+        let (limit, timed_out) = (self.config.opening_timeout, |_| io::ErrorKind::TimedOut);
+        let mut stream = match (&self.tls, stream) {
+            (None, stream) => stream,
+            (Some(tls), Stream::Tcp(stream)) => {
+                let accepted = self.clock.timeout(limit, accept_tls(tls, &self.handshakes, stream));
+                Stream::Other(Box::new(accepted.await.map_err(timed_out)??))
+            }
+            (Some(_), Stream::Other(_)) => {
+                return Err(io::Error::other("TLS is supported only on real TCP connections"));
+            }
+        };
+        let opening = self.clock.timeout(limit, Opening::read(&mut stream)).await;
+        Ok((stream, opening.map_err(timed_out)??))
+    }
+
+    async fn serve_http(&self, stream: Stream, opening: Opening, from: ClientAddress) {
         let stopping = self.bridge.stopping();
-        let reading = self.clock.timeout(self.config.opening_timeout, Opening::read(&mut stream));
-        let opening = tokio::select! {
-            opening = reading => opening,
-            // No request has arrived yet, so closing the connection loses nothing.
-            () = stopping.cancelled() => return,
-        };
-        let opening = match opening {
-            Ok(Ok(opening)) => opening,
-            Ok(Err(error)) => return debug!(%error, "a connection ended before its first request"),
-            Err(_) => return debug!("a connection timed out before its first request"),
-        };
         let builder = if opening.is_http2() { &self.http2 } else { &self.http1 };
         let timeout = self.config.write_timeout;
         let io = GuardedIo::new(stream, opening, self.clock.clone(), timeout);
@@ -113,7 +118,7 @@ impl Connections {
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(from);
             let (answer, answers) = (bridge.call(request), Arc::clone(&watching));
-            async move { answer.await.map(|response| response.map(|body| answers.watch(body))) }
+            answer.map_ok(move |response| response.map(|body| answers.watch(body)))
         });
         let mut connection = pin!(builder.serve_connection(TokioIo::new(io), service));
         let serving = async {
@@ -137,7 +142,11 @@ impl Connections {
 }
 
 /// Performs the server side of a TLS handshake. A plaintext client gets an HTTP error response.
-async fn accept_tls(tls: &TlsAcceptor, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+async fn accept_tls(
+    tls: &TlsAcceptor,
+    queue: &HandshakeQueue,
+    mut stream: TcpStream,
+) -> io::Result<TlsStream<TcpStream>> {
     let mut first = [0];
     let length = stream.peek(&mut first).await?;
     if length > 0 && first != [TLS_HANDSHAKE] {
@@ -148,5 +157,6 @@ async fn accept_tls(tls: &TlsAcceptor, mut stream: TcpStream) -> io::Result<TlsS
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await?;
         return Err(io::Error::other("the client does not speak TLS"));
     }
+    queue.admit(&stream).await?;
     tls.accept(stream).await
 }

@@ -6,6 +6,7 @@
 //! | `config` | [`ListenerConfig`]: address, certificate and connection limits |
 //! | `worker` | a runtime that serves connections |
 //! | `connection` | serves one connection |
+//! | `handshakes` | paces TLS handshakes |
 //! | `pending_responses` | detects responses that a client does not read |
 //! | `io` | protocol detection and write timeouts |
 //! | `tls` | [`load_tls`]: certificate and key files |
@@ -16,6 +17,7 @@ mod config;
 mod connection;
 mod error;
 mod executor;
+mod handshakes;
 mod io;
 mod pending_responses;
 mod server;

@@ -57,6 +57,15 @@ pub struct ListenerCounts {
 }
 
 impl ListenerCounts {
+    pub(super) fn new() -> Self {
+        let permits = Arc::new(Semaphore::new(PERMITS as usize));
+        Self { accepted: AtomicU64::new(0), refused: AtomicU64::new(0), permits }
+    }
+
+    pub(super) fn record_refusal(&self) {
+        self.refused.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Returns the total number of accepted connections.
     pub fn accepted(&self) -> u64 {
         self.accepted.load(Ordering::Relaxed)
@@ -67,7 +76,8 @@ impl ListenerCounts {
         (PERMITS as usize).saturating_sub(self.permits.available_permits())
     }
 
-    /// Returns the total number of connections refused because of the connection limit.
+    /// Returns the total number of connections refused because of the connection limit or a backlog
+    /// of TLS handshakes.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
@@ -86,11 +96,7 @@ impl Listener {
             match open(network, address).await {
                 Ok((port, address)) => {
                     let most = config.max_connections;
-                    let counts = ListenerCounts {
-                        accepted: AtomicU64::new(0),
-                        refused: AtomicU64::new(0),
-                        permits: Arc::new(Semaphore::new(PERMITS as usize)),
-                    };
+                    let counts = ListenerCounts::new();
                     let limit = Limit(Box::new(move || most));
                     return Ok(Self { port, address, config, counts: Arc::new(counts), limit });
                 }
@@ -132,7 +138,13 @@ impl Listener {
         let drain = config.drain;
         let worker = |spawner: Arc<dyn Spawner>| {
             let (bridge, config) = (bridge.clone(), config.clone());
-            let connections = Connections::new(bridge, config, clock.clone(), Arc::clone(&spawner));
+            let connections = Connections::new(
+                bridge,
+                config,
+                clock.clone(),
+                Arc::clone(&spawner),
+                Arc::clone(&counts),
+            );
             Arc::new(Worker::new(connections, spawner))
         };
         let acceptor = Acceptor {
@@ -191,7 +203,7 @@ impl Acceptor {
         let permit = Arc::clone(&self.counts.permits).try_acquire_owned().ok();
         // The count of open connections already includes the new connection.
         let Some(permit) = permit.filter(|_| self.counts.open() <= self.limit.0().max(1)) else {
-            self.counts.refused.fetch_add(1, Ordering::Relaxed);
+            self.counts.record_refusal();
             return false;
         };
         self.counts.accepted.fetch_add(1, Ordering::Relaxed);

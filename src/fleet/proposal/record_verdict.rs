@@ -55,6 +55,21 @@ pub(super) fn apply(
     Ok(shared::accepted_node(state, node.id.as_str()))
 }
 
+impl FleetState {
+    /// Returns whether a verdict would be accepted at `now` and change nothing, so that it need not
+    /// be logged. It applies the verdict to a copy, which is cheap because copies share structure.
+    pub fn is_unchanged_by(&self, verdict: &RecordVerdict, now: LogTime) -> bool {
+        // Without events and notices, every change starts with the node's record.
+        if !verdict.reported_events.is_empty() || !verdict.remarks.is_empty() {
+            return false;
+        }
+        let mut copy = Self { log_time: self.log_time.max(now), ..self.clone() };
+        let mut context = Context::new(0, copy.log_time, "", "");
+        let revision = |state: &Self| state.node(&verdict.node_id).map(|node| node.revision);
+        apply(verdict, &mut copy, &mut context).is_ok() && revision(&copy) == revision(self)
+    }
+}
+
 /// Updates the node's health below feature level 2, where an unhealthy verdict stays until it is
 /// cleared.
 fn latch(

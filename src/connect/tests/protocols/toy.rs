@@ -230,7 +230,11 @@ impl control::ControlPlaneService for Stub {
         &self,
         _: Request<api::HeartbeatRequest>,
     ) -> Result<Response<api::HeartbeatResponse>, Status> {
-        answer(api::HeartbeatResponse { acknowledged: true, next_interval_ms: 0 })
+        answer(api::HeartbeatResponse {
+            acknowledged: true,
+            next_interval_ms: 0,
+            ..Default::default()
+        })
     }
 
     async fn report_health(

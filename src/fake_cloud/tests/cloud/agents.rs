@@ -92,7 +92,11 @@ impl ControlPlaneService for Replica {
         assert_eq!(request.metrics.unwrap().gpu_metrics.len(), 1);
         let at = Duration::from_millis(self.clock.wall_ms());
         received.heartbeats.push((request.node_id, at));
-        Ok(Response::new(api::HeartbeatResponse { acknowledged: true, next_interval_ms: 10_000 }))
+        Ok(Response::new(api::HeartbeatResponse {
+            acknowledged: true,
+            next_interval_ms: 10_000,
+            ..Default::default()
+        }))
     }
 
     async fn report_health(

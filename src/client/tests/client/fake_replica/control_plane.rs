@@ -72,7 +72,11 @@ impl Service {
             state.heartbeats.push(request);
             state.next_interval_ms
         };
-        self.answer(HeartbeatResponse { acknowledged: true, next_interval_ms })
+        self.answer(HeartbeatResponse {
+            acknowledged: true,
+            next_interval_ms,
+            ..Default::default()
+        })
     }
 }
 
@@ -126,6 +130,7 @@ impl ControlPlaneService for Service {
             return Err(Status::internal("the answer is lost"));
         }
         self.answer(ReportHealthResponse {
+            health_version: 0,
             machine_checks_digest: 0,
             acknowledged: true,
             node_status: NodeStatus::Active.into(),

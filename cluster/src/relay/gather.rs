@@ -1,0 +1,68 @@
+//! Delays routine calls, so that they share a message. A message costs far more than a call in it.
+
+use std::time::Duration;
+
+use navarch_host::Clock;
+use tokio::sync::mpsc;
+
+/// The longest delay of a call.
+pub(super) const WINDOW: Duration = Duration::from_millis(50);
+/// How long calls pass without delay after one has waited alone. Otherwise a caller that sends one
+/// call after another would be slowed for nothing.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Moves calls from `routine` to `queue` at most once per window, until either channel closes.
+pub(super) async fn gather<T>(
+    clock: Clock,
+    mut routine: mpsc::Receiver<T>,
+    queue: mpsc::Sender<T>,
+) {
+    let (mut due, mut paused_until) = (clock.now(), clock.now());
+    while let Some(first) = routine.recv().await {
+        if (paused_until..due).contains(&clock.now()) {
+            clock.sleep_until(due).await;
+            if routine.is_empty() {
+                paused_until = clock.now() + PAUSE;
+            }
+        }
+        due = clock.now() + WINDOW;
+        let others = (0..routine.len()).map_while(|_| routine.try_recv().ok());
+        for call in [first].into_iter().chain(others) {
+            if queue.send(call).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{pin::pin, sync::Arc};
+
+    use navarch_host::FakeClock;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn routine_calls_wait_only_while_waiting_lets_them_share_a_message() {
+        let fake = FakeClock::new(0);
+        let ((calls, routine), (queue, sent)) = (mpsc::channel(16), mpsc::channel(16));
+        let mut task = pin!(gather(Clock::fake(Arc::clone(&fake)), routine, queue));
+        let steps = [
+            (0, 1, 1, "the first call is not delayed"),
+            (10, 3, 1, "later calls wait"),
+            (40, 0, 4, "until the window ends"),
+            (10, 1, 4, "a call waits alone"),
+            (40, 0, 5, "until the window ends"),
+            (1, 1, 6, "and the next is not delayed"),
+            (990, 1, 7, "during the pause"),
+            (20, 2, 7, "after which calls wait again"),
+        ];
+        for (after_ms, count, total, why) in steps {
+            fake.advance(Duration::from_millis(after_ms)).await;
+            (0..count).for_each(|call| calls.try_send(call).unwrap());
+            assert!(futures::poll!(&mut task).is_pending());
+            assert_eq!(sent.len(), total, "{why}");
+        }
+    }
+}

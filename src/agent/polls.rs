@@ -1,0 +1,148 @@
+//! Long polls for commands. Heartbeats, not pings, show whether the polled replica is still alive.
+
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use navarch_client::{CallOptions, rpc::PollCommands};
+use navarch_host::Instant;
+use navarch_proto::api::{NodeCommand, PollCommandsRequest};
+use tokio::sync::Notify;
+use tonic::Code;
+
+use super::shared::{Shared, jittered};
+
+/// The longest poll that a replica allows.
+const LONGEST: Duration = Duration::from_secs(300);
+const SHORTEST: Duration = Duration::from_secs(30);
+/// After this many polls without a failure, the agent tries longer ones again.
+const POLLS_BEFORE_GROWTH: u32 = 100;
+/// The minimum number of heartbeat intervals between reconnections that the group asks for. A load
+/// balancer may choose the same replica every time.
+const INTERVALS_BETWEEN_MOVES: u32 = 4;
+
+/// Ends the current poll when heartbeats show that its connection may be the wrong one.
+#[derive(Default)]
+pub(super) struct PollRoute {
+    changed: Notify,
+    /// The replica that answered the last heartbeat.
+    endpoint: Mutex<Option<Arc<str>>>,
+    moved_at: Mutex<Option<Instant>>,
+}
+
+impl PollRoute {
+    /// Records the replica that answered a heartbeat, or `None` if it failed.
+    pub(super) fn follow(&self, endpoint: Option<&Arc<str>>) {
+        let mut last = self.endpoint.lock().unwrap_or_else(PoisonError::into_inner);
+        if endpoint.is_none() || last.as_ref().is_some_and(|last| Some(last) != endpoint) {
+            self.changed.notify_waiters();
+        }
+        *last = endpoint.cloned().or(last.take());
+    }
+}
+
+/// Moves the agent to a new connection, unless it did so recently.
+pub(super) fn reconnect(shared: &Shared) {
+    let (route, now) = (&shared.poll_route, shared.clock.now());
+    let pause = shared.settings().heartbeat * INTERVALS_BETWEEN_MOVES;
+    let mut moved_at = route.moved_at.lock().unwrap_or_else(PoisonError::into_inner);
+    if moved_at.is_none_or(|at| now.since(at) >= pause) {
+        *moved_at = Some(now);
+        shared.client().reconnect();
+        route.changed.notify_waiters();
+    }
+}
+
+/// Polls for as long as the path to the replica allows. Many proxies end a call after 60 s.
+pub(super) struct Poller {
+    limit: Duration,
+    /// The number of polls that succeeded since the limit last changed.
+    successes: u32,
+}
+
+impl Poller {
+    pub(super) fn new() -> Self {
+        Self { limit: LONGEST, successes: 0 }
+    }
+
+    /// Waits for commands. Returns `None` if the call failed.
+    pub(super) async fn poll(&mut self, shared: &Shared) -> Option<Vec<NodeCommand>> {
+        let (registrations, started) = (shared.settings().registrations, shared.clock.now());
+        let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
+        // The first poll has a random length, so that nodes that start together spread out.
+        let timeout = if self.successes == 0 { jittered(self.limit, 0.1) } else { self.limit };
+        let options = CallOptions { tries: 1, ..CallOptions::within(timeout.max(SHORTEST)) };
+        let client = shared.client();
+        let polled = tokio::select! {
+            biased;
+            polled = client.call::<PollCommands>(request, &options) => polled,
+            () = shared.poll_route.changed.notified() => return Some(Vec::new()),
+        };
+        match polled {
+            Ok(answer) => {
+                self.succeeded();
+                Some(answer.message.commands)
+            }
+            // The node's secret was rotated during the poll.
+            Err(error) if error.code() == Code::Aborted => Some(Vec::new()),
+            Err(error) => {
+                if shared.is_unknown(&error) {
+                    shared.may_be_forgotten(registrations, error.retry_after());
+                }
+                self.failed_after(shared.clock.now().since(started));
+                tracing::debug!(node = shared.config.node_id, %error, "command poll failed");
+                None
+            }
+        }
+    }
+
+    fn succeeded(&mut self) {
+        self.successes += 1;
+        if self.successes > POLLS_BEFORE_GROWTH {
+            *self = Self { limit: (self.limit * 2).min(LONGEST), successes: 1 };
+        }
+    }
+
+    fn failed_after(&mut self, waited: Duration) {
+        if waited >= SHORTEST {
+            *self = Self { limit: (self.limit / 2).max(SHORTEST), successes: 0 };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn polls_shrink_to_fit_a_proxy_timeout_and_grow_again_without_it() {
+        let mut poller = Poller::new();
+        poller.failed_after(Duration::from_secs(1));
+        assert_eq!(poller.limit, LONGEST, "a refused connection says nothing about timeouts");
+        for expected in [150, 75, 37, 30, 30] {
+            poller.failed_after(SHORTEST);
+            assert_eq!(poller.limit.as_secs(), expected);
+        }
+        (0..5 * POLLS_BEFORE_GROWTH).for_each(|_| poller.succeeded());
+        assert_eq!(poller.limit, LONGEST);
+    }
+
+    #[test]
+    fn poll_ends_when_a_heartbeat_fails_or_reaches_another_replica() {
+        let route = PollRoute::default();
+        for (endpoint, ends) in [
+            (Some("a"), false),
+            (Some("a"), false),
+            (None, true),
+            (Some("b"), true),
+            (Some("b"), false),
+        ] {
+            let changed = route.changed.notified();
+            route.follow(endpoint.map(Arc::from).as_ref());
+            assert_eq!(changed.now_or_never().is_some(), ends, "{endpoint:?}");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Leaves out health reports that contain nothing new.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use navarch_proto::api::{HealthStatus, ReportHealthRequest};
+
+/// An unchanged report is still sent once in this many health check intervals.
+const SEND_EVERY: u32 = 5;
+
+/// The last report of a healthy node, and how often it was left out since.
+pub(super) struct RepeatedReports(Mutex<State>);
+
+struct State {
+    /// The last report's summary, and the `health_version` with which the group acknowledged it.
+    known: Option<(ReportHealthRequest, u64)>,
+    /// Counts the checks from a random start, so that nodes that start together spread out.
+    turn: u32,
+}
+
+impl Default for RepeatedReports {
+    fn default() -> Self {
+        Self(Mutex::new(State { known: None, turn: rand::random_range(0..SEND_EVERY) }))
+    }
+}
+
+impl RepeatedReports {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether `report` can be left out.
+    pub(super) fn skips(&self, report: &ReportHealthRequest) -> bool {
+        let mut state = self.lock();
+        state.turn = (state.turn + 1) % SEND_EVERY;
+        let known = state.known.as_ref().map(|(known, _)| known);
+        state.turn != 0 && known.is_some() && known == summary(report).as_ref()
+    }
+
+    /// Records the group's response to a report.
+    pub(super) fn acknowledged(&self, report: &ReportHealthRequest, health_version: u64) {
+        self.lock().known = summary(report).zip((health_version != 0).then_some(health_version));
+    }
+
+    pub(super) fn version(&self) -> Option<u64> {
+        self.lock().known.as_ref().map(|(_, version)| *version)
+    }
+
+    /// Records the `health_version` of a heartbeat's response. `before` is [`Self::version`] from when
+    /// the heartbeat was sent, because the response says nothing about a later report.
+    pub(super) fn observe(&self, before: Option<u64>, health_version: u64) {
+        self.lock().known.take_if(|(_, known)| Some(*known) == before && *known != health_version);
+    }
+
+    /// Makes sure that the next report is sent.
+    pub(super) fn reset(&self) {
+        self.lock().known = None;
+    }
+}
+
+/// Returns the parts of a report that the group acts on, or `None` if it shows any problem. The
+/// message of a passed check is left out, because it may contain a reading.
+fn summary(report: &ReportHealthRequest) -> Option<ReportHealthRequest> {
+    let is_healthy = report.results.iter().all(|one| one.status() == HealthStatus::Healthy)
+        && report.notices.as_ref().is_none_or(|notices| notices.events.is_empty());
+    let mut summary = is_healthy.then(|| report.clone())?;
+    for result in &mut summary.results {
+        (result.timestamp, result.message) = Default::default();
+    }
+    Some(summary)
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::api::{HealthCheckResult, HealthEvent, NoticeSet};
+
+    use super::*;
+
+    fn report(status: HealthStatus) -> ReportHealthRequest {
+        let result = HealthCheckResult { status: status.into(), ..Default::default() };
+        ReportHealthRequest { results: vec![result], ..Default::default() }
+    }
+
+    /// Counts how many of ten checks are reported after the report `last`.
+    fn sent(last: &ReportHealthRequest, versions: [u64; 2], next: &ReportHealthRequest) -> usize {
+        let reports = RepeatedReports::default();
+        reports.acknowledged(last, versions[0]);
+        reports.observe(None, 0);
+        reports.observe(reports.version(), versions[1]);
+        (0..10).filter(|_| !reports.skips(next)).count()
+    }
+
+    #[test]
+    fn only_healthy_results_that_the_group_already_knows_are_left_out() {
+        let healthy = report(HealthStatus::Healthy);
+        assert_eq!(sent(&healthy, [7, 7], &healthy), 2);
+        for versions in [[0, 0], [7, 0], [7, 9]] {
+            assert_eq!(sent(&healthy, versions, &healthy), 10, "{versions:?}");
+        }
+        let notices = Some(NoticeSet { events: vec![HealthEvent::default()] });
+        let problems = [HealthStatus::Unknown, HealthStatus::Degraded, HealthStatus::Unhealthy];
+        let with_notice = ReportHealthRequest { notices, ..healthy.clone() };
+        for problem in problems.map(report).iter().chain([&with_notice]) {
+            assert_eq!(sent(&healthy, [7, 7], problem), 10);
+            assert_eq!(sent(problem, [7, 7], problem), 10);
+            assert_eq!(sent(problem, [7, 7], &healthy), 10);
+        }
+        let mut other_facts = healthy.clone();
+        other_facts.machine_facts.insert("ports".to_owned(), "7".to_owned());
+        assert_eq!(sent(&healthy, [7, 7], &other_facts), 10);
+    }
+}

@@ -1,0 +1,118 @@
+//! Spreads the agents behind a load balancer over the replicas.
+//!
+//! An agent that lists the replicas returns to its first choice by itself. One that has a single
+//! address stays wherever its connection ended up, so the leader asks some of those to reconnect.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use navarch_cluster::ReplicaId;
+use navarch_fleet::LogTime;
+use navarch_store::liveness::interval_hint_ms;
+
+use crate::{call::Api, redundancy::Redundancy};
+
+/// A replica may serve this percentage of its share, or `TOLERATED_AGENTS` more than its share.
+const TOLERATED_PERCENT: u64 = 115;
+const TOLERATED_AGENTS: u64 = 5;
+/// The maximum number of agents that are asked to leave one replica, per second.
+const MOVES_PER_SECOND: u64 = 100;
+/// The range of the time for which heartbeats are counted. Within it, that is one heartbeat interval.
+const WINDOW_MS: (u64, u64) = (1_000, 120_000);
+
+/// The heartbeats of the current window, by the replica that forwarded them.
+#[derive(Default)]
+pub(crate) struct Rebalancer(Mutex<BTreeMap<Option<ReplicaId>, Load>>);
+
+#[derive(Default)]
+struct Load {
+    heartbeats: u64,
+    /// One in this many agents is asked to reconnect.
+    move_every: Option<u64>,
+}
+
+impl Rebalancer {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Option<ReplicaId>, Load>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts a heartbeat, and returns whether its agent should reconnect.
+    pub(super) fn note(&self, forwarded_by: Option<ReplicaId>) -> bool {
+        let mut loads = self.lock();
+        let load = loads.entry(forwarded_by).or_default();
+        load.heartbeats += 1;
+        load.move_every.is_some_and(|every| load.heartbeats.is_multiple_of(every))
+    }
+
+    /// Plans each window from the one before. No agent moves while a replica is missing or a breaker
+    /// is open. Never returns.
+    pub(crate) async fn run(&self, api: &Api) {
+        loop {
+            let fleet = api.store.view().fleet;
+            let interval_ms = u64::from(interval_hint_ms(fleet.settings(), fleet.node_count()));
+            let window = Duration::from_millis(interval_ms.clamp(WINDOW_MS.0, WINDOW_MS.1));
+            let (group, now) = (api.replica_list(), LogTime::from_ms(api.store.log_time_ms()));
+            let redundancy = Redundancy::of(&group);
+            if redundancy.is_complete() && !fleet.breakers().any(|(_, one)| one.is_open(now)) {
+                self.plan(redundancy.voters() as u64, window);
+            } else {
+                self.lock().clear();
+            }
+            drop(fleet);
+            api.clock().sleep(window).await;
+        }
+    }
+
+    fn plan(&self, replicas: u64, window: Duration) {
+        let mut loads = self.lock();
+        let share = loads.values().map(|load| load.heartbeats).sum::<u64>() / replicas.max(1);
+        let tolerated = (share * TOLERATED_PERCENT / 100).max(share + TOLERATED_AGENTS);
+        for load in loads.values_mut() {
+            let agents = std::mem::take(&mut load.heartbeats);
+            // The count includes the agents that just left, so only half of the excess is moved.
+            let moves = || ((agents - share) / 2).min(MOVES_PER_SECOND * window.as_secs());
+            load.move_every = (agents > tolerated).then(|| agents.div_ceil(moves()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Simulates one interval behind a round-robin load balancer, and returns the number of moves.
+    fn interval(rebalancer: &Rebalancer, agents: &mut [usize; 3]) -> usize {
+        let mut moves = 0;
+        for (id, count) in (1..).zip(agents.iter_mut()) {
+            let leaving = (0..*count).filter(|_| rebalancer.note(Some(ReplicaId(id)))).count();
+            assert!(leaving <= 3_000, "{leaving} agents left one replica in 30 s");
+            *count -= leaving;
+            moves += leaving;
+        }
+        (0..moves).for_each(|turn| agents[turn % 3] += 1);
+        rebalancer.plan(3, Duration::from_secs(30));
+        moves
+    }
+
+    #[test]
+    fn agents_spread_within_ten_minutes_and_then_stay() {
+        for mut agents in [[9_000, 9_000, 0], [0, 54_000, 0], [0, 100, 200]] {
+            let (rebalancer, share) = (Rebalancer::default(), agents.iter().sum::<usize>() / 3);
+            (0..20).for_each(|_| _ = interval(&rebalancer, &mut agents));
+            assert!(agents.iter().all(|count| count * 4 <= share * 5), "{agents:?}");
+            (0..5).for_each(|_| _ = interval(&rebalancer, &mut agents));
+            assert_eq!(interval(&rebalancer, &mut agents), 0, "{agents:?}");
+        }
+    }
+
+    #[test]
+    fn small_or_nearly_even_fleet_is_left_alone() {
+        for mut agents in [[6, 0, 0], [1_100, 1_000, 900]] {
+            let rebalancer = Rebalancer::default();
+            assert!((0..3).all(|_| interval(&rebalancer, &mut agents) == 0));
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Decides which health reports need no log entry, and which need not be sent at all.
+
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use navarch_fleet::{FleetState, Node};
+use navarch_proto::{api::HealthStatus, fleet::RecordVerdict};
+use navarch_store::View;
+
+use super::machine_checks;
+use crate::call::{Api, Call};
+
+/// The request ID of each node's last proposed report, until it is known to be applied. After a
+/// timeout the entry stays, so that the next report is logged too and cannot overtake it.
+#[derive(Default)]
+pub(crate) struct PendingReports(Mutex<BTreeMap<String, Arc<str>>>);
+
+impl PendingReports {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<str>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn begin(&self, node_id: &str, request_id: &Arc<str>) {
+        self.lock().insert(node_id.to_owned(), Arc::clone(request_id));
+    }
+
+    pub(super) fn finish(&self, node_id: &str, request_id: &Arc<str>) {
+        let mut pending = self.lock();
+        if pending.get(node_id).is_some_and(|last| Arc::ptr_eq(last, request_id)) {
+            pending.remove(node_id);
+        }
+    }
+}
+
+/// Returns the current state if this replica is sure to lead, and the verdict would not change it.
+pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<View> {
+    let replica = call.api.replica();
+    let is_current = !call.api.pending_reports.lock().contains_key(&verdict.node_id)
+        && replica.quorum_acknowledged_within(replica.lease() / 2);
+    let view = is_current.then(|| call.api.store.view())?;
+    view.fleet.is_unchanged_by(verdict, call.now()).then_some(view)
+}
+
+/// Returns a hash of everything that the verdict on a healthy node's report depends on, or 0 if the
+/// group needs each report. Operations wait for reports, and faults are confirmed by counting them.
+pub(super) fn health_version(api: &Api, fleet: &FleetState, node: &Node) -> u64 {
+    let is_settled = fleet.has_operations()
+        && node.health.verdict == HealthStatus::Healthy
+        && !node.wants_attention()
+        && node.operation().is_none()
+        && !api.clock_skews.has(node.id.as_str());
+    if !is_settled {
+        return 0;
+    }
+    let checks = machine_checks::settings(api, fleet, node).digest;
+    let inputs = (node.number.0, node.revision.0, fleet.spec_revision(), checks);
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(inputs) | 1
+}

@@ -1,0 +1,71 @@
+//! Paces TLS handshakes, so that a fleet that reconnects does not starve the open connections.
+
+use std::{io, sync::Arc, time::Duration};
+
+use navarch_host::Clock;
+use tokio::{io::Interest, net::TcpStream, sync::Semaphore};
+
+use super::ListenerCounts;
+
+/// The number of handshakes that start before the thread serves its other connections again.
+const PER_TURN: usize = 8;
+/// A connection that waits longer is closed, so that those that are served still have a caller.
+/// Clients wait at least a second.
+const LONGEST_WAIT: Duration = Duration::from_millis(500);
+
+/// The handshakes that wait for one thread.
+pub(super) struct HandshakeQueue {
+    turns: Semaphore,
+    clock: Clock,
+    counts: Arc<ListenerCounts>,
+}
+
+impl HandshakeQueue {
+    pub(super) fn new(clock: Clock, counts: Arc<ListenerCounts>) -> Self {
+        Self { turns: Semaphore::new(PER_TURN), clock, counts }
+    }
+
+    /// Waits until the handshake of a client that has sent its first message may start. The turn
+    /// ends before the next message, so that a slow client blocks no other.
+    pub(super) async fn admit(&self, stream: &TcpStream) -> io::Result<()> {
+        let Ok(_turn) = self.clock.timeout(LONGEST_WAIT, self.turns.acquire()).await else {
+            self.counts.record_refusal();
+            return Err(io::Error::other("too many handshakes are waiting"));
+        };
+        tokio::task::yield_now().await;
+        match stream.ready(Interest::READABLE).await?.is_read_closed() {
+            true => Err(io::ErrorKind::ConnectionAborted.into()),
+            false => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_host::FakeClock;
+    use tokio::{io::AsyncWriteExt as _, net::TcpListener};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn handshake_is_skipped_after_a_long_wait_or_if_the_client_has_left() {
+        let (fake, counts) = (FakeClock::new(0), Arc::new(ListenerCounts::new()));
+        let queue = HandshakeQueue::new(Clock::fake(Arc::clone(&fake)), Arc::clone(&counts));
+        let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = port.local_addr().unwrap();
+        let mut client = TcpStream::connect(address).await.unwrap();
+        client.write_all(&[22]).await.unwrap();
+        let (stream, _) = port.accept().await.unwrap();
+
+        let backlog = queue.turns.try_acquire_many(PER_TURN.try_into().unwrap()).unwrap();
+        let (admitted, ()) = tokio::join!(queue.admit(&stream), fake.advance(LONGEST_WAIT));
+        assert!(admitted.is_err());
+        drop(backlog);
+        queue.admit(&stream).await.unwrap();
+
+        drop(TcpStream::connect(address).await.unwrap());
+        let left = queue.admit(&port.accept().await.unwrap().0).await;
+        assert_eq!(left.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
+        assert_eq!(counts.refused(), 1);
+    }
+}
