@@ -128,6 +128,9 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
             }
             shared.next_interval(answer.message.next_interval_ms);
             shared.repeated_reports.observe(version, answer.message.health_version);
+            if answer.message.has_commands {
+                shared.poll_route.restart();
+            }
             if answer.message.reconnect {
                 polls::reconnect(shared);
             }

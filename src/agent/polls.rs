@@ -32,11 +32,16 @@ pub(super) struct PollRoute {
 }
 
 impl PollRoute {
+    /// Ends the current poll, if there is one.
+    pub(super) fn restart(&self) {
+        self.changed.notify_waiters();
+    }
+
     /// Records the replica that answered a heartbeat, or `None` if it failed.
     pub(super) fn follow(&self, endpoint: Option<&Arc<str>>) {
         let mut last = self.endpoint.lock().unwrap_or_else(PoisonError::into_inner);
         if endpoint.is_none() || last.as_ref().is_some_and(|last| Some(last) != endpoint) {
-            self.changed.notify_waiters();
+            self.restart();
         }
         *last = endpoint.cloned().or(last.take());
     }
@@ -48,9 +53,12 @@ pub(super) fn reconnect(shared: &Shared) {
     let pause = shared.settings().heartbeat * INTERVALS_BETWEEN_MOVES;
     let mut moved_at = route.moved_at.lock().unwrap_or_else(PoisonError::into_inner);
     if moved_at.is_none_or(|at| now.since(at) >= pause) {
+        tracing::info!(
+            "reconnecting, because this replica serves more than its share of the agents"
+        );
         *moved_at = Some(now);
         shared.client().reconnect();
-        route.changed.notify_waiters();
+        route.restart();
     }
 }
 

@@ -220,7 +220,13 @@ impl Monitor {
                     (interval, _) => interval,
                 };
                 let is_due = last.is_none_or(|(at, _)| shared.clock.now().since(at) >= interval);
-                if !is_due || rule(&all, name).action == Action::Off || shared.is_resetting_gpus() {
+                if rule(&all, name).action == Action::Off {
+                    // An old result must not hold the node when the check is enabled again.
+                    runs.remove(&**name);
+                    self.latest().custom.remove(name);
+                    continue;
+                }
+                if !is_due || shared.is_resetting_gpus() {
                     continue;
                 }
                 let mut failures = last.map_or(0, |(_, failures)| failures);

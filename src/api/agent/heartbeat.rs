@@ -65,6 +65,8 @@ pub(crate) async fn heartbeat(
             1.. => health_version(&call.api, &view.fleet, node),
         },
         reconnect: is_balanced && call.api.rebalancer.note(call.context.forwarded_by),
+        has_commands: call.context.address_count > 0
+            && view.fleet.commands_for_agent(node.id.as_str()).next().is_some(),
     };
     Ok(Answer { message, index })
 }

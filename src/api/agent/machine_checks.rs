@@ -7,10 +7,10 @@ use std::{
 
 use navarch_fleet::{FleetState, Node};
 use navarch_proto::api::{
-    GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, MachineChecks,
-    MachineExpectations, ReportHealthRequest,
+    GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
+    MachineChecks, MachineExpectations, ReportHealthRequest,
 };
-use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR, Rule};
+use navarch_reports::machine_checks::{Action, COMPONENT, HOLD, REPAIR, Rule, problem};
 use prost::Message as _;
 use tonic::Status;
 
@@ -55,6 +55,10 @@ pub(super) fn clock_rule(fleet: &FleetState, node: &Node) -> Rule {
 /// results instead, because a hold would count as a fault.
 pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     let fleet = api.store.view().fleet;
+    let pool = fleet.node(&report.node_id).and_then(|node| of_pool(&fleet, node));
+    if let Some(pool) = pool.filter(|_| fleet.has_operations()) {
+        report.results.iter_mut().for_each(|result| limit_action(pool, result));
+    }
     if !fleet.has_operations() {
         let is_machine_check = |one: &HealthCheckResult| {
             [HOLD, REPAIR].iter().any(|key| one.details.contains_key(*key))
@@ -66,6 +70,21 @@ pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     {
         let rule = clock_rule(&fleet, node);
         report.results.extend(api.clock_skews.check(&report.node_id, fleet.node_count(), rule));
+    }
+}
+
+/// Lowers a failed check's action to the one that its pool configures. An agent learns of new settings
+/// only from the response to this report.
+fn limit_action(pool: &MachineChecks, result: &mut HealthCheckResult) {
+    let named = |name: &String| Action::ALL.into_iter().find(|one| one.name() == name);
+    let (name, details) = (&result.check_name, &result.details);
+    let asked = details.get(REPAIR).and_then(named).unwrap_or(Action::Hold);
+    if result.status() == HealthStatus::Unhealthy
+        && let Some(component) = details.get(COMPONENT)
+        && let Some(allowed) = pool.checks.get(name).and_then(|set| named(&set.action))
+        && allowed < asked
+    {
+        *result = problem((name, component), &result.message, allowed, details.contains_key(HOLD));
     }
 }
 
@@ -137,6 +156,18 @@ fn majority(mut values: Vec<u32>) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn agent_with_old_settings_cannot_exceed_the_action_of_its_pool() {
+        let failed = |action| problem(("mine", ""), "failed", action, false);
+        for (old, new) in Action::ALL[2..].iter().flat_map(|old| Action::ALL.map(|new| (*old, new)))
+        {
+            let (mut pool, mut result) = (MachineChecks::default(), failed(old));
+            pool.checks.entry("mine".to_owned()).or_default().action = new.name().to_owned();
+            limit_action(&pool, &mut result);
+            assert_eq!(result, failed(old.min(new)));
+        }
+    }
 
     #[test]
     fn majority_is_what_80_percent_of_at_least_five_nodes_have() {

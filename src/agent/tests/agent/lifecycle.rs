@@ -307,3 +307,17 @@ async fn heartbeats_fail_over_to_another_replica() {
     agent.end().await;
     assert_eq!(script.lock().registrations.len(), 1);
 }
+
+#[tokio::test]
+async fn agent_replaces_a_stuck_poll_when_a_heartbeat_shows_a_waiting_command() {
+    let script = Script::new();
+    script.lock().heartbeat_interval = 1;
+    let mock = MockReplica::start(&script);
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
+    script.until("the second heartbeat", |state| state.heartbeats.len() >= 2).await;
+    // Adding the command this way does not wake the waiting poll.
+    script.lock().commands.push(command("c1", NodeCommandType::RunDiagnostic));
+    script.until("the acknowledgment", |state| !state.acknowledged.is_empty()).await;
+    assert!(script.lock().heartbeats.len() < 15, "the poll ran until its timeout");
+    agent.end().await;
+}

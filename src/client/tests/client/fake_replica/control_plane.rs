@@ -67,14 +67,15 @@ impl Service {
         self.enter("Heartbeat", &request).await?;
         let request = request.into_inner();
         self.known(&request.node_id)?;
-        let next_interval_ms = {
+        let (next_interval_ms, has_commands) = {
             let mut state = self.script.lock();
             state.heartbeats.push(request);
-            state.next_interval_ms
+            (state.next_interval_ms, !state.commands.is_empty())
         };
         self.answer(HeartbeatResponse {
             acknowledged: true,
             next_interval_ms,
+            has_commands,
             ..Default::default()
         })
     }
