@@ -19,8 +19,9 @@ use crate::{
 
 /// With a connection to each of three replicas, these agents need fewer than 20,000 open files.
 const AGENTS_PER_GENERATOR: u32 = 6_000;
-/// The number of agents that start during one heartbeat interval.
-const STARTS_PER_INTERVAL: u32 = 18_000;
+/// The number of agents that start during one heartbeat interval. Three times as many would
+/// saturate two cores with handshakes and registrations.
+const STARTS_PER_INTERVAL: u32 = 6_000;
 const SETTLE: Duration = Duration::from_secs(10);
 pub(super) const LIMIT: Duration = Duration::from_secs(120);
 
@@ -61,7 +62,7 @@ impl Fleet {
         let plan = Plan {
             kind,
             numbers: 0..options.agents,
-            ramp: INTERVAL * options.agents.div_ceil(STARTS_PER_INTERVAL),
+            ramp: options.ramp.unwrap_or(INTERVAL * options.agents.div_ceil(STARTS_PER_INTERVAL)),
             source: Ipv4Addr::LOCALHOST,
             replicas: (0..group.len())
                 .filter_map(|index| group.address(index).parse().ok())

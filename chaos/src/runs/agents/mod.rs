@@ -52,9 +52,12 @@ pub struct AgentsOptions {
     /// Number of agents, each with 8 GPUs
     #[arg(long, default_value_t = 2_000, value_parser = value_parser!(u32).range(10..=1_000_000))]
     agents: u32,
-    /// How long each round measures, after about 45 s in which the agents start
+    /// How long each round measures, once the agents have started
     #[arg(long, default_value = "60s", value_parser = duration)]
     duration: Duration,
+    /// The time over which the agents start [default: 30s for each 6,000]
+    #[arg(long, value_parser = duration)]
+    ramp: Option<Duration>,
     /// Number of rounds; the report shows medians
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(1..))]
     rounds: u8,
@@ -81,7 +84,7 @@ pub struct AgentsOptions {
 fn duration(text: &str) -> Result<Duration, String> {
     match parse_duration(text).map_err(|error| error.to_string())? {
         duration if duration >= INTERVAL => Ok(duration),
-        _ => Err("measure for at least one heartbeat interval, 30s".to_owned()),
+        _ => Err("use at least one heartbeat interval, 30s".to_owned()),
     }
 }
 

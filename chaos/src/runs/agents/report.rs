@@ -10,7 +10,9 @@ use crate::report::Report;
 /// The leader logs a digest of the heartbeats every 5 s, whatever the size of the fleet.
 const DIGESTS_PER_MINUTE: f64 = 12.0;
 /// The number of calls is random, and varies too much to be checked in a smaller run.
-const LEAST_AGENT_SECONDS: u64 = 60_000;
+const LEAST_AGENT_SECONDS: u64 = 18_000;
+/// A healthy agent averages 2.4 calls per minute, and 3.2 if it sends every report.
+const MAX_CALLS: f64 = 2.8;
 
 /// The results of one round. A metric that could not be measured is absent.
 pub(super) type Metrics = BTreeMap<Metric, f64>;
@@ -152,7 +154,7 @@ impl Series {
             limits.extend([(Metric::Entries, writes), (Metric::Syncs, 2.0 * writes)]);
             let agent_seconds = u64::from(options.agents) * options.duration.as_secs();
             if kind == AgentKind::Current && agent_seconds >= LEAST_AGENT_SECONDS {
-                limits.push((Metric::Calls, 2.5));
+                limits.push((Metric::Calls, MAX_CALLS));
             }
         }
         let measured = self.rounds.first().filter(|_| options.judge).into_iter().flatten();
@@ -285,7 +287,7 @@ mod tests {
     #[test]
     fn counts_are_always_checked_and_other_targets_only_with_judge() {
         assert_eq!(violations("agents --judge", &[]), "");
-        for count in [(Entries, 400.0), (Syncs, 400.0), (Calls, 3.2)] {
+        for count in [(Entries, 400.0), (Syncs, 400.0), (Calls, 4.0)] {
             assert!(violations("agents", &[count]).contains(count.0.label()));
         }
         for metric in [(CpuMs, 2.0), (LeaderChanges, 1.0)] {
