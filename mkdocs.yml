@@ -25,14 +25,17 @@ nav:
   - Overview: README.md
   - Getting started:
       - Quick start: quick-start.md
+      - Command line: cli.md
       - Install: install.md
       - Deploy: deploy.md
       - Coming from Navarch in Go: coming-from-navarch-go.md
       - Configuration: configuration.md
+      - Existing fleet: existing-fleet.md
   - Operations:
       - Runbook: runbook.md
       - Web UI: pages.md
       - Monitoring: monitoring.md
+      - Costs and notifications: notifications.md
       - Clouds: clouds.md
       - Cloud credentials: cloud-credentials.md
       - Scaling: scaling.md
@@ -41,9 +44,11 @@ nav:
       - Active checks: active-checks.md
       - Topology: topology.md
       - Repairs and maintenance: repairs.md
+      - Planned maintenance: maintenance.md
       - Spares: spares.md
       - Mass failures: mass-failures.md
       - Security: security.md
+      - Single sign-on: sign-in.md
       - Agent: agent.md
       - Slurm: slurm.md
       - Kubernetes: kubernetes.md
@@ -54,6 +59,10 @@ nav:
       - API: api.md
       - Provider protocol: provider-protocol.md
       - Embedding: embedding.md
+  - Reference:
+      - Commands: commands.md
+      - Configuration keys: configuration-keys.md
+      - API methods and events: api-methods.md
   - Design and performance:
       - Architecture: architecture.md
       - Testing: testing.md

@@ -23,8 +23,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "api",
         &[
-            "cluster", "config", "connect", "health", "notify", "outbound", "provider", "reports",
-            "rollout", "scaling", "store", "topology",
+            "cluster", "config", "connect", "health", "identity", "notify", "outbound", "provider",
+            "reports", "rollout", "scaling", "store", "topology",
         ],
     ),
     ("checks", &["reports", "store"]),
@@ -46,8 +46,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "store",
         ],
     ),
-    ("fake-cloud", &["client", "provider"]),
+    ("fake-cloud", &["client", "provider", "reports"]),
     ("health", &["config", "reports"]),
+    ("identity", &["config", "outbound"]),
     ("notify", &["config", "outbound", "scheduler"]),
     ("provider", &["config", "outbound"]),
     ("reports", &[]),
@@ -63,6 +64,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "controllers",
             "fake-cloud",
             "health",
+            "identity",
             "notify",
             "provider",
             "scaling",
@@ -131,7 +133,10 @@ const LIBRARY_USERS: &[(&str, &[&str])] = &[
     ("kube", &["scheduler"]),
     ("k8s-openapi", &["scheduler"]),
     ("nvml-wrapper", &["agent", "nvml-fabric"]),
-    ("reqwest", &["agent", "chaos", "notify", "outbound", "provider", "scaling", "scheduler"]),
+    (
+        "reqwest",
+        &["agent", "chaos", "identity", "notify", "outbound", "provider", "scaling", "scheduler"],
+    ),
 ];
 
 #[derive(Deserialize)]

@@ -28,29 +28,31 @@ PATH="$(dirname "$(realpath "$NAVARCH")"):$PATH"
 export PATH
 # Replace `cargo run` with the binary that is already built.
 main=${main/cargo run --/navarch}
-$main --data-dir "$dir/data" --exit-after 120s >"$dir/out" 2>"$dir/err" &
+$main --data-dir "$dir/navarch-dev" --exit-after 120s >"$dir/out" 2>"$dir/err" &
 dev=$!
 
-# Wait until every replica serves and the first nodes have registered.
+# Wait until every replica serves and the fleet has its spares.
 for port in 50051 50052 50053; do
     for attempt in $(seq 150); do
         kill -0 "$dev" 2>/dev/null || fail "dev exited unexpectedly"
-        [ -z "$(navarch -s "127.0.0.1:$port" list -o name 2>/dev/null)" ] || break
+        [ -z "$(navarch -s "127.0.0.1:$port" list --status spare -o name 2>/dev/null)" ] || break
         [ "$attempt" -lt 150 ] || fail "port $port lists no node"
         sleep 0.2
     done
 done
 
-# Extract the walkthrough commands, and point their data directory at the temporary one.
+# Extract the walkthrough commands.
 for page in README.md docs/quick-start.md; do
-    sed -n '/<!-- walk -->/,/<!-- \/walk -->/s/^\$ //p' "$page" | sed "s|navarch-dev/|$dir/data/|" >"$dir/page"
+    sed -n '/<!-- walk -->/,/<!-- \/walk -->/s/^\$ //p' "$page" >"$dir/page"
     [ -s "$dir/page" ] || fail "$page has no <!-- walk --> section"
     cat "$dir/page" >>"$dir/walk"
 done
+cd "$dir"
 while IFS= read -r line; do
     printf '$ %s\n' "$line"
     if [[ $line == export\ * ]]; then
         eval "$line"
+        [[ $line != *NODE=* || -n $NODE ]] || fail "failed: $line"
         continue
     fi
     timeout 60 bash -c "$line" </dev/null || fail "failed: $line"
@@ -59,8 +61,8 @@ done <"$dir/walk"
 kill -TERM "$dev"
 wait "$dev" || fail "dev exited with an error"
 dev=
-if pgrep -f "$dir/data" >/dev/null; then
-    pgrep -fa "$dir/data"
+if pgrep -f "$dir/navarch-dev" >/dev/null; then
+    pgrep -fa "$dir/navarch-dev"
     fail "dev left processes running"
 fi
 echo "quick start: done"

@@ -184,7 +184,7 @@ translate() {
 }
 run_on() {
     local machine=$1 line
-    line=$(translate "$machine" <<<"$2")
+    line=$({ grep '^    wait_for() ' "$runbook"; echo "$2"; } | translate "$machine")
     MACHINE=$machine HOST=$net.${machine#r} timeout 90 bash -c "$line" >output 2>&1 </dev/null || fail "on $machine: $2"
 }
 run_section() {
@@ -367,6 +367,11 @@ add_a_replica() {
     voters 4 || fail "r4 does not vote"
     check_written r4
 }
+move_a_replica() {
+    run_under_writes "$1"
+    await "r4 is still a voter" voters 4
+}
+
 remove_a_replica() {
     run_under_writes "$1"
     check_group

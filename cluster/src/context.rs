@@ -18,7 +18,7 @@ use crate::{
     levels::Levels,
     log_store::SyncMeter,
     replica_id::ReplicaId,
-    transport::{Channels, VoterLogIds},
+    transport::Channels,
     types::{ReplicaInfo, StoredMembership},
     vitals::AllVitals,
 };
@@ -56,8 +56,6 @@ pub(crate) struct Context {
     pub(crate) levels: Levels,
     /// The disk and certificate health of all replicas.
     pub(crate) vitals: AllVitals,
-    /// The last log IDs of the replicas that voted for this replica.
-    pub(crate) voter_log_ids: VoterLogIds,
     /// Counts syncs of this replica's log.
     pub(crate) syncs: Arc<SyncMeter>,
     pub(crate) leadership: watch::Sender<Leadership>,
@@ -125,7 +123,6 @@ impl Context {
             channels: parts.channels,
             levels: parts.levels,
             vitals: AllVitals::default(),
-            voter_log_ids: VoterLogIds::default(),
             syncs: parts.syncs,
             leadership: watch::Sender::new(Leadership::default()),
             leader_known: watch::Sender::new(None),

@@ -35,6 +35,7 @@ mod levels;
 mod log_growth;
 mod log_store;
 mod membership;
+mod moved_replica;
 mod peer_probe;
 mod proposer;
 mod raft_start;
@@ -86,4 +87,4 @@ pub use state_machine::{
 };
 pub use status::{GroupStatus, ReplicaStatus, Role};
 pub use tls::{TlsError, TlsInitError, TlsInitReport, init_tls, init_tls_for};
-pub use vitals::Vitals;
+pub use vitals::{PeerReport, Vitals};

@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use navarch_host::Instant;
 use openraft::{
-    ChangeMembers, Precondition,
+    ChangeMembers, Precondition, ReadPolicy,
     async_runtime::watch::WatchReceiver as _,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
     raft::ClientWriteResponse,
@@ -15,6 +15,7 @@ use crate::{
     formation,
     hand_over::transfer_leadership,
     levels::decode_build,
+    moved_replica::{require_current_log, require_moved},
     proposer::Proposer,
     replica_error::MembershipError,
     replica_id::ReplicaId,
@@ -48,8 +49,8 @@ impl Membership {
         Self { context, proposer, change_lock: Mutex::new(()) }
     }
 
-    /// Adds the waiting replica `name` at `address` as a learner with a new ID. The call is
-    /// idempotent.
+    /// Adds the waiting replica `name` at `address` as a learner with a new ID, or updates the
+    /// addresses of a member that has moved there. The call is idempotent.
     pub(crate) async fn add_learner(
         &self,
         name: &str,
@@ -60,7 +61,7 @@ impl Membership {
         let _turn = self.turn(deadline).await?;
         let (id, info) = self.candidate(running, name, address).await?;
         let id = match id {
-            Some(id) => id,
+            Some(id) => self.readdress(running, id, &info, deadline).await.map(|()| id)?,
             None => {
                 // Each change is based on a different membership log index, so IDs derived from
                 // that index are never reused.
@@ -84,6 +85,22 @@ impl Membership {
             }
         })?;
         Ok(ReplicaId(id))
+    }
+
+    /// Replaces the entry of member `id`. Every call names the store that it is meant for, so no
+    /// other replica can vote in its place, unless that runs on a copy of the data directory.
+    async fn readdress(
+        &self,
+        running: &Running,
+        id: u64,
+        info: &ReplicaInfo,
+        deadline: Instant,
+    ) -> Result<(), MembershipError> {
+        let stored = stored(running);
+        let Some(old) = stored.get_node(&id).filter(|old| *old != info) else { return Ok(()) };
+        require_moved(&self.context, old, info).await?;
+        require_current_log(&self.context, running, id, info).await?;
+        self.change(&stored, ChangeMembers::SetNodes([(id, info.clone())].into()), deadline).await
     }
 
     /// Promotes learner `id` to voter once it has caught up. The call is idempotent.
@@ -277,7 +294,12 @@ impl Membership {
             let unchanged = Precondition::LastMembershipLogId { last_membership_log_id };
             // A removed voter leaves the group instead of becoming a learner.
             let keep_removed = false;
-            let result = running.raft.change_membership_if(change, keep_removed, [unchanged]);
+            let result = async {
+                // A new leader may change the membership only after its first entry is committed. If
+                // this wait for that fails, the change fails too, and reports why.
+                let _ = running.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+                running.raft.change_membership_if(change, keep_removed, [unchanged]).await
+            };
             tokio::select! {
                 () = context.stop.cancelled() => {}
                 // The caller may have stopped waiting for the result.

@@ -49,7 +49,7 @@ pub async fn probe_peers(
         let answer = match clock.timeout(limit, hello).await {
             Ok(Ok(answer)) => Ok(answering(answer.into_inner())),
             Ok(Err(status)) => Err(crate::tls::describe(&status)),
-            Err(_) => Err(format!("no response within {limit:?}")),
+            Err(_) => Err(format!("no response within {limit:.1?}")),
         };
         PeerProbe { address: address.clone(), answer }
     });

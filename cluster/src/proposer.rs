@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use navarch_host::Instant;
-use openraft::errors::ClientWriteError;
+use openraft::{errors::ClientWriteError, raft::WriteOption};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::{
@@ -180,7 +180,7 @@ async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemap
     if leadership.borrow().cut_off {
         return answer_all(answers, &ProposeError::NotLeader { leader: None });
     }
-    let written = running.raft.client_write_many(payloads);
+    let written = running.raft.client_write_many(payloads, WriteOption::default());
     let mut results = match context.clock.timeout(SUBMIT_TIMEOUT, written).await {
         Ok(Ok(results)) => results.ready_chunks(answers.len()),
         Ok(Err(fatal)) => return answer_all(answers, &unknown(fatal.to_string())),

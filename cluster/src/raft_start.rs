@@ -262,7 +262,7 @@ fn raft_config(config: &ReplicaConfig, identity: &GroupIdentity) -> Config {
         quorum_loss_probe_interval: Some(millis(timings.election_max * 2)),
         // The backoff starts short to reconnect quickly, and grows to limit attempts to reach a
         // dead replica.
-        backoff: "20ms 40ms 80ms ...500ms".to_owned(),
+        backoff: Some("20ms 40ms 80ms ...500ms".to_owned()),
         ..Config::default()
     }
 }

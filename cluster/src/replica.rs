@@ -25,7 +25,7 @@ use crate::{
     start::{self, Started},
     status::{GroupStatus, status},
     tls::TlsError,
-    vitals::Vitals,
+    vitals::{PeerReport, Vitals},
     wall_clock::majority_wall_clock,
 };
 
@@ -103,6 +103,16 @@ impl Replica {
     pub async fn relay_batched(&self, body: Bytes, deadline: Instant) -> Result<Bytes, RelayError> {
         let deadline = self.inner.context.local_deadline(deadline);
         self.inner.relay.relay(body, deadline, Urgency::Batched).await
+    }
+
+    /// Returns the state of another replica's clock and certificate files, if it responds.
+    pub fn peer_report(&self, id: ReplicaId) -> Option<PeerReport> {
+        self.inner.context.vitals.reports().get(&id.0).cloned().flatten()
+    }
+
+    /// Sets the problems with certificate files that this replica reports to the others.
+    pub fn set_certificate_problems(&self, problems: Vec<String>) {
+        *self.inner.context.vitals.certificate_problems() = problems;
     }
 
     /// Returns the recent round-trip time to another replica, if it responds.

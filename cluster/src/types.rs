@@ -25,7 +25,7 @@ pub(crate) type Vote = VoteOf<TypeConfig>;
 /// A Raft log entry.
 pub(crate) type Entry = EntryOf<TypeConfig>;
 /// The payload of a log entry: blank, a proposal or a membership.
-pub(crate) type LogEntryPayload = EntryPayload<Payload, u64, ReplicaInfo>;
+pub(crate) type LogEntryPayload = EntryPayload<Payload, Membership>;
 /// The group's voters and learners.
 pub(crate) type Membership = openraft::Membership<u64, ReplicaInfo>;
 /// A membership and the ID of the log entry that introduced it.

@@ -1,6 +1,6 @@
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -17,6 +17,28 @@ pub struct Vitals {
     pub certificate_ends: i64,
 }
 
+/// What the last response of another replica showed about its clock and certificate files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerReport {
+    /// How far its wall clock is ahead of this replica's, beyond the duration of the call.
+    pub clock_ahead_ms: i64,
+    /// Why it cannot use its changed certificate files.
+    pub certificate_problems: Vec<String>,
+}
+
+impl PeerReport {
+    /// Evaluates the response to a call that ended at `now_ms`.
+    pub(crate) fn new(hello: &peer::HelloResponse, now_ms: u64, took: Duration) -> Self {
+        let sent_ms = now_ms.saturating_sub(took.as_millis().try_into().unwrap_or(u64::MAX));
+        let nearest_ms = hello.wall_clock_ms.clamp(sent_ms, now_ms);
+        Self {
+            clock_ahead_ms: hello.wall_clock_ms.wrapping_sub(nearest_ms).cast_signed(),
+            certificate_problems: hello.certificate_problems.clone(),
+        }
+    }
+}
+
 /// A round-trip time is the shortest of this many samples, because one may include a handshake or
 /// a busy moment.
 const ROUND_TRIP_SAMPLES: usize = 3;
@@ -27,9 +49,21 @@ pub(crate) struct AllVitals {
     own: Mutex<Option<Vitals>>,
     others: Mutex<BTreeMap<u64, Vitals>>,
     round_trips: Mutex<BTreeMap<u64, Vec<Duration>>>,
+    certificate_problems: Mutex<Vec<String>>,
+    reports: Mutex<BTreeMap<u64, Option<PeerReport>>>,
 }
 
 impl AllVitals {
+    /// Locks this replica's own problems with certificate files.
+    pub(crate) fn certificate_problems(&self) -> MutexGuard<'_, Vec<String>> {
+        self.certificate_problems.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the report of each peer, which is `None` if the last call to it failed.
+    pub(crate) fn reports(&self) -> MutexGuard<'_, BTreeMap<u64, Option<PeerReport>>> {
+        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Records the duration of a call to a peer, or `None` if the call failed.
     pub(crate) fn record_round_trip(&self, id: u64, took: Option<Duration>) {
         let mut all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);

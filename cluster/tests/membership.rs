@@ -191,3 +191,54 @@ async fn few_large_entries_cause_a_snapshot() {
     let has_snapshot = async || (solo.replica.status().snapshot > 0).then_some(());
     common::within(Duration::from_secs(60), "a snapshot after 128 MiB", has_snapshot).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_is_added_again_at_a_new_address_keeps_its_id_and_its_vote() {
+    let mut setups = setups(&["a", "b", "c"]);
+    let mut replicas = start_all(&setups).await;
+    let index = (leader(&replicas).await + 1) % 3;
+    let (setup, old) = (&mut setups[index], replicas.remove(index));
+    old.read().await;
+    let id = old.id();
+    old.kill();
+    (setup.address, setup.initial_replicas) = (common::fresh_address(), Vec::new());
+    let moved = setup.restart_with(setup.config()).await;
+    let leading = replicas.remove(leader(&replicas).await);
+    let added =
+        leading.replica.add_learner(&setup.name, &setup.address, leading.default_deadline());
+    assert_eq!(added.await.unwrap(), id);
+    moved.read().await;
+    replicas.remove(0).kill();
+    leading.write("with the moved replica").await;
+    assert_eq!(moved.read().await, ["with the moved replica"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_is_not_moved_to_a_copy_of_its_data_directory() {
+    let setups = setups(&["a", "b", "c"]);
+    let mut replicas = start_all(&setups).await;
+    let index = (leader(&replicas).await + 1) % 3;
+    let (setup, original) = (&setups[index], replicas.remove(index));
+    original.read().await;
+    original.replica.clone().shutdown().await;
+    original.kill();
+    let copy = ReplicaSetup::new(&setup.name);
+    let paths = [setup.dir.path().join("."), copy.dir.path().to_owned()];
+    assert!(std::process::Command::new("cp").arg("-a").args(paths).status().unwrap().success());
+    let (original, _copied) = (setup.restart_with(setup.config()).await, copy.start().await);
+    let leading = &replicas[leader(&replicas).await];
+    let written = Some(leading.write("after the copy").await);
+    within(Duration::from_secs(10), "a replica did not acknowledge the write", async || {
+        leading.replica.status().replicas.iter().all(|one| one.matched >= written).then_some(())
+    })
+    .await;
+    let refusal = async || {
+        let added =
+            leading.replica.add_learner(&copy.name, &copy.address, leading.default_deadline());
+        added.await.unwrap_err().to_string()
+    };
+    assert!(refusal().await.contains("still running"));
+    original.replica.clone().shutdown().await;
+    original.kill();
+    assert!(refusal().await.contains("outdated copy"));
+}

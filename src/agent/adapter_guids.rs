@@ -1,16 +1,24 @@
 //! Reads the GUIDs by which `navarch topology import` recognizes this machine. Source: the kernel's
 //! `Documentation/ABI/stable/sysfs-class-infiniband`.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::{self, Read as _},
+    path::Path,
+};
 
 /// As many as fit into a label.
 const MAX_GUIDS: usize = 48;
+/// A GUID has 19 characters.
+const MAX_FILE_BYTES: u64 = 64;
 
 /// Returns the node GUIDs of the InfiniBand adapters under `sys`, separated by commas.
 pub(super) fn read(sys: &Path) -> String {
     let adapters = fs::read_dir(sys.join("class/infiniband")).into_iter().flatten().flatten();
     let guids = adapters.filter_map(|adapter| {
-        let text = fs::read_to_string(adapter.path().join("node_guid")).ok()?;
+        let file = fs::File::open(adapter.path().join("node_guid")).ok()?;
+        let text = io::read_to_string(file.take(MAX_FILE_BYTES)).ok()?;
         // A virtual function that has not been given a GUID has zeros.
         u64::from_str_radix(&text.trim().replace(':', ""), 16).ok().filter(|guid| *guid > 0)
     });

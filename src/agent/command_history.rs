@@ -71,6 +71,8 @@ pub(super) enum CommandStatus {
 pub(super) struct CommandHistory {
     path: Option<PathBuf>,
     entries: VecDeque<Entry>,
+    /// Whether the file was corrupt, and no command has been delivered since.
+    is_lost: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -86,22 +88,33 @@ struct Entry {
 
 impl CommandHistory {
     /// Opens the history in `directory`, which must exist. Without a directory, the history is kept
-    /// in memory only.
+    /// in memory only. A corrupt file is no error, because a machine whose agent cannot start
+    /// would be replaced. Source: hashicorp/nomad#2560.
     pub(super) fn open(directory: Option<&Path>) -> Result<Self, AgentError> {
         let Some(directory) = directory else {
-            return Ok(Self { path: None, entries: VecDeque::new() });
+            return Ok(Self { path: None, entries: VecDeque::new(), is_lost: false });
         };
         let path = directory.join("commands.json");
         let unusable = |source| AgentError::StateDir { path: path.clone(), source };
         let entries = match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| AgentError::State {
-                path: path.clone(),
-                problem: error.to_string(),
-            })?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => VecDeque::new(),
+            Ok(bytes) => serde_json::from_slice(&bytes),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(VecDeque::new()),
             Err(error) => return Err(unusable(error)),
         };
-        Ok(Self { path: Some(path), entries })
+        if let Err(error) = &entries {
+            tracing::warn!(path = %path.display(), %error, "the command history is corrupt; the next command runs only if it is safe to repeat");
+        }
+        Ok(Self {
+            path: Some(path),
+            is_lost: entries.is_err(),
+            entries: entries.unwrap_or_default(),
+        })
+    }
+
+    /// Returns whether the delivered command may have run without a record. A command is
+    /// acknowledged before the next one starts, so that applies only to the first after a loss.
+    pub(super) fn take_loss(&mut self) -> bool {
+        std::mem::take(&mut self.is_lost)
     }
 
     pub(super) fn status(&self, command_id: &str) -> CommandStatus {
@@ -201,15 +214,6 @@ mod tests {
         }
         assert_eq!(history.status("0"), CommandStatus::New);
         assert_eq!(history.status("1"), CommandStatus::Interrupted);
-    }
-
-    /// Ignoring a corrupt history would let commands run twice.
-    #[test]
-    fn corrupt_history_file_fails_with_its_path() {
-        let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join("commands.json"), "{").unwrap();
-        let error = CommandHistory::open(Some(directory.path())).unwrap_err();
-        assert!(error.to_string().contains("commands.json"), "{error}");
     }
 
     #[test]

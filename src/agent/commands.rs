@@ -104,6 +104,7 @@ async fn outcome(
 ) -> Option<Outcome> {
     let id = &command.command_id;
     let is_repeatable = is_repeatable(command);
+    let may_have_run = history.take_loss();
     match history.status(id) {
         CommandStatus::Done(outcome) => return Some(outcome),
         CommandStatus::Interrupted if !is_repeatable => {
@@ -127,6 +128,11 @@ async fn outcome(
             return Some(finish(history, id, Outcome::could_not_run(text)));
         }
     };
+    if may_have_run && !is_repeatable {
+        let text = "command not started: the command history in --state-dir was corrupt, so the \
+                    command may have run already; send it again if it has not";
+        return Some(finish(history, id, Outcome::could_not_run(text)));
+    }
     tracing::info!(command = id, kind = ?command.r#type(), "executing command");
     let work = Box::pin(execute(shared, command, elapsed));
     let outcome = match shared.until_stopped(work).await {

@@ -99,12 +99,8 @@ impl Diagnostic {
         }
         let mut command = self.command(command_id);
         command.envs(environment.iter().cloned());
-        match run_program(clock, command, limit, MAX_CHECK_OUTPUT).await {
-            Ok(ended) => ended.ok().map(|mut ended| {
-                keep_both_ends(&mut ended.output);
-                keep_both_ends(&mut ended.errors);
-                outcome(&ended)
-            }),
+        match run_program(clock, command, limit, MAX_CHECK_OUTPUT + 1).await {
+            Ok(ended) => ended.ok().map(check_outcome),
             Err(error) => Some(Outcome::could_not_run(format!(
                 "cannot start {}: {error}",
                 self.program.display()
@@ -126,6 +122,25 @@ impl Diagnostic {
             .stderr(Stdio::piped());
         command
     }
+}
+
+fn check_outcome(mut ended: ProgramEnd) -> Outcome {
+    // The part that was dropped may report wrong values.
+    if ended.status.success() && ended.output.len() > MAX_CHECK_OUTPUT {
+        return Outcome::could_not_run(format!(
+            "the program printed more than {} MiB; make it print less, for example with a lower NCCL_DEBUG",
+            MAX_CHECK_OUTPUT >> 20
+        ));
+    }
+    for output in [&mut ended.output, &mut ended.errors] {
+        keep_both_ends(output);
+        let text = String::from_utf8_lossy(output);
+        if text.len() > MAX_TEXT {
+            *output = text.into_owned().into_bytes();
+            keep_both_ends(output);
+        }
+    }
+    outcome(&ended)
 }
 
 /// Shortens an output to a quarter from its start and the rest from its end.
@@ -261,6 +276,22 @@ mod tests {
         assert_eq!(diagnostic.arguments, ["diag", "-r", "1"]);
         for bad in ["", "dcgm", "=/bin/true", "x=", "x=relative"] {
             assert!(Diagnostic::parse(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn active_check_keeps_its_last_line_up_to_the_output_limit_and_has_no_result_above_it() {
+        for (size, is_read) in
+            [(MAX_TEXT / 2, true), (MAX_CHECK_OUTPUT, true), (MAX_CHECK_OUTPUT + 1, false)]
+        {
+            let mut output = vec![0xff; size];
+            output[size - 4..].copy_from_slice(b"\nend");
+            let ended = ProgramEnd { status: Default::default(), output, errors: Vec::new() };
+            let outcome = check_outcome(ended);
+            assert_eq!(
+                (outcome.output.ends_with("\nend"), outcome.could_not_run),
+                (is_read, !is_read)
+            );
         }
     }
 }

@@ -38,7 +38,7 @@ pub enum AgentError {
         /// The locked state directory.
         path: PathBuf,
     },
-    /// The command history file is corrupt.
+    /// The command history file is corrupt. The agent recovers from that, so it never returns this.
     #[error(
         "command history {path} is corrupt: {problem}; move the file away to continue (commands \
          still queued for this node may then run twice)"

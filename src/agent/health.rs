@@ -54,7 +54,7 @@ impl Reporter {
     /// Sends the reports that are due, and then waits for new events or the next deadline.
     async fn next(&mut self, shared: &Shared) {
         if shared.check_requests.take_request() {
-            shared.repeated_reports.reset();
+            shared.repeated_reports.require_next();
             self.due = shared.clock.now();
         }
         if shared.check_requests.take_notice_request() {
@@ -171,7 +171,7 @@ async fn report_checks(shared: &Shared, repair: u64) {
     let notices = shared.notice_set();
     let is_empty = results.is_empty() && notices.is_none();
     let request = ReportHealthRequest { results, notices, machine_facts, ..Default::default() };
-    if is_empty || shared.repeated_reports.skips(&request) {
+    if is_empty || shared.repeated_reports.skips(&request, shared.outage.is_ongoing()) {
         return;
     }
     let send = async {

@@ -19,6 +19,8 @@ use super::{
 /// this timeout bounds the burst after an outage. A node is considered lost after three intervals
 /// without a heartbeat.
 pub const LONGEST_CALL: Duration = Duration::from_secs(1);
+/// Timeout for connecting to one replica and checking its readiness.
+const LONGEST_PROBE: Duration = Duration::from_secs(3);
 /// Number of consecutive heartbeat failures before a warning is logged. A single failure is normal
 /// during an election.
 const WARN_AFTER_FAILURES: u32 = 3;
@@ -62,6 +64,7 @@ async fn run_schedule<F: Future<Output = bool>>(
             return;
         };
         failures = if succeeded { 0 } else { failures.saturating_add(1) };
+        shared.outage.record(failures);
         let interval = shared.settings().heartbeat;
         let step = match first {
             true => jittered(interval, 0.5),
@@ -74,11 +77,11 @@ async fn run_schedule<F: Future<Output = bool>>(
     }
 }
 
-/// Returns the delay before the next heartbeat. After a failure, the interval is jittered by 25% in
-/// either direction, so that nodes that failed together spread out at the same average rate.
-/// `random` is uniformly distributed between 0 and 1.
+/// Returns the delay before the next heartbeat. After a failure, the interval is shortened by up to
+/// 15%, so that nodes that failed together spread out and all return within one interval. `random`
+/// is uniformly distributed between 0 and 1.
 pub fn next_heartbeat_delay(interval: Duration, failed: bool, random: f64) -> Duration {
-    if failed { interval.mul_f64(0.75 + 0.5 * random) } else { interval }
+    if failed { interval.mul_f64(0.85 + 0.15 * random) } else { interval }
 }
 
 /// The old name of [`next_heartbeat_delay`].
@@ -95,9 +98,21 @@ fn longest_try(failures: u32) -> Duration {
     if failures.is_multiple_of(2) { LONGEST_CALL } else { LONGEST_CALL / 3 }
 }
 
+/// Returns the options for a heartbeat. After a failure, the agent first connects to a replica that
+/// is ready. Handshakes are slow when a whole fleet returns, and would use up the heartbeat's timeout.
+async fn call_options(shared: &Shared, failures: u32) -> CallOptions {
+    let timeout = (shared.settings().heartbeat / 10).min(LONGEST_PROBE);
+    // With a short interval, a probe would get no more time than the heartbeat itself.
+    let is_ready =
+        failures > 0 && timeout > LONGEST_CALL && shared.client().find_ready_replica(timeout).await;
+    let attempt_timeout = if is_ready { LONGEST_CALL } else { longest_try(failures) };
+    CallOptions { attempt_timeout, ..CallOptions::within(LONGEST_CALL) }
+}
+
 /// Sends one heartbeat and returns whether the group responded. `failures` is the number of
 /// consecutive failures so far.
 async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -> bool {
+    let options = call_options(shared, failures).await;
     let settings = shared.settings();
     let has_no_driver = shared.probe.source().driver_fault().is_some();
     let gpu_metrics = match shared.is_resetting_gpus() || has_no_driver {
@@ -116,8 +131,6 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
             gpu_metrics,
         }),
     };
-    let options =
-        CallOptions { attempt_timeout: longest_try(failures), ..CallOptions::within(LONGEST_CALL) };
     let version = shared.repeated_reports.version();
     let answer = shared.client().call::<Heartbeat>(request, &options).await;
     shared.poll_route.follow(answer.as_ref().ok().map(|answer| &answer.endpoint));

@@ -142,7 +142,7 @@ async fn heartbeats_follow_the_configured_interval_and_missed_heartbeats_are_not
     );
     let about = |gap: f64, expected: f64| assert!((gap - expected).abs() < 1e-3, "{gaps:?}");
     [1, 2, 5].into_iter().for_each(|index| about(gaps[index], 10.0));
-    [3, 4].into_iter().for_each(|index| assert!((7.5..=12.5).contains(&gaps[index]), "{gaps:?}"));
+    [3, 4].into_iter().for_each(|index| assert!((8.5..=10.01).contains(&gaps[index]), "{gaps:?}"));
     [6, 7].into_iter().for_each(|index| about(gaps[index], 3.0));
     about(gaps[8], 10.0);
     about(gaps[9], 3.0);

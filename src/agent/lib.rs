@@ -50,6 +50,7 @@ mod node_agent;
 mod notice_dates;
 mod notice_reader;
 mod notices;
+mod outage;
 mod outbox;
 mod polls;
 mod recent_events;

@@ -97,6 +97,10 @@ impl Agent {
             Some(path) => Some(StateDir::claim(path, &self.clock).await?),
             None => None,
         };
+        if let Some(claim) = &claim {
+            let boot_id = crate::system::boot_id(&self.config.proc_dir).unwrap_or_default();
+            claim.assign(&self.config.node_id, &boot_id)?;
+        }
         let history = CommandHistory::open(claim.as_deref().map(StateDir::path))?;
         // Use a child token, so that a terminate command does not cancel the caller's other tasks.
         let stop = stop.child_token();

@@ -223,6 +223,11 @@ impl NoticeReader {
         let text = String::from_utf8_lossy(&body.bytes).into_owned();
         match status {
             _ if text.contains(NONE_YET) => Ok(None),
+            StatusCode::OK if body.cut => Err(format!(
+                "{path}: the response is larger than {} KiB; check that {} is the metadata service",
+                MAX_RESPONSE_BYTES >> 10,
+                self.url
+            )),
             StatusCode::OK => Ok(Some(text)),
             StatusCode::NOT_FOUND => Ok(None),
             _ => Err(format!("{path}: {status}")),

@@ -159,3 +159,24 @@ fn googles_upcoming_maintenance_is_a_notice_at_the_start_of_its_window() {
     }
     assert!(at(Some(r#"{"windowStartTime": "soon"}"#)).is_err());
 }
+
+#[tokio::test]
+async fn oversized_response_withdraws_no_notice() {
+    let (answers, url) = service().await;
+    let mut reader = reader(Cloud::Gcp, &url, NoticeDates::default());
+    for (text, problems) in [("TRUE", 0), (&*"x".repeat(MAX_RESPONSE_BYTES + 1).leak(), 1)] {
+        answers.lock().unwrap().insert(PREEMPTED, text);
+        assert_eq!(summaries(&mut reader).await, (problems, "preempted".to_owned()));
+    }
+}
+
+#[test]
+fn fuzz_cloud_notices_are_parsed_without_panic() {
+    const WORDS: [&str; 3] = ["31 Dec 9999 23:59:60 -2359", "-009999-01-03T00:00:00Z", "canceled"];
+    let seed = r#"{"Code": "system-reboot", "State": "active", "NotBefore": "21 Jan 2027 09:00:43 GMT",
+        "NotAfter": "21 Jan 2027 09:17:23 GMT", "windowStartTime": "2027-01-21T09:00:00Z"}"#;
+    navarch_fuzz::Target::document("cloud-notice", &WORDS).cases(500).seed(seed).check(|input| {
+        let text = String::from_utf8_lossy(input);
+        let _ = (upcoming_notice(Some(&text)), parse(&text).map(|one| scheduled_notice(&one)));
+    });
+}

@@ -76,6 +76,7 @@ impl Poller {
 
     /// Waits for commands. Returns `None` if the call failed.
     pub(super) async fn poll(&mut self, shared: &Shared) -> Option<Vec<NodeCommand>> {
+        shared.outage.wait(&shared.clock).await;
         let (registrations, started) = (shared.settings().registrations, shared.clock.now());
         let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
         // The first poll has a random length, so that nodes that start together spread out.

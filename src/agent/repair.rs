@@ -211,18 +211,22 @@ fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
     shared.config.expected_gpus.unwrap_or(expected) == 0
 }
 
-/// Returns whether the command is still pending. Returning the node to service cancels a repair,
-/// which must then not kill newly started workloads.
+/// Returns whether the command is still pending, once the group responds. Returning the node to
+/// service cancels a repair, which must then not kill newly started workloads.
 pub(super) async fn is_pending(shared: &Shared, command: &NodeCommand) -> bool {
-    let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
+    let (id, mut has_warned) = (&command.command_id, false);
     let options = CallOptions { tries: 1, ..CallOptions::within(PENDING_CHECK_TIMEOUT) };
-    match shared.client().call::<PollCommands>(request, &options).await {
-        Ok(answer) => {
-            let mut open = answer.message.commands.iter();
-            open.any(|one| one.command_id == command.command_id)
+    loop {
+        let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
+        match shared.client().call::<PollCommands>(request, &options).await {
+            Ok(answer) => return answer.message.commands.iter().any(|one| one.command_id == *id),
+            Err(error) if error.failure() == navarch_client::Failure::NotFound => return false,
+            Err(error) if !std::mem::replace(&mut has_warned, true) => {
+                tracing::warn!(command = id, %error, "cannot check whether the command was canceled; retrying");
+            }
+            Err(_) => {}
         }
-        // If the poll fails, assume that the command is still pending.
-        Err(_) => true,
+        shared.clock.sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -15,11 +15,17 @@ struct State {
     known: Option<(ReportHealthRequest, u64)>,
     /// Counts the checks from a random start, so that nodes that start together spread out.
     turn: u32,
+    /// Whether the next report is sent even during an outage.
+    is_required: bool,
 }
 
 impl Default for RepeatedReports {
     fn default() -> Self {
-        Self(Mutex::new(State { known: None, turn: rand::random_range(0..SEND_EVERY) }))
+        Self(Mutex::new(State {
+            known: None,
+            is_required: false,
+            turn: rand::random_range(0..SEND_EVERY),
+        }))
     }
 }
 
@@ -28,12 +34,15 @@ impl RepeatedReports {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether `report` can be left out.
-    pub(super) fn skips(&self, report: &ReportHealthRequest) -> bool {
+    /// Returns whether `report` can be left out. During an outage, any report without a problem can.
+    pub(super) fn skips(&self, report: &ReportHealthRequest, is_outage: bool) -> bool {
         let mut state = self.lock();
         state.turn = (state.turn + 1) % SEND_EVERY;
+        let is_required = std::mem::take(&mut state.is_required);
         let known = state.known.as_ref().map(|(known, _)| known);
-        state.turn != 0 && known.is_some() && known == summary(report).as_ref()
+        state.turn != 0
+            && !is_required
+            && summary(report).is_some_and(|summary| is_outage || known == Some(&summary))
     }
 
     /// Records the group's response to a report.
@@ -51,7 +60,13 @@ impl RepeatedReports {
         self.lock().known.take_if(|(_, known)| Some(*known) == before && *known != health_version);
     }
 
-    /// Makes sure that the next report is sent.
+    /// Makes sure that the next report is sent. After a registration, for example, the group has no
+    /// report, and the failed heartbeats before it still count as an outage.
+    pub(super) fn require_next(&self) {
+        self.lock().is_required = true;
+    }
+
+    /// Forgets the last report, because the group may no longer have it.
     pub(super) fn reset(&self) {
         self.lock().known = None;
     }
@@ -86,7 +101,24 @@ mod tests {
         reports.acknowledged(last, versions[0]);
         reports.observe(None, 0);
         reports.observe(reports.version(), versions[1]);
-        (0..10).filter(|_| !reports.skips(next)).count()
+        (0..10).filter(|_| !reports.skips(next, false)).count()
+    }
+
+    #[test]
+    fn required_report_is_sent_during_an_outage() {
+        let reports = RepeatedReports::default();
+        for _ in 0..SEND_EVERY {
+            reports.require_next();
+            assert!(!reports.skips(&report(HealthStatus::Healthy), true));
+        }
+    }
+
+    #[test]
+    fn outage_holds_back_passed_checks_but_no_problem() {
+        for (status, expected) in [(HealthStatus::Healthy, 2), (HealthStatus::Degraded, 10)] {
+            let reports = RepeatedReports::default();
+            assert_eq!((0..10).filter(|_| !reports.skips(&report(status), true)).count(), expected);
+        }
     }
 
     #[test]

@@ -83,10 +83,11 @@ impl SecretFiles {
     }
 
     /// Reads a secret file. A secret truncated by a full disk is treated as missing, which is safe
-    /// because it was never sent to the group.
+    /// because it was never sent to the group. So is a corrupt one, which the group would refuse.
     fn read(&self, name: &str) -> io::Result<Option<String>> {
-        match fs::read_to_string(self.0.join(name)) {
-            Ok(text) => Ok(Some(text.trim().to_owned()).filter(|text| is_complete(text))),
+        match fs::read(self.0.join(name)) {
+            Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned())
+                .filter(|text| is_complete(text))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -111,7 +112,7 @@ impl SecretFiles {
 }
 
 fn is_complete(secret: &str) -> bool {
-    secret.len() == 64
+    secret.len() == 64 && secret.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use super::{
     gpu::{GpuMap, GpuProbe},
     kernel_log::KernelLog,
     machine::Monitor,
+    outage::Outage,
     outbox::Outbox,
     polls::PollRoute,
     repeated_reports::RepeatedReports,
@@ -63,6 +64,7 @@ pub(super) struct Shared {
     pub(super) check_requests: CheckRequests,
     pub(super) repeated_reports: RepeatedReports,
     pub(super) poll_route: PollRoute,
+    pub(super) outage: Outage,
     /// The shortest interval at which the loops look for changes on the machine.
     pub(super) least_local_interval: Duration,
     /// All current cloud notices. `None` until they are known.
@@ -150,6 +152,7 @@ impl Shared {
             repaired: Notify::new(),
             check_requests: CheckRequests::default(),
             repeated_reports: RepeatedReports::default(),
+            outage: Outage::default(),
             poll_route: PollRoute::default(),
             least_local_interval: Duration::ZERO,
             notice_set: Mutex::new(None),

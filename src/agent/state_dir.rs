@@ -1,5 +1,6 @@
 use std::{
     fs::{self, File, TryLockError},
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -13,6 +14,19 @@ use super::AgentError;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between attempts to lock the directory.
 const TRY_EVERY: Duration = Duration::from_millis(50);
+/// The file with the node ID and the boot ID with which the directory was last used.
+const OWNER: &str = "owner.json";
+/// The files that are true of only one node.
+const NODE_FILES: [&str; 8] = [
+    "commands.json",
+    "events.queue",
+    "machine.json",
+    "notices.json",
+    "secret",
+    "secret.new",
+    "secret.next",
+    "secrets.old",
+];
 
 /// The agent's state directory. An exclusive lock restricts it to one agent process at a time.
 #[derive(Debug)]
@@ -41,6 +55,34 @@ impl StateDir {
         }
     }
 
+    /// Records the directory's node, and sets aside another machine's state. An image of a running
+    /// machine would otherwise give its faults and its secret to every copy. A node ID that changes
+    /// within a boot is still the same machine. Source: hashicorp/nomad#1240.
+    pub(super) fn assign(&self, node_id: &str, boot_id: &str) -> Result<(), AgentError> {
+        let file = self.path.join(OWNER);
+        let owner = serde_json::from_slice::<[String; 2]>(&fs::read(&file).unwrap_or_default());
+        if let Ok([other, boot]) = owner
+            && other != node_id
+            && boot != boot_id
+        {
+            tracing::warn!(other, "--state-dir has another node's files; renaming them to *.other");
+            for name in NODE_FILES {
+                let path = self.path.join(name);
+                match fs::rename(&path, self.path.join(format!("{name}.other"))) {
+                    Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                        return Err(AgentError::StateDir { path, source });
+                    }
+                    _ => {}
+                }
+            }
+        }
+        // The agent must start on a full disk. An incomplete file names no owner.
+        if let Err(error) = fs::write(file, serde_json::json!([node_id, boot_id]).to_string()) {
+            tracing::warn!(%error, "cannot record the node ID in --state-dir");
+        }
+        Ok(())
+    }
+
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
@@ -64,5 +106,22 @@ mod tests {
         assert!(error.contains("another agent"), "{error}");
         drop(first);
         assert_eq!(StateDir::claim(&path, &clock).await.unwrap().path(), path);
+    }
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn state_is_set_aside_only_if_both_node_and_boot_differ() {
+        let directory = tempfile::tempdir().unwrap();
+        let state = StateDir::claim(directory.path(), &Clock::system()).await.unwrap();
+        let files = NODE_FILES.map(|name| state.path().join(name));
+        for file in &files {
+            fs::write(file, "state").unwrap();
+        }
+        for (node, boot, is_kept) in
+            [("a", "1", true), ("a", "2", true), ("b", "2", true), ("c", "3", false)]
+        {
+            state.assign(node, boot).unwrap();
+            assert!(files.iter().all(|file| file.exists() == is_kept), "{node} {boot}");
+        }
+        assert!(state.path().join("secret.other").exists());
     }
 }

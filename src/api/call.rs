@@ -32,7 +32,7 @@ use super::{
     auth::{
         principal::Principal,
         state::AuthState,
-        warnings::{SecuritySettings, warnings},
+        warnings::{SecuritySettings, peer_warnings, warnings},
     },
     dispatch::state::DispatchState,
     errors,
@@ -96,6 +96,8 @@ pub struct ApiParts {
 impl Api {
     /// Creates the shared handler state from `parts`.
     pub fn new(parts: ApiParts) -> Arc<Self> {
+        let connections = Arc::clone(&parts.connections);
+        parts.liveness.refused_connections().count_with(move || connections.refused());
         Arc::new(Self {
             store: parts.ledger,
             replica: parts.replica,
@@ -129,12 +131,13 @@ impl Api {
         let settings = self.auth.settings.get().cloned().unwrap_or_default();
         let now = LogTime::from_ms(self.store.log_time_ms());
         let wall = Duration::from_millis(self.clock().wall_ms());
-        warnings(&settings, &self.store.view().fleet, now, wall)
+        let own = warnings(&settings, &self.store.view().fleet, now, wall);
+        [own, peer_warnings(self.replica(), wall)].concat()
     }
 
     /// Returns a pool's samples of the last day, ending with a current one.
     pub(super) fn pool_history(&self, pool: &str) -> Vec<Option<Sample>> {
-        self.metrics.pool_history.of(&self.store.view().fleet, &self.liveness, pool)
+        self.metrics.pool_history.of(&self.store, &self.liveness, pool)
     }
 
     /// Returns the current mean GPU utilization of a pool, in percent.
@@ -154,6 +157,12 @@ impl Api {
         let _ = self.providers.set(providers);
     }
 
+    /// Sets the clients for single sign-on. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn set_identity_providers(&self, providers: navarch_identity::IdentityProviders) {
+        let _ = self.auth.identity.set(providers);
+    }
+
     /// Sets what the agents of new machines are given. Only the first call has an effect.
     #[doc(hidden)]
     pub fn set_delivery(&self, delivery: AgentDelivery) {
@@ -165,13 +174,20 @@ impl Api {
     /// usage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let Self { store, replica, liveness, auth, dispatch, metrics, .. } = &*self;
+        let data_dir = auth.settings.get().map(|settings| settings.data_dir.as_path());
         tokio::join!(
             Arc::clone(&dispatch.waiters).run(store.clone(), stop.clone()),
             stop.run_until_cancelled(dispatch.waiters.watch_leader(replica, store.clock())),
             stop.run_until_cancelled(self.rebalancer.run(&self)),
             stop.run_until_cancelled(dispatch.deliveries.run(store, replica)),
             stop.run_until_cancelled(auth.failures.run(store, replica)),
-            stop.run_until_cancelled(metrics.pool_history.run(store, liveness, &metrics.gpus)),
+            stop.run_until_cancelled(metrics.pool_history.run(
+                store,
+                liveness,
+                &metrics.gpus,
+                data_dir,
+                &self.spawner
+            )),
             stop.run_until_cancelled(publish_vitals(replica, store.clock(), &auth.settings)),
         );
     }
@@ -205,13 +221,39 @@ impl Api {
     /// Converts a node to its API message, with the last heartbeat known to this replica.
     pub(super) fn node_info(&self, view: &View, node: &Node, gate: &mut Gate<'_>) -> NodeInfo {
         let (fleet, now) = (&view.fleet, LogTime::from_ms(self.store.log_time_ms()));
+        let seen = self.liveness.last_seen(fleet, node.number);
+        let placement = crate::placement::Placement::of(fleet, node);
         NodeInfo {
+            provider: placement.provider.to_owned(),
+            region: placement.region.to_owned(),
+            zone: placement.zone.to_owned(),
+            instance_type: placement.instance_type.to_owned(),
+            silent: !node.is_gone()
+                && seen.is_some_and(|seen| is_silent(fleet, node, seen.at, now)),
             conditions: fleet.conditions_info(node, now),
             holds: fleet.holds_info(node, now),
             operation: node.operation().map(|operation| fleet.operation_info(operation, gate)),
-            ..node.to_info(self.liveness.last_seen(fleet, node.number))
+            ..node.to_info(seen)
         }
     }
+}
+
+/// Returns whether a node's heartbeat at `seen` and its registration are both too long ago.
+pub(super) fn is_silent(
+    fleet: &navarch_fleet::FleetState,
+    node: &Node,
+    seen: LogTime,
+    now: LogTime,
+) -> bool {
+    seen.max(node.registered_at).plus_ms(silence_limit_ms(fleet)) < now
+}
+
+/// Returns the age from which any replica may show a heartbeat as overdue.
+fn silence_limit_ms(fleet: &navarch_fleet::FleetState) -> u64 {
+    use navarch_store::liveness::{interval_hint_ms, timeout_ms};
+    /// The maximum delay before a follower learns of a heartbeat through a liveness digest.
+    const DIGEST_MS: u64 = 10_000;
+    timeout_ms(fleet.settings(), interval_hint_ms(fleet.settings(), fleet.node_count())) + DIGEST_MS
 }
 
 /// The consistency level of a read.
@@ -259,8 +301,9 @@ impl Call {
             return Ok(());
         }
         Err(Status::unavailable(
-            "this replica belongs to no group yet: use a replica that is already a member, which \
-             can add this replica with `navarch replica add`",
+            "this replica belongs to no group yet: a new group forms once all of its \
+             cluster.initial_replicas run and reach each other; to join an existing group, run \
+             `navarch replica add` there",
         ))
     }
 }

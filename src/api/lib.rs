@@ -28,13 +28,18 @@ mod metrics;
 mod operator;
 mod other_replicas;
 mod paging;
+mod placement;
 #[doc(hidden)]
 pub mod redundancy;
 mod ui;
 mod unpriced;
 
 #[doc(hidden)]
-pub use self::{auth::principal::is_node_secret, call::ProviderSource};
+pub use self::{
+    auth::principal::is_node_secret,
+    call::ProviderSource,
+    endpoints::openapi::{openapi, openapi_route},
+};
 pub use self::{
     auth::{
         authorizer::{TokenAuthorizer, Tokens},

@@ -16,6 +16,10 @@ pub(crate) enum NodeStatusChoice {
     Unhealthy,
     /// The node's instance was terminated.
     Terminated,
+    /// Kept free to replace a node that fails.
+    Spare,
+    /// In any status, with the health verdict `degraded`.
+    Degraded,
 }
 
 impl From<NodeStatusChoice> for api::NodeStatus {
@@ -26,6 +30,8 @@ impl From<NodeStatusChoice> for api::NodeStatus {
             NodeStatusChoice::Draining => Self::Draining,
             NodeStatusChoice::Unhealthy => Self::Unhealthy,
             NodeStatusChoice::Terminated => Self::Terminated,
+            // The API has no filter for these.
+            NodeStatusChoice::Spare | NodeStatusChoice::Degraded => Self::Unknown,
         }
     }
 }
@@ -123,7 +129,9 @@ mod tests {
         for choice in NodeStatusChoice::value_variants() {
             let status = api::NodeStatus::from(*choice);
             let value = choice.to_possible_value().unwrap();
-            assert_eq!(value.get_name(), short(status.as_str_name(), "NODE_STATUS"));
+            let is_local = matches!(choice, NodeStatusChoice::Spare | NodeStatusChoice::Degraded);
+            let expected = if is_local { "unknown" } else { value.get_name() };
+            assert_eq!(expected, short(status.as_str_name(), "NODE_STATUS"));
         }
         for choice in InstanceStateChoice::value_variants() {
             let state = api::InstanceState::from(*choice);

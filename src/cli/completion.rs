@@ -1,7 +1,7 @@
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use clap_complete::Shell;
 
-use super::{arguments::Arguments, failure::Failure, invocation::Invocation};
+use super::{failure::Failure, invocation::Invocation, listing::definition};
 
 /// `navarch completion SHELL`
 #[derive(Clone, Debug, Args)]
@@ -13,7 +13,7 @@ pub(crate) struct CompletionArguments {
 impl CompletionArguments {
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut Arguments::command(), "navarch", &mut script);
+        clap_complete::generate(self.shell, &mut definition(), "navarch", &mut script);
         invocation.printer.line(String::from_utf8_lossy(&script).trim_end())
     }
 }

@@ -1,7 +1,9 @@
 use std::path::Path;
 
 use clap::{Subcommand, ValueEnum};
+use navarch_client::rpc::{GetConfig, ListConfigRevisions};
 use navarch_config::ReplicaConfig;
+use navarch_proto::api;
 use serde_json::json;
 
 use super::{
@@ -9,13 +11,34 @@ use super::{
     failure::Failure,
     file_argument::FileArgument,
     invocation::Invocation,
-    output::message,
+    output::{Format, message},
     pool_check::{gpu_model_mismatches, held_pools, unavailable_types},
 };
 
 /// `navarch config ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
+    /// Print the configuration in effect, as a file that `apply` accepts
+    Get {
+        /// Print this earlier revision
+        #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+        revision: Option<u64>,
+        /// Print only this pool, for `apply --pool`; may be repeated
+        #[arg(long = "pool", value_name = "NAME")]
+        only_pools: Vec<String>,
+    },
+    /// List the revisions of the configuration; the last one is in effect
+    History,
+    /// Apply an earlier revision again
+    Rollback {
+        /// Revision to return to [default: the one before the last]
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+        revision: Option<u64>,
+        #[command(flatten)]
+        options: apply::ChangeOptions,
+    },
+    /// Print the JSON Schema of the configuration file, for editors
+    Schema,
     /// Validate a configuration file without contacting the group
     Validate {
         #[command(flatten)]
@@ -40,7 +63,7 @@ pub(crate) enum Example {
     TwoPools,
     /// One replica of a group of three, with TLS
     Replica,
-    /// Every key with its default
+    /// Example values for all blocks
     Reference,
 }
 
@@ -54,13 +77,66 @@ impl Example {
     }
 }
 
+async fn get(request: api::GetConfigRequest, invocation: &mut Invocation) -> Result<(), Failure> {
+    let answer = invocation.call::<GetConfig>("read the configuration", request).await?;
+    for warning in &answer.warnings {
+        message(&format!("warning: this file does not apply unchanged: {warning}"));
+    }
+    if invocation.printer.format() != Format::Json {
+        return invocation.printer.text(&answer.yaml);
+    }
+    let value = serde_saphyr::from_str::<serde_json::Value>(&answer.yaml);
+    invocation.printer.value(&value.map_err(|error| {
+        Failure::refused(format!("cannot convert the configuration to JSON: {error}"))
+    })?)
+}
+
+async fn history(invocation: &Invocation) -> Result<Vec<api::ConfigRevision>, Failure> {
+    super::level::require(
+        navarch_fleet::LIFECYCLE_LEVEL,
+        "the history of the configuration",
+        invocation,
+    )
+    .await?;
+    Ok(invocation
+        .call::<ListConfigRevisions>("list the revisions", Default::default())
+        .await?
+        .revisions)
+}
+
 impl ConfigCommand {
+    pub(crate) fn offline(&self) -> bool {
+        matches!(self, Self::Schema | Self::Validate { .. } | Self::Example { .. })
+    }
+
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (file, online) = match self {
             Self::Example { name } => return invocation.printer.line(name.text().trim_end()),
+            Self::Schema => {
+                return invocation.printer.line(&format!("{:#}", navarch_config::json_schema()));
+            }
+            Self::Get { revision, only_pools: pools } => {
+                return get(
+                    api::GetConfigRequest { revision: revision.unwrap_or(0), pools },
+                    invocation,
+                )
+                .await;
+            }
+            Self::History => {
+                let revisions = history(invocation).await?;
+                return invocation.printer.list(&revisions, "the fleet has no configuration yet");
+            }
+            Self::Rollback { revision, options } => {
+                let previous =
+                    history(invocation).await?.iter().nth_back(1).map(|one| one.revision);
+                let revision = revision
+                    .or(previous)
+                    .ok_or_else(|| Failure::refused("the configuration has no earlier revision"))?;
+                return options.roll_back(revision, invocation).await;
+            }
             Self::Validate { file, online } => (file, online),
         };
-        let config = apply::load(file.path())?;
+        let (_, config, _) = file.load()?;
         apply::warn(&config);
         let mut extra_warnings = missing_files(&config.replica);
         extra_warnings.extend(held_pools(&config, invocation));

@@ -6,7 +6,10 @@ use std::{
 
 use serde::Deserialize;
 
-use super::{failure::Failure, output::Format};
+use super::{
+    failure::Failure,
+    output::{Format, message},
+};
 
 /// Default values for the global flags, read from `$XDG_CONFIG_HOME/navarch/context.yaml` or else
 /// `~/.config/navarch/context.yaml`. Flags and environment variables take precedence.
@@ -17,6 +20,8 @@ pub(crate) struct ContextFile {
     pub(crate) server: Option<String>,
     /// Name of the environment variable that contains the token.
     pub(crate) token_env: Option<String>,
+    /// File that contains the token.
+    pub(crate) token_file: Option<PathBuf>,
     /// PEM file with the CAs that sign the replicas' certificates.
     pub(crate) ca_file: Option<PathBuf>,
     /// Whether to skip TLS certificate verification.
@@ -46,6 +51,12 @@ impl ContextFile {
                 return Err(Failure::usage(message));
             }
         };
+        if text.trim().is_empty() {
+            message(&format!(
+                "warning: the context file {} is empty; fill it in, or delete it",
+                path.display()
+            ));
+        }
         Self::parse(&text).map_err(|reason| {
             Failure::usage(format!("the context file {} is invalid: {reason}", path.display()))
                 .help("docs/configuration.md lists its keys under \"Clients\"")
@@ -57,6 +68,14 @@ impl ContextFile {
             return Ok(Self::default());
         }
         let file: Self = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+        if file
+            .contexts
+            .values()
+            .chain([&file])
+            .any(|one| one.token_env.is_some() && one.token_file.is_some())
+        {
+            return Err("both token_env and token_file are set; keep one".to_owned());
+        }
         let nested = file
             .contexts
             .iter()
@@ -81,9 +100,15 @@ impl ContextFile {
                 false => format!("available contexts: {}", names.join(", ")),
             }));
         };
+        // A context's token replaces the shared one, whichever key names it.
+        let (token_env, token_file) = match (context.token_env, context.token_file) {
+            (None, None) => (self.token_env, self.token_file),
+            own => own,
+        };
         Ok(Self {
             server: context.server.or(self.server),
-            token_env: context.token_env.or(self.token_env),
+            token_env,
+            token_file,
             ca_file: context.ca_file.or(self.ca_file),
             insecure: context.insecure.or(self.insecure),
             output: context.output.or(self.output),

@@ -82,6 +82,7 @@ impl EventsArguments {
             actor: self.actor.unwrap_or_default(),
             ..ListEventsRequest::default()
         };
+        super::names::check_event_kind(&filter.kind);
         let mut reader = EventReader::open(filter, self.since, invocation).await?;
         if self.follow {
             return reader.follow(invocation).await;

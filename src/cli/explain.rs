@@ -5,7 +5,7 @@ use navarch_proto::api;
 use super::{
     failure::Failure,
     invocation::Invocation,
-    output::{Format, message_value, one_line_of, topic_label},
+    output::{Format, Record as _, message_value, one_line_of, topic_label},
     pool::suggest_pool,
 };
 
@@ -93,6 +93,7 @@ fn pairs(findings: &[api::Finding]) -> Vec<String> {
 
 fn event(event: &api::FleetEvent) -> String {
     let at = event.time.map(|at| at.to_string()).unwrap_or_default();
-    let reason = if event.reason.is_empty() { "-" } else { &event.reason };
+    let cells = event.cells(0);
+    let reason = cells.last().map_or("-", |reason| reason.text());
     one_line_of(&format!("  {}  {at}  {}  {}  {reason}", event.index, event.kind, event.actor))
 }

@@ -98,11 +98,16 @@ impl Failure {
             (0, _) => Ok(()),
             (1, 1) => Err(failures.remove(0)),
             (failed, _) => {
-                let messages: Vec<_> = failures.iter().map(Self::to_string).collect();
+                let messages = grouped(&failures.iter().map(Self::to_string).collect::<Vec<_>>());
                 let message = format!("{failed} of {count} failed:\n{}", messages.join("\n"));
                 Err(Self::new(failures.remove(0).kind, message))
             }
         }
+    }
+
+    /// Returns whether the group did not respond, so that a later attempt may succeed.
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self.kind, FailureKind::Unreachable | FailureKind::TimedOut)
     }
 
     /// Returns the failure's kind.
@@ -214,7 +219,7 @@ fn next_step(kind: FailureKind) -> Option<&'static str> {
         }
         FailureKind::NotAllowed => Some(
             "pass a token with --token-file, or set NAVARCH_AUTH_TOKEN to the token that the \
-             replicas were started with",
+             replicas were started with; with single sign-on, run `navarch login`",
         ),
         FailureKind::OutputClosed
         | FailureKind::Reported(_)
@@ -234,6 +239,26 @@ impl From<io::Error> for Failure {
         }
         Self::refused(format!("cannot write to stdout: {error}"))
     }
+}
+
+/// Joins messages of the form `cannot VERB node ID: CAUSE` that differ only in the ID.
+fn grouped(messages: &[String]) -> Vec<String> {
+    let mut groups = std::collections::BTreeMap::<_, Vec<_>>::new();
+    for message in messages {
+        let id = message
+            .split_once(": ")
+            .and_then(|(what, _)| what.rsplit(' ').next())
+            .unwrap_or(message);
+        groups.entry(message.replace(&format!(" {id}"), " ")).or_default().push((message, id));
+    }
+    let lines = |group: Vec<(&String, &str)>| match &group[..] {
+        [(first, _), others @ ..] if others.len() > 2 => {
+            let ids: Vec<_> = others.iter().map(|(_, id)| *id).collect();
+            vec![format!("{first}\n  and the same for {} more: {}", ids.len(), ids.join(", "))]
+        }
+        few => few.iter().map(|(message, _)| (*message).clone()).collect(),
+    };
+    groups.into_values().flat_map(lines).collect()
 }
 
 #[cfg(test)]
@@ -290,5 +315,20 @@ mod tests {
         assert_eq!(failure.kind().exit_code(), 0);
         let failure = Failure::from(io::Error::from(io::ErrorKind::StorageFull));
         assert_eq!(failure.kind().exit_code(), 1);
+    }
+
+    #[test]
+    fn identical_errors_of_many_nodes_are_printed_once() {
+        let mut messages = ["n1", "n2", "n3", "n4"]
+            .map(|id| format!("cannot drain node {id}: node {id} is gone"))
+            .to_vec();
+        messages.push("cannot drain node n5: other".to_owned());
+        assert_eq!(
+            grouped(&messages),
+            [
+                format!("{}\n  and the same for 3 more: n2, n3, n4", messages[0]),
+                messages[4].clone()
+            ]
+        );
     }
 }

@@ -7,7 +7,8 @@ use super::{failure::Failure, invocation::Invocation};
 /// `navarch get ID`, or the kubectl-style `navarch get TYPE [NAME]`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct GetArguments {
-    /// Node ID, or a resource type: nodes, instances, pools, replicas, gpus, breakers or events
+    /// Node ID, or a resource type: nodes, instances, pools, replicas, gpus, breakers, events,
+    /// operations, rollouts or tokens; TYPE/NAME also works
     node_id: String,
     /// Name of the resource to show, if the first argument is a type
     name: Option<String>,
@@ -36,13 +37,24 @@ const TYPES: &[ResourceType] = &[
     ResourceType { names: &["gpus", "gpu"], list: &["gpu", "list"], one: None },
     ResourceType { names: &["breakers", "breaker"], list: &["breaker", "list"], one: None },
     ResourceType { names: &["events", "event", "ev"], list: &["events"], one: None },
+    ResourceType {
+        names: &["operations"],
+        list: &["operation", "list"],
+        one: Some(&["operation", "get"]),
+    },
+    ResourceType { names: &["rollouts"], list: &["rollout", "list"], one: None },
+    ResourceType { names: &["tokens"], list: &["token", "list"], one: None },
 ];
 
 impl GetArguments {
     /// Returns the equivalent command line for a resource type, or `None` if the argument is a node
     /// ID.
     pub(crate) fn command_line(&self) -> Result<Option<Vec<&str>>, Failure> {
-        let named = TYPES.iter().find(|known| known.names.contains(&self.node_id.as_str()));
+        let (word, name) = match (self.node_id.split_once('/'), self.name.as_deref()) {
+            (Some((word, name)), None) => (word, Some(name)),
+            (_, name) => (self.node_id.as_str(), name),
+        };
+        let named = TYPES.iter().find(|known| known.names.contains(&word));
         let Some(named) = named else {
             if self.name.is_none() {
                 return Ok(None);
@@ -51,9 +63,9 @@ impl GetArguments {
             let message = format!("unknown resource type `{}`", self.node_id);
             return Err(Failure::usage(message).help(format!("valid types: {}", types.join(", "))));
         };
-        let command = match (&self.name, named.one) {
+        let command = match (name, named.one) {
             (None, _) => named.list.to_vec(),
-            (Some(name), Some(one)) => [one, &[name.as_str()]].concat(),
+            (Some(name), Some(one)) => [one, &[name]].concat(),
             (Some(_), None) => {
                 let list = named.list.join(" ");
                 let message = format!(
@@ -104,6 +116,8 @@ mod tests {
         assert_eq!(read("nodes", None), Ok(Some("list".to_owned())));
         assert_eq!(read("node", Some("n-1")), Ok(Some("node get n-1".to_owned())));
         assert_eq!(read("pool", Some("training")), Ok(Some("pool get training".to_owned())));
+        assert_eq!(read("pool/training", None), read("pool", Some("training")));
+        assert_eq!(read("rack/7", None), Ok(None));
         assert!(read("pods", Some("x")).unwrap_err().contains("`pods`"));
         assert!(read("replicas", Some("r1")).is_err());
     }

@@ -7,7 +7,8 @@
 //! | `invocation` | a command's settings, printer, clock and client |
 //! | `failure` | errors and exit codes |
 //! | `output`, `rows` | output formats; the table columns of each record type |
-//! | `choices`, `duration`, `file_argument`, `node_selection` | argument parsers |
+//! | `choices`, `duration`, `file_argument`, `node_selection`, `selector` | argument parsers |
+//! | `listing`, `names` | `--watch` and `-o csv` of lists; warnings about unknown names |
 //! | `confirm` | `--dry-run`, `--yes` and the confirmation prompt |
 //! | `signals`, `telemetry` | signal handling; logging |
 //! | `server`, `dev`, `agent`, `fake_cloud` | long-running commands |
@@ -19,7 +20,8 @@
 //! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the event log, the status screen, the group |
 //! | `top`, `explain`, `cost` | the live view, explanations of decisions, costs |
 //! | `topology/` | switches and NVLink domains: the tree, import and export |
-//! | `token` | API tokens |
+//! | `token`, `login/` | API tokens; single sign-on |
+//! | `init` | the files of a new group |
 //! | `snapshot/` | saving the fleet state to a file and restoring a group from it |
 //! | `bench` | load generators |
 //! | `sim` | scenarios on simulated fleets |
@@ -53,15 +55,19 @@ mod fake_cloud;
 mod file_argument;
 mod get;
 mod gpu;
+mod init;
 mod instance;
 mod invocation;
 mod issue;
 mod level;
 mod list;
+mod listing;
 mod log_filter;
+mod login;
 mod machine_arguments;
 mod maintenance;
 mod man_pages;
+mod names;
 mod node;
 mod node_command;
 mod node_selection;
@@ -72,10 +78,12 @@ mod policy;
 mod pool;
 mod pool_check;
 mod provider;
+mod quit_key;
 mod repair;
 mod replica;
 mod rollout;
 mod rows;
+mod selector;
 mod server;
 mod settings;
 mod signals;
@@ -94,7 +102,7 @@ mod version;
 use std::{env, ffi::OsString, process::ExitCode};
 
 use clap::{
-    Parser as _,
+    ArgMatches, FromArgMatches as _,
     error::{ContextKind, ContextValue},
 };
 use navarch_host::{Clock, SystemSpawner};
@@ -105,7 +113,7 @@ use self::{
     context_file::ContextFile,
     failure::Failure,
     invocation::Invocation,
-    output::Printer,
+    output::{FormatChoice, Printer},
     settings::{GlobalArguments, Settings},
 };
 
@@ -125,7 +133,9 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
     // To a monitoring system, the exit code of a usage error would mean that the machine is broken.
     let is_plugin = arguments.windows(2).any(|words| words == ["agent", "check"]);
-    let Arguments { global, command } = match Arguments::try_parse_from(arguments) {
+    let parsed = listing::definition().try_get_matches_from(arguments);
+    let parsed = parsed.and_then(|matches| Ok((Arguments::from_arg_matches(&matches)?, matches)));
+    let (Arguments { global, command }, matches) = match parsed {
         Ok(arguments) => arguments,
         Err(error) => {
             // `--help` and `--version` also take this path, with exit code 0. A closed output is
@@ -141,7 +151,7 @@ fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
         }
     };
     let result = prepare(&global, &command).and_then(|(settings, runtime)| {
-        let result = runtime.block_on(run(settings, command));
+        let result = runtime.block_on(run(settings, command, global.output, &matches));
         // A normal shutdown would wait for any thread that is blocked on input.
         runtime.shutdown_background();
         result
@@ -167,7 +177,10 @@ fn prepare(global: &GlobalArguments, command: &Command) -> Result<(Settings, Run
         true => ContextFile::default(),
         false => ContextFile::load()?.select(global.context.as_deref())?,
     };
-    let settings = Settings::resolve(global, file, |name| env::var(name).ok())?;
+    let mut settings = Settings::resolve(global, file, |name| env::var(name).ok())?;
+    if settings.token.is_none() && !command.offline() && !matches!(command, Command::Login(_)) {
+        settings.token = login::saved::read(&settings.endpoints);
+    }
     let mut builder = if command.serves() {
         runtime::Builder::new_multi_thread()
     } else {
@@ -181,7 +194,12 @@ fn prepare(global: &GlobalArguments, command: &Command) -> Result<(Settings, Run
     Ok((settings, runtime))
 }
 
-async fn run(settings: Settings, command: Command) -> Result<(), Failure> {
+async fn run(
+    settings: Settings,
+    command: Command,
+    output: Option<FormatChoice>,
+    matches: &ArgMatches,
+) -> Result<(), Failure> {
     let clock = Clock::system();
     let mut invocation = Invocation {
         printer: Printer::stdout(settings.output, clock.clone()),
@@ -189,5 +207,16 @@ async fn run(settings: Settings, command: Command) -> Result<(), Failure> {
         clock,
         spawner: SystemSpawner::current(),
     };
-    command.run(&mut invocation).await
+    let (name, flags) = listing::selected(matches);
+    if output == Some(FormatChoice::Csv) {
+        listing::require_one_list(&name, flags)?;
+        invocation.printer.use_csv();
+    }
+    if !command.offline() {
+        names::check_pools(flags, &invocation).await;
+    }
+    match listing::is_watched(flags) {
+        true => listing::watch(matches, &mut invocation).await,
+        false => command.run(&mut invocation).await,
+    }
 }

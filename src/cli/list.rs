@@ -3,9 +3,7 @@ use navarch_client::rpc::ListNodes;
 use navarch_proto::api;
 
 use super::{
-    choices::{NodeStatusChoice, parse_pair},
-    failure::Failure,
-    invocation::Invocation,
+    choices::NodeStatusChoice, failure::Failure, invocation::Invocation, selector::Selectors,
 };
 
 /// Maximum number of nodes per request. A page stays far below the response size limit, and a large
@@ -27,27 +25,35 @@ pub(crate) struct ListArguments {
     /// Only list nodes in this pool
     #[arg(long)]
     pool: Option<String>,
-    /// Only list nodes with this label; may be repeated
-    #[arg(short = 'l', long = "label", visible_alias = "selector", value_name = "K=V", value_parser = parse_pair)]
-    labels: Vec<(String, String)>,
+    /// Only list nodes in this zone
+    #[arg(long)]
+    zone: Option<String>,
+    #[command(flatten)]
+    selectors: Selectors,
 }
 
 impl ListArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let nodes = nodes(self.into_request(), invocation).await?;
-        invocation.printer.list(&nodes, "no nodes")
-    }
-
-    fn into_request(self) -> api::ListNodesRequest {
-        let status = self.status.map(api::NodeStatus::from).unwrap_or_default();
-        api::ListNodesRequest {
+        let request = api::ListNodesRequest {
             provider: self.provider.unwrap_or_default(),
             region: self.region.unwrap_or_default(),
-            status: status.into(),
+            status: self.status.map(api::NodeStatus::from).unwrap_or_default().into(),
             pool: self.pool.unwrap_or_default(),
-            labels: self.labels.into_iter().collect(),
             ..Default::default()
+        };
+        let (mut nodes, warning) = self.selectors.list(request, invocation).await?;
+        if let Some(warning) = warning {
+            invocation.printer.note(&format!("warning: {warning}"));
         }
+        nodes.retain(|node| self.zone.as_ref().is_none_or(|zone| node.zone == *zone));
+        match self.status {
+            Some(NodeStatusChoice::Spare) => nodes.retain(|node| node.spare),
+            Some(NodeStatusChoice::Degraded) => {
+                nodes.retain(|node| node.health_status() == api::HealthStatus::Degraded)
+            }
+            _ => {}
+        }
+        invocation.printer.list(&nodes, "no nodes")
     }
 }
 

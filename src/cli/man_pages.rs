@@ -1,9 +1,9 @@
 use std::{fs, path::PathBuf};
 
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use serde_json::json;
 
-use super::{arguments::Arguments, failure::Failure, invocation::Invocation};
+use super::{failure::Failure, invocation::Invocation, listing::definition};
 
 /// `navarch man-pages DIR`
 #[derive(Clone, Debug, Args)]
@@ -16,7 +16,7 @@ impl ManPagesArguments {
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let directory = self.directory.display();
         fs::create_dir_all(&self.directory)
-            .and_then(|()| clap_mangen::generate_to(Arguments::command(), &self.directory))
+            .and_then(|()| clap_mangen::generate_to(definition(), &self.directory))
             .map_err(|error| {
                 Failure::refused(format!("cannot write manual pages to {directory}: {error}"))
             })?;

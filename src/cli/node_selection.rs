@@ -1,27 +1,25 @@
 use clap::Args;
 use navarch_proto::api::{self, NodeStatus};
 
-use super::{choices::parse_pair, failure::Failure, invocation::Invocation, list};
+use super::{failure::Failure, invocation::Invocation, selector::Selectors};
 
 /// Selects a command's target nodes by ID, pool or label.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NodeSelection {
     /// Node IDs
-    #[arg(value_name = "NODE_ID")]
+    #[arg(value_name = "NODE_ID", conflicts_with = "labels")]
     node_ids: Vec<String>,
     /// Select all nodes in this pool
     #[arg(long, value_name = "NAME", conflicts_with = "node_ids")]
     pub(crate) pool: Option<String>,
-    /// Select all nodes with this label; may be repeated
-    #[arg(short = 'l', long = "label", visible_alias = "selector", value_name = "K=V", value_parser = parse_pair,
-          conflicts_with = "node_ids")]
-    labels: Vec<(String, String)>,
+    #[command(flatten)]
+    selectors: Selectors,
 }
 
 impl NodeSelection {
     /// Returns whether no node ID, pool or label was given.
     pub(crate) fn is_empty(&self) -> bool {
-        self.node_ids.is_empty() && self.pool.is_none() && self.labels.is_empty()
+        self.node_ids.is_empty() && self.pool.is_none() && self.selectors.is_empty()
     }
 
     /// Returns the selected nodes' current state, and the failure for each named node that cannot be
@@ -68,10 +66,9 @@ impl NodeSelection {
         }
         let request = api::ListNodesRequest {
             pool: self.pool.clone().unwrap_or_default(),
-            labels: self.labels.iter().cloned().collect(),
             ..Default::default()
         };
-        let nodes = list::nodes(request, invocation).await?;
+        let nodes = self.selectors.targets(request, invocation).await?;
         let matching = nodes
             .into_iter()
             .filter(|node| node.status() != NodeStatus::Terminated && is_eligible(node));

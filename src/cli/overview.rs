@@ -102,11 +102,14 @@ impl Overview {
             let warning = self.group.timing_warning.as_str();
             pairs.push(("Timings", Cell::styled(warning, CellStyle::Warning)));
         }
+        for warning in &self.group.clock_warnings {
+            pairs.push(("Clocks", Cell::styled(warning.clone(), CellStyle::Warning)));
+        }
         for warning in &fleet.cost_warnings {
             pairs.push(("Costs", Cell::styled(warning.clone(), CellStyle::Warning)));
         }
-        if !fleet.weaknesses.is_empty() {
-            pairs.push(("Security", Cell::styled(fleet.weaknesses.join("; "), CellStyle::Warning)));
+        for warning in &fleet.weaknesses {
+            pairs.push(("Security", Cell::styled(warning.clone(), CellStyle::Warning)));
         }
         if !fleet.duplicate_node_ids.is_empty() {
             let text = format!(
@@ -254,6 +257,11 @@ fn controllers(
     wide: bool,
     screen: Screen,
 ) -> Option<String> {
+    // Only the wide format lists idle controllers.
+    let reports: Vec<_> = reports
+        .iter()
+        .filter(|one| wide || one.steps > 0 || one.failed > 0 || !one.summary.is_empty())
+        .collect();
     if reports.is_empty() {
         return None;
     }

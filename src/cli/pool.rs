@@ -138,6 +138,12 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
     let answer = invocation.call::<ScalePool>(&what, request).await;
     let answer = suggest_pool(answer, &name, invocation).await?;
     let pool = require_pool(answer.pool, &what)?;
+    if !answer.warning.is_empty() {
+        invocation.printer.note(&crate::output::one_line_of(&format!(
+            "warning: the pool cannot grow now: {}",
+            answer.warning
+        )));
+    }
     let text = scaled(&pool, &answer.surplus, dry_run.then_some(nodes));
     let mut value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     if let (Value::Object(object), false) = (&mut value, answer.surplus.is_empty()) {

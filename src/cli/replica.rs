@@ -11,7 +11,7 @@ use super::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
     level::LevelArguments,
-    output::{Format, Record as _, message, message_value},
+    output::{Format, Record as _, message_value},
     overview::redundancy_line,
 };
 
@@ -68,7 +68,9 @@ impl ReplicaCommand {
                 invocation.printer.list(&answer.replicas, "no replicas")?;
                 // Scripts count the lines of the table on stdout, so the summary goes to stderr.
                 if matches!(invocation.printer.format(), Format::Table | Format::Wide) {
-                    message(&format!("Redundancy: {}", redundancy_line(&answer).text()));
+                    invocation
+                        .printer
+                        .note(&format!("Redundancy: {}", redundancy_line(&answer).text()));
                 }
                 Ok(())
             }
@@ -107,10 +109,17 @@ async fn add(arguments: AddArguments, invocation: &mut Invocation) -> Result<(),
     let what = format!("add replica {} at {}", arguments.name, arguments.address);
     let request = api::AddReplicaRequest {
         name: arguments.name,
-        address: arguments.address,
+        address: arguments.address.clone(),
         voter: arguments.voter,
     };
     let answer = invocation.call::<AddReplica>(&what, request).await?;
+    if let Some(kept) = answer.replica.as_ref().filter(|one| one.address != arguments.address) {
+        return Err(Failure::refused(format!(
+            "cannot {what}: it is still a member at {}",
+            kept.address
+        ))
+        .help("a leader of 0.2.0 or earlier cannot move a replica; upgrade it first"));
+    }
     changed(invocation, answer.replica, &what)
 }
 
@@ -169,8 +178,13 @@ fn changed(
         return Err(Failure::refused(format!("cannot {what}: the response contains no replica")));
     };
     let value: Value = message_value(api::ReplicaInfo::MESSAGE, &replica)?;
-    let text =
-        format!("replica {} (id {}) is a {}", replica.name, replica.id, membership(&replica));
+    let text = format!(
+        "replica {} (id {}) is a {} at {}",
+        replica.name,
+        replica.id,
+        membership(&replica),
+        replica.address
+    );
     invocation.printer.result(&text, &replica.name, &value)
 }
 

@@ -8,7 +8,12 @@ use std::{
 use clap::Args;
 use secrecy::SecretString;
 
-use super::{context_file::ContextFile, duration, failure::Failure, output::Format};
+use super::{
+    context_file::ContextFile,
+    duration,
+    failure::Failure,
+    output::{Format, FormatChoice},
+};
 use crate::telemetry::LogFormat;
 
 /// Default replica address.
@@ -35,7 +40,7 @@ pub(crate) struct GlobalArguments {
     pub(crate) context: Option<String>,
     /// Output format [default: table]
     #[arg(short, long, global = true, value_enum)]
-    pub(crate) output: Option<Format>,
+    pub(crate) output: Option<FormatChoice>,
     /// Request timeout, such as 30s or 1m30s [default: 30s]
     #[arg(long, global = true, value_parser = duration::parse_positive, value_name = "DURATION")]
     pub(crate) timeout: Option<Duration>,
@@ -43,7 +48,7 @@ pub(crate) struct GlobalArguments {
     #[arg(long, global = true)]
     pub(crate) insecure: bool,
     /// PEM file with the CAs that sign the replicas' certificates
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, global = true, env = "NAVARCH_CA_FILE", value_name = "FILE")]
     pub(crate) ca_file: Option<PathBuf>,
     /// File that contains your token; takes precedence over NAVARCH_AUTH_TOKEN
     #[arg(long, global = true, env = "NAVARCH_TOKEN_FILE", value_name = "FILE")]
@@ -98,7 +103,7 @@ impl Settings {
                 ))
                 .help(format!("set {name} or {TOKEN_VARIABLE}"))
             })?),
-            (None, None) => None,
+            (None, None) => file.token_file.as_deref().map(read_token).transpose()?,
         };
         let from_file = file.timeout.as_deref().map(duration::parse_positive).transpose();
         let from_file = from_file.map_err(|reason| {
@@ -109,7 +114,7 @@ impl Settings {
             endpoints: split(&server),
             server_given: arguments.server.is_some(),
             token: token.map(SecretString::from),
-            output: arguments.output.or(file.output).unwrap_or_default(),
+            output: arguments.output.map(Format::from).or(file.output).unwrap_or_default(),
             timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
             timeout_given: timeout.is_some(),
             insecure: arguments.insecure || file.insecure == Some(true),
@@ -119,13 +124,13 @@ impl Settings {
 }
 
 /// Reads the token from the first line of a file.
-fn read_token(path: &Path) -> Result<String, Failure> {
+pub(crate) fn read_token(path: &Path) -> Result<String, Failure> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(MAX_TOKEN).read_to_string(&mut text));
     read.map_err(|error| {
         Failure::usage(format!("the token file {} cannot be read: {error}", path.display()))
     })?;
-    match text.lines().next().map(str::trim) {
+    match text.trim_start_matches('\u{feff}').lines().next().map(str::trim) {
         Some(token) if !token.is_empty() => Ok(token.to_owned()),
         _ => Err(Failure::usage(format!("the token file {} is empty", path.display()))),
     }
@@ -171,7 +176,7 @@ mod tests {
 
         let arguments = GlobalArguments {
             server: Some("a:1, b:2,".to_owned()),
-            output: Some(Format::Json),
+            output: Some(FormatChoice::Json),
             ..GlobalArguments::default()
         };
         let flagged = Settings::resolve(&arguments, file(), |name| Some(name.to_owned())).unwrap();

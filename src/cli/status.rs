@@ -7,7 +7,7 @@ use navarch_proto::api;
 use serde_json::{Value, json};
 
 use super::{
-    failure::{Failure, FailureKind},
+    failure::Failure,
     invocation::Invocation,
     output::{CLEAR, Format, message, message_value},
     overview::Overview,
@@ -92,7 +92,7 @@ async fn last_known(
     failure: Failure,
     invocation: &mut Invocation,
 ) -> Failure {
-    if !matches!(failure.kind(), FailureKind::Unreachable | FailureKind::TimedOut) {
+    if !failure.is_transient() {
         return failure;
     }
     let stale = CallOptions { stale: true, prefer_leader: false, ..options };
@@ -119,9 +119,7 @@ async fn watch(
         };
         match fetched {
             Ok(overview) => print_again(&overview, invocation)?,
-            Err(failure)
-                if matches!(failure.kind(), FailureKind::Unreachable | FailureKind::TimedOut) =>
-            {
+            Err(failure) if failure.is_transient() => {
                 message(&failure.to_string());
             }
             Err(failure) => return Err(failure),
@@ -151,6 +149,7 @@ fn print(overview: &Overview, invocation: &mut Invocation) -> Result<(), Failure
 fn print_again(overview: &Overview, invocation: &mut Invocation) -> Result<(), Failure> {
     match invocation.printer.format() {
         Format::Table | Format::Wide => {
+            invocation.printer.resize();
             let on_terminal = invocation.printer.screen().width.is_some();
             invocation.printer.text(if on_terminal { CLEAR } else { "" })?;
             print(overview, invocation)
@@ -173,7 +172,7 @@ fn value(overview: &Overview) -> Result<Value, Failure> {
         Outlook::NoMajority | Outlook::NoLeader | Outlook::Unknown => None,
     };
     if let (Value::Object(object), Value::Object(mut group)) = (&mut value, group) {
-        for key in ["replicas", "leader_id", "answered_by", "timing_warning"] {
+        for key in ["replicas", "leader_id", "answered_by", "timing_warning", "clock_warnings"] {
             object.insert(key.to_owned(), group.remove(key).unwrap_or_default());
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));

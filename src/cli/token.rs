@@ -24,15 +24,15 @@ use super::{
 pub(crate) enum TokenCommand {
     /// Create a token for a user or an application
     Create(CreateArguments),
-    /// List the tokens, without their secrets
+    /// List the tokens and the open sessions, without their secrets
     List,
     /// Show your identity and permissions
     Whoami,
     /// Replace a token's secret
     Rotate(RotateArguments),
-    /// Revoke a token
+    /// Revoke a token, or end all sessions of a user
     Revoke {
-        /// Token name
+        /// Token name, or ISSUER/USER
         name: String,
         /// Reason to record in the event log
         #[arg(long, default_value = "")]
@@ -83,7 +83,8 @@ pub(crate) struct RotateArguments {
 
 #[derive(Clone, Debug, Args)]
 struct SecretArguments {
-    /// Write the token to this new file, readable only by you, instead of printing it
+    /// Write the token to this new file, readable only by you, instead of printing it; a rotation may
+    /// replace the token's own file
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -128,22 +129,22 @@ impl From<RoleChoice> for TokenRole {
 }
 
 /// A locally generated token secret. Only its hash is sent to the control plane.
-struct Secret {
-    id: String,
+pub(crate) struct Secret {
+    pub(crate) id: String,
     secret: String,
 }
 
 impl Secret {
-    fn new(id: Option<String>) -> Self {
+    pub(crate) fn new(id: Option<String>) -> Self {
         let (public, secret): ([u8; 6], [u8; 32]) = (rand::random(), rand::random());
         Self { id: id.unwrap_or_else(|| hex(&public)), secret: hex(&secret) }
     }
 
-    fn hash(&self) -> Vec<u8> {
+    pub(crate) fn hash(&self) -> Vec<u8> {
         blake3::hash(self.secret.as_bytes()).as_bytes().to_vec()
     }
 
-    fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         format!("nvr_{}_{}", self.id, self.secret)
     }
 }
@@ -196,7 +197,11 @@ async fn create(arguments: CreateArguments, invocation: &mut Invocation) -> Resu
 async fn rotate(arguments: RotateArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let RotateArguments { name, keep_old, expires, secret: destination } = arguments;
     let secret = Secret::new(existing_id(&name, invocation).await?);
-    let file = destination.open()?;
+    // The old secret stays in its file until the new one is on disk.
+    let replaced = destination.file_of(&secret.id);
+    let staged = replaced.as_ref().map(|path| path.with_added_extension("new"));
+    let written = SecretArguments { out: staged.clone().or_else(|| destination.out.clone()) };
+    let file = written.open()?;
     let request = api::RotateTokenRequest {
         name: name.clone(),
         secret_hash: secret.hash(),
@@ -205,7 +210,11 @@ async fn rotate(arguments: RotateArguments, invocation: &mut Invocation) -> Resu
         keep_lifetime: expires.is_none(),
     };
     let response = invocation.call::<RotateToken>(&format!("rotate token {name}"), request).await;
-    let answer = destination.save(response, file, &secret)?;
+    let answer = written.save(response, file, &secret)?;
+    if let Some((staged, path)) = staged.zip(replaced) {
+        let help = format!("the new secret is in {}", staged.display());
+        std::fs::rename(&staged, &path).map_err(|error| cannot_write(&path, &error).help(help))?;
+    }
     let value = message_value("navarch.RotateTokenResponse", &answer)?;
     destination.print_token(
         &format!("token {name} has a new secret"),
@@ -218,7 +227,14 @@ async fn rotate(arguments: RotateArguments, invocation: &mut Invocation) -> Resu
 
 async fn who_am_i(invocation: &mut Invocation) -> Result<(), Failure> {
     let caller = invocation.call::<WhoAmI>("identify the caller", api::WhoAmIRequest {}).await?;
-    let value = message_value("navarch.WhoAmIResponse", &caller)?;
+    print_identity(&caller, invocation)
+}
+
+pub(crate) fn print_identity(
+    caller: &api::WhoAmIResponse,
+    invocation: &mut Invocation,
+) -> Result<(), Failure> {
+    let value = message_value("navarch.WhoAmIResponse", caller)?;
     let role = match caller.role() {
         TokenRole::Unknown => "agent".to_owned(),
         role => role_word(role).to_owned(),
@@ -246,11 +262,19 @@ async fn existing_id(name: &str, invocation: &Invocation) -> Result<Option<Strin
 }
 
 impl SecretArguments {
+    /// Returns the `--out` file if it already contains the token with this ID.
+    fn file_of(&self, id: &str) -> Option<PathBuf> {
+        let path = self.out.as_ref()?.canonicalize().ok().filter(|path| path.is_file())?;
+        super::settings::read_token(&path).ok()?.starts_with(&format!("nvr_{id}_")).then_some(path)
+    }
+
     /// Creates the `--out` file, if one was requested. Fails if the file exists.
     fn open(&self) -> Result<Option<std::fs::File>, Failure> {
         let Some(path) = &self.out else { return Ok(None) };
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-        file.map(Some).map_err(|error| cannot_write(path, &error))
+        file.map(Some).map_err(|error| {
+            cannot_write(path, &error).help("nothing was changed; choose a new file for --out")
+        })
     }
 
     /// Writes the token to the `--out` file if the RPC succeeded, and otherwise removes the empty

@@ -9,7 +9,7 @@ use navarch_proto::api;
 
 use super::{
     duration,
-    failure::{Failure, FailureKind},
+    failure::Failure,
     invocation::Invocation,
     output::{CLEAR, Cell, Column, message, render, render_pairs},
     overview::redundancy_line,
@@ -18,9 +18,10 @@ use super::{
     signals,
 };
 
-const POOLS: [Column; 7] = [
+const POOLS: [Column; 8] = [
     Column::always("Pool"),
     Column::always("Machines"),
+    Column::always("Active"),
     Column::always("Healthy"),
     Column::always("Cost per hour"),
     Column::always("This month"),
@@ -52,7 +53,10 @@ impl TopArguments {
         let client = invocation.client()?;
         let stop = signals::stop_on_signal(&invocation.spawner)?;
         let is_terminal = invocation.printer.screen().width.is_some();
+        let _keys = (is_terminal && !self.once)
+            .then(|| super::quit_key::QuitKey::watch(stop.clone(), &*invocation.spawner));
         while !stop.is_cancelled() {
+            invocation.printer.resize();
             let fetched = tokio::select! {
                 fetched = render_screen(&client, invocation) => fetched,
                 () = stop.cancelled() => break,
@@ -63,7 +67,7 @@ impl TopArguments {
                 }
                 Ok(text) => invocation.printer.line(&text)?,
                 // Transient errors are printed, and the next refresh retries.
-                Err(failure) if !self.once && is_transient(&failure) => {
+                Err(failure) if !self.once && failure.is_transient() => {
                     message(&failure.to_string())
                 }
                 Err(failure) => return Err(failure),
@@ -80,10 +84,6 @@ impl TopArguments {
     }
 }
 
-fn is_transient(failure: &Failure) -> bool {
-    matches!(failure.kind(), FailureKind::Unreachable | FailureKind::TimedOut)
-}
-
 async fn render_screen(client: &Client, invocation: &Invocation) -> Result<String, Failure> {
     const WHAT: &str = "read the fleet status";
     let options = CallOptions { prefer_leader: true, ..invocation.call_options() };
@@ -98,12 +98,22 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
     )?;
     let screen = invocation.printer.screen();
     let costs_of: HashMap<_, _> = costs.costs.iter().map(|one| (one.name.as_str(), one)).collect();
+    let mut active = HashMap::<_, usize>::new();
+    for node in nodes.nodes.iter().filter(|node| node.status() == api::NodeStatus::Active) {
+        *active.entry(&node.pool).or_default() += 1;
+    }
     let pool = |pool: &api::PoolInfo| -> Vec<Cell> {
         let cost = costs_of.get(pool.name.as_str());
         let why = if pool.held_reason.is_empty() { &pool.reason } else { &pool.held_reason };
         vec![
             pool.name.as_str().into(),
-            format!("{} of {}", pool.size, pool.target).into(),
+            format!(
+                "{} of {}",
+                pool.size,
+                pool.target + pool.spares.as_ref().map_or(0, |spares| spares.wanted)
+            )
+            .into(),
+            active.get(&pool.name).unwrap_or(&0).to_string().into(),
             pool.healthy_nodes.to_string().into(),
             cost.and_then(|one| one.dollars_an_hour).map(dollars).unwrap_or_default().into(),
             cost.map(|one| dollars(one.dollars)).unwrap_or_default().into(),
@@ -112,22 +122,14 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
         ]
     };
     let is_inactive = |node: &&api::NodeInfo| {
-        !matches!(node.status(), api::NodeStatus::Active | api::NodeStatus::Terminated)
+        !node.spare
+            && !matches!(node.status(), api::NodeStatus::Active | api::NodeStatus::Terminated)
     };
     let inactive: Vec<_> = nodes.nodes.iter().filter(is_inactive).collect();
-    let node = |node: &&api::NodeInfo| -> Vec<Cell> {
-        let status = super::choices::short(node.status().as_str_name(), "NODE_STATUS");
-        vec![
-            node.node_id.as_str().into(),
-            node.pool.as_str().into(),
-            status.into(),
-            node.reason.as_str().into(),
-        ]
-    };
     let total = costs.total.unwrap_or_default();
     let rows: Vec<_> = pools.pools.iter().map(pool).collect();
     let mut text = format!(
-        "{} machines, {} per hour, {} this month; {} nodes are not active\n{}\n\n{}",
+        "{} machines, {} per hour, {} this month; {} nodes are out of service\n{}\n\n{}",
         total.machines,
         dollars(total.dollars_an_hour.unwrap_or_default()),
         dollars(total.dollars),
@@ -136,8 +138,17 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
         render(&POOLS, &rows, false, screen)
     );
     if !inactive.is_empty() {
-        let rows: Vec<_> = inactive.iter().take(MAX_NODES).map(node).collect();
+        let rows: Vec<_> = inactive.iter().take(MAX_NODES).map(|node| node_row(node)).collect();
         text = format!("{text}\n\n{}", render(&NODES, &rows, false, screen));
     }
     Ok(text)
+}
+
+fn node_row(node: &api::NodeInfo) -> Vec<Cell> {
+    let status = if node.drained && node.status() == api::NodeStatus::Draining {
+        "drained".to_owned()
+    } else {
+        super::choices::short(node.status().as_str_name(), "NODE_STATUS")
+    };
+    [&node.node_id, &node.pool, &status, &node.reason].map(|text| text.as_str().into()).into()
 }

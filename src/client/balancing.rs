@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use http::HeaderValue;
 use navarch_proto::{api, frame};
@@ -34,6 +34,9 @@ const SAVE_SNAPSHOT: Method = Method {
     streaming: true,
 };
 
+const READINESS: Method =
+    Method { path: "/readyz", writes: false, long_running: false, streaming: false };
+
 /// A client for the whole group. It tries one replica after another until one responds or the
 /// deadline passes. Clones are cheap and share connections, which are opened on first use.
 #[derive(Clone)]
@@ -52,7 +55,7 @@ impl Client {
     pub fn new(endpoints: &[String], options: ClientOptions) -> Result<Self, ClientError> {
         let addresses = addresses(endpoints, options.ca_file.is_some())?;
         let tls = match addresses.iter().find(|address| address.tls) {
-            Some(address) => Some(tls::client_config(&options, &address.name)?),
+            Some(address) => Some(tls::ClientTls::new(&options, &address.name)?),
             None => None,
         };
         let authorization = options.token.as_ref().map(metadata::bearer).transpose()?;
@@ -163,6 +166,24 @@ impl Client {
         let limit = Some(frame::MAX_MESSAGE);
         let status = http::StatusCode::OK;
         Ok(Streaming::new_response(decoder, reply.body, status, None, limit))
+    }
+
+    /// Connects to up to three replicas in turn until one is ready, and returns whether one was.
+    /// Each gets `timeout` to respond. Later calls try the others last.
+    pub async fn find_ready_replica(&self, timeout: Duration) -> bool {
+        let options = CallOptions {
+            attempt_timeout: timeout,
+            tries: self
+                .inner
+                .picker
+                .replicas()
+                .len()
+                .try_into()
+                .map_or(3, |count: u32| count.min(3)),
+            ..CallOptions::within(timeout.saturating_mul(3))
+        };
+        let Ok(call) = Call::new(&self.inner, None, READINESS, &options) else { return false };
+        call.run(exchange::readiness).await.is_ok()
     }
 
     /// Makes later calls use new connections, which a load balancer may pass to other replicas. Calls

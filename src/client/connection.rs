@@ -20,9 +20,9 @@ const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 8 << 20;
 /// Maximum size in bytes of response headers, which include metadata and error messages.
 const MAX_HEADERS: u32 = 64 << 10;
-/// Size in bytes of the compression table for response headers. The replica keeps it for each
-/// connection, and would fill a larger one with dates and log indexes that never repeat.
-const HEADER_TABLE: u32 = 512;
+/// Size in bytes of the compression table for response headers. Even a small one would cost the
+/// replica over 1 KiB for each connection, mostly for dates and log indexes that never repeat.
+const HEADER_TABLE: u32 = 0;
 /// Upper bound on the adaptive ping timeout, unless [`Keepalive::least`] is greater.
 const MAX_PING_TIMEOUT: Duration = Duration::from_secs(8);
 /// Minimum time without any data before a connection is replaced. A call's last attempt may time

@@ -1,6 +1,6 @@
 use bytes::{Bytes, BytesMut};
 use h2::{Reason, RecvStream, client::SendRequest};
-use http::{HeaderMap, Request, StatusCode, response};
+use http::{HeaderMap, Method, Request, StatusCode, response};
 use navarch_proto::frame::MAX_FRAME;
 use tonic::{Code, Status};
 
@@ -47,6 +47,27 @@ pub(super) async fn streaming(
         None
     };
     Ok(Reply { headers: head.headers, body: Incoming::new(incoming, in_flight), refusal })
+}
+
+/// Sends a plain GET request, and fails if the response is `503 Service Unavailable`. Any other
+/// status counts as ready, because a proxy may not pass the request on.
+pub(super) async fn readiness(
+    connection: Connection,
+    mut request: Request<()>,
+) -> Result<Reply<()>, TryError> {
+    *request.method_mut() = Method::GET;
+    request.headers_mut().clear();
+    let (sender, in_flight) = connection.begin();
+    let response = async {
+        let (response, _) = sender.ready().await?.send_request(request, true)?;
+        response.await
+    };
+    let (head, _) = response.await.map_err(|error| broken(&in_flight, &error))?.into_parts();
+    in_flight.record_data();
+    match head.status {
+        StatusCode::SERVICE_UNAVAILABLE => Err(TryError::Unavailable("not ready".into())),
+        _ => Ok(Reply { headers: head.headers, body: (), refusal: None }),
+    }
 }
 
 fn broken(in_flight: &InFlight, error: &h2::Error) -> TryError {

@@ -98,6 +98,11 @@ methods! {
         ResetBreaker(ResetBreakerRequest) -> ResetBreakerResponse: true, false;
         ClearRuleVerdicts(ClearRuleVerdictsRequest) -> ClearRuleVerdictsResponse: true, false;
         ApplyFleet(ApplyFleetRequest) -> ApplyFleetResponse: true, false;
+        GetConfig(GetConfigRequest) -> GetConfigResponse: false, false;
+        ListConfigRevisions(ListConfigRevisionsRequest) -> ListConfigRevisionsResponse: false, false;
+        BeginSignIn(BeginSignInRequest) -> BeginSignInResponse: false, false;
+        SignIn(SignInRequest) -> SignInResponse: true, false;
+        SignOut(SignOutRequest) -> SignOutResponse: true, false;
         GetCommand(GetCommandRequest) -> GetCommandResponse: false, false;
         ListCommands(ListCommandsRequest) -> ListCommandsResponse: false, false;
         EndAdoption(EndAdoptionRequest) -> EndAdoptionResponse: true, false;

@@ -6,7 +6,7 @@ use std::{
 
 use futures::{FutureExt as _, future::Shared};
 use navarch_host::{Clock, Network, Spawner};
-use rustls::{ClientConfig, InvalidMessage, pki_types::ServerName};
+use rustls::{InvalidMessage, pki_types::ServerName};
 use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;
 
@@ -15,11 +15,12 @@ use super::{
     address::Address,
     connection::{Connection, Keepalive},
     error::TryError,
+    tls::ClientTls,
 };
 
 /// The settings and resources for connecting to replicas.
 pub(super) struct Dialler {
-    pub(super) tls: Option<Arc<ClientConfig>>,
+    pub(super) tls: Option<ClientTls>,
     pub(super) clock: Clock,
     pub(super) spawner: Arc<dyn Spawner>,
     pub(super) network: Arc<dyn Network>,
@@ -125,7 +126,7 @@ async fn dial(
     let opened = match &dialler.tls {
         Some(config) if address.tls => {
             let name = ServerName::try_from(address.host().to_owned()).map_err(io::Error::other)?;
-            let connector = TlsConnector::from(Arc::clone(config));
+            let connector = TlsConnector::from(config.for_new_connection());
             let stream = connector.connect(name, stream).await.map_err(refused_by_tls)?;
             Connection::open(stream, keepalive, clock, &*dialler.spawner).await
         }
@@ -135,7 +136,7 @@ async fn dial(
 }
 
 fn timed_out(limit: Duration) -> TryError {
-    TryError::Connect(format!("no connection within {limit:?}").into())
+    TryError::Connect(format!("no connection within {limit:.1?}").into())
 }
 
 /// Converts a TLS handshake error, identifying the permanent cases: an untrusted certificate and a

@@ -1,4 +1,8 @@
-use std::{path::Path, path::PathBuf, sync::Arc};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use rustls::{
     ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
@@ -13,26 +17,60 @@ use super::{ClientError, ClientOptions};
 const SYSTEM_CA_BUNDLES: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// Builds the TLS configuration for a client's `https` endpoints. `endpoint` is used only in error
-/// messages.
-pub(super) fn client_config(
-    options: &ClientOptions,
-    endpoint: &str,
-) -> Result<Arc<ClientConfig>, ClientError> {
-    let provider = Arc::new(ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()?;
-    let mut config = if options.insecure {
-        builder
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
-            .with_no_client_auth()
-    } else {
+/// The TLS configuration of a client's `https` endpoints, which follows changes of the CA file.
+pub(super) struct ClientTls {
+    /// The CA file, unless certificates are not verified.
+    file: Option<PathBuf>,
+    /// The file's last content, and the configuration from its last usable content.
+    current: Mutex<(Vec<u8>, Arc<ClientConfig>)>,
+}
+
+impl ClientTls {
+    /// Reads the CA file. `endpoint` is used only in error messages.
+    pub(super) fn new(options: &ClientOptions, endpoint: &str) -> Result<Self, ClientError> {
+        if options.insecure {
+            return Ok(Self { file: None, current: Mutex::new((Vec::new(), config(None)?)) });
+        }
         let file = options.ca_file.clone().or_else(system_ca_bundle);
         let file =
             file.ok_or_else(|| ClientError::NoAuthorities { endpoint: endpoint.to_owned() })?;
-        builder.with_root_certificates(load_root_store(&file)?).with_no_client_auth()
+        let pem = fs::read(&file).map_err(|error| ClientError::CaFile {
+            path: file.clone(),
+            problem: error.to_string(),
+        })?;
+        let config = config(Some(root_store(&pem, &file)?))?;
+        Ok(Self { file: Some(file), current: Mutex::new((pem, config)) })
+    }
+
+    /// Returns the configuration for a new connection. A file that is missing or half written
+    /// leaves the previous CAs in use. A pipe cannot be read again.
+    pub(super) fn for_new_connection(&self) -> Arc<ClientConfig> {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let (known, in_use) = &mut *current;
+        if let Some(file) = self.file.as_ref().filter(|file| file.is_file())
+            && let Some(pem) = fs::read(file).ok().filter(|pem| pem != known)
+        {
+            match root_store(&pem, file).and_then(|roots| config(Some(roots))) {
+                Ok(config) => *in_use = config,
+                Err(error) => tracing::warn!(%error, "keeping the previous CAs"),
+            }
+            *known = pem;
+        }
+        Arc::clone(in_use)
+    }
+}
+
+fn config(roots: Option<RootCertStore>) -> Result<Arc<ClientConfig>, ClientError> {
+    let provider = Arc::new(ring::default_provider());
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
+        .with_safe_default_protocol_versions()?;
+    let builder = match roots {
+        Some(roots) => builder.with_root_certificates(roots),
+        None => {
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
+        }
     };
+    let mut config = builder.with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }
@@ -41,12 +79,10 @@ fn system_ca_bundle() -> Option<PathBuf> {
     SYSTEM_CA_BUNDLES.iter().map(PathBuf::from).find(|path| path.is_file())
 }
 
-fn load_root_store(path: &Path) -> Result<RootCertStore, ClientError> {
+fn root_store(pem: &[u8], path: &Path) -> Result<RootCertStore, ClientError> {
     let wrong = |problem: String| ClientError::CaFile { path: path.to_owned(), problem };
     let mut store = RootCertStore::empty();
-    for certificate in
-        CertificateDer::pem_file_iter(path).map_err(|error| wrong(error.to_string()))?
-    {
+    for certificate in CertificateDer::pem_slice_iter(pem) {
         let certificate = certificate.map_err(|error| wrong(error.to_string()))?;
         store.add(certificate).map_err(|error| wrong(error.to_string()))?;
     }

@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use navarch_proto::fleet::{
     Autoscaling, Composite, Demand, Predictive, Queue, Reactive, Scheduled, Window,
     autoscaling::Strategy,
@@ -5,7 +7,7 @@ use navarch_proto::fleet::{
 
 use super::{
     section::Section,
-    windows::{read_days, read_hours, read_time_zone},
+    windows::{LocalHour, read_days, read_hours, read_time_zone},
 };
 
 pub(super) const KEYS: [&str; 12] = [
@@ -129,11 +131,22 @@ fn scheduled(section: &Section<'_>, limits: Limits, depth: usize) -> Scheduled {
         );
     }
     let time_zone = read_time_zone(section);
-    Scheduled {
-        schedule: windows.iter().map(|window| read_window(window, limits)).collect(),
-        fallback: fallback(section, limits, depth),
-        time_zone,
+    let schedule: Vec<_> = windows.iter().map(|window| read_window(window, limits)).collect();
+    let mut taken = BTreeSet::new();
+    for (section, window) in windows.iter().zip(&schedule) {
+        let hours = LocalHour::week()
+            .enumerate()
+            .filter(|(_, hour)| hour.is_within(&window.days, window.start_hour, window.end_hour));
+        if let shared @ 1.. = hours.filter(|(number, _)| !taken.insert(*number)).count() {
+            section.warning(
+                "start",
+                format!(
+                    "earlier windows overlap this one for {shared} h a week, and take precedence"
+                ),
+            );
+        }
     }
+    Scheduled { schedule, fallback: fallback(section, limits, depth), time_zone }
 }
 
 fn fallback(section: &Section<'_>, limits: Limits, depth: usize) -> Option<Box<Autoscaling>> {

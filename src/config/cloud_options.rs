@@ -2,7 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{address::check_url, launch_options, prices, section::Section, values::Zero};
+use super::{
+    Yaml,
+    address::check_url,
+    export::{Block, text},
+    launch_options, prices,
+    section::Section,
+    values::Zero,
+};
 
 /// The value type of a provider option.
 #[derive(Clone, Copy)]
@@ -25,8 +32,10 @@ enum Shape {
     Flag,
     /// The URL of an HTTP proxy, without credentials.
     Proxy,
-    /// A value that the function reads.
-    Custom(fn(&Section<'_>, &str) -> Option<String>),
+    LaunchTemplate,
+    NetworkCards,
+    /// A duration within the limits of flex-start machines.
+    RunDuration,
 }
 
 /// Every type-specific provider option, with its value type.
@@ -64,15 +73,15 @@ const SHAPES: [(&str, Shape); 42] = [
     ("schedule_timeout", Shape::Duration),
     ("proxy", Shape::Proxy),
     ("ssh_address", Shape::Choice(&["public", "private"])),
-    ("launch_template", Shape::Custom(launch_options::template)),
+    ("launch_template", Shape::LaunchTemplate),
     ("efa", Shape::Flag),
     ("placement_group", Shape::Text),
     ("instance_template", Shape::Text),
-    ("extra_nics", Shape::Custom(|section, key| Some(launch_options::nics(section, key)))),
+    ("extra_nics", Shape::NetworkCards),
     ("placement_policy", Shape::Text),
     ("tags", Shape::List),
     ("external_ip", Shape::Flag),
-    ("max_run_duration", Shape::Custom(launch_options::run_duration)),
+    ("max_run_duration", Shape::RunDuration),
 ];
 
 /// Allowed disk sizes, in gigabytes.
@@ -100,7 +109,9 @@ pub(super) fn read(section: &Section<'_>, keys: &[&str]) -> BTreeMap<String, Str
             Shape::List => section.texts(key).map(|items| list(section, key, &items)),
             Shape::Flag => section.flag(key).map(|flag| flag.to_string()),
             Shape::Proxy => section.text(key).filter(|url| is_proxy(section, key, url)),
-            Shape::Custom(read) => read(section, key),
+            Shape::LaunchTemplate => launch_options::template(section, key),
+            Shape::NetworkCards => Some(launch_options::nics(section, key)),
+            Shape::RunDuration => launch_options::run_duration(section, key),
             Shape::Map => {
                 let entries = section.text_map(key).into_iter();
                 options.extend(entries.map(|(name, value)| (format!("{key}.{name}"), value)));
@@ -115,6 +126,35 @@ pub(super) fn read(section: &Section<'_>, keys: &[&str]) -> BTreeMap<String, Str
             .extend(value.filter(|value| !value.is_empty()).map(|value| (key.to_owned(), value)));
     }
     options
+}
+
+/// The inverse of [`read`].
+pub(super) fn write(options: &BTreeMap<String, String>) -> Block {
+    SHAPES.into_iter().fold(Block::default(), |block, (key, shape)| {
+        let entries = options.iter().filter_map(|(name, value)| {
+            Some((name.strip_prefix(key)?.strip_prefix('.')?.to_owned(), value.clone()))
+        });
+        match (shape, options.get(key)) {
+            (Shape::Map, _) => block.text_map(key, &entries.collect()),
+            (Shape::Prices, _) => block.maybe(key, prices::write(entries)),
+            (_, None) => block,
+            (Shape::Size | Shape::Rate | Shape::Flag, Some(value)) => block.plain(key, value),
+            (Shape::Duration | Shape::RunDuration, Some(ms)) => {
+                block.maybe_duration(key, ms.parse().ok())
+            }
+            (Shape::List, Some(items)) => block.list(key, items.split(',').map(text)),
+            (Shape::NetworkCards, Some(cards)) => block.maybe(key, Some(write_cards(cards))),
+            (_, Some(value)) => block.text(key, value),
+        }
+    })
+}
+
+fn write_cards(cards: &str) -> Yaml {
+    let card = |card: &str| {
+        let keys = ["type", "subnetwork", "network"].map(str::to_owned);
+        Yaml::Map(keys.into_iter().zip(card.split(' ').map(text)).collect())
+    };
+    Yaml::List(cards.split(',').filter(|card| *card != "none").map(card).collect())
 }
 
 fn list(section: &Section<'_>, key: &str, items: &[String]) -> String {

@@ -66,7 +66,7 @@ impl PoolHealth {
             block.warning("preflight", message);
         }
         let machine_checks = machine_checks::read(&block);
-        if machine_checks.is_some() && auto_replace.is_none() && replaces.is_none() {
+        if !block.has("preflight") && auto_replace.is_none() && replaces.is_none() {
             let message = "unhealthy machines are neither repaired nor replaced, because this block \
                  does not set `auto_replace` or `repair`; set one of them";
             section.warning("health", message);

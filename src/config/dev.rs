@@ -1,10 +1,10 @@
-/// Returns the default configuration of `navarch dev`: one provider of type `fake`, and one pool of
+/// Returns the configuration of `navarch dev --nodes`: one provider of type `fake`, and one pool of
 /// `nodes` machines that can grow by half. Intervals are short so that changes are visible quickly.
 pub fn dev_file(nodes: u32) -> String {
     let most = nodes.saturating_add((nodes / 2).max(2));
     format!(
         "\
-# What `navarch dev` runs with when no file is given.
+# What `navarch dev --nodes` runs with.
 server:
   heartbeat_interval: 5s
   health_check_interval: 10s

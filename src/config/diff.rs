@@ -120,6 +120,7 @@ fn fleet_leaves(spec: &FleetSpec) -> Leaves {
     let mut leaves = Leaves::default();
     if let Some(settings) = &spec.settings {
         settings_leaves(&mut leaves, settings);
+        super::identity::add_leaves(&mut leaves, &settings.issuers);
         if let Some(notifier) = &settings.notifier {
             notifier::add_leaves(&mut leaves, "server.notifier", notifier);
         }

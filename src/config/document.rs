@@ -66,7 +66,7 @@ pub fn parse(report: &Report, text: &str) -> Option<Node> {
         Ok(raw) => Some(raw.finish(report)),
         Err(error) => {
             let mut span = error.location().map_or(0..0, |location| error_span(&location, text));
-            let message = DefaultMessageFormatter.format_message(&error).into_owned();
+            let mut message = DefaultMessageFormatter.format_message(&error).into_owned();
             // The parser points to the start of the preceding value, which may be several lines
             // before the tab.
             if message.contains("found a tab")
@@ -74,10 +74,31 @@ pub fn parse(report: &Report, text: &str) -> Option<Node> {
             {
                 span = span.start + tab..span.start + tab + 1;
             }
-            report.problem("", span, format!("not usable as YAML: {message}"));
+            if message.contains("breached: Documents") {
+                message = "it has several documents; remove the `---` between them".to_owned();
+            }
+            let hint = invisible_character(text).unwrap_or_default();
+            report.problem("", span, format!("not usable as YAML: {message}{hint}"));
             None
         }
     }
+}
+
+/// Returns whether a character looks like a space or like nothing, but is text to YAML.
+pub(super) fn is_invisible(letter: char) -> bool {
+    (letter.is_whitespace() && !letter.is_ascii())
+        || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+}
+
+/// Returns a clause that locates the first invisible character outside a comment.
+fn invisible_character(text: &str) -> Option<String> {
+    text.trim_start_matches('\u{feff}').lines().zip(1..).find_map(|(line, number)| {
+        let code = u32::from(line.split('#').next()?.chars().find(|letter| is_invisible(*letter))?);
+        Some(format!(
+            "; line {number} has a no-break space or another invisible character (U+{code:04X}): \
+             retype it with plain spaces"
+        ))
+    })
 }
 
 fn options() -> Options {
@@ -86,7 +107,9 @@ fn options() -> Options {
             max_depth: MAX_DEPTH,
             max_nodes: MAX_NODES,
             max_documents: 1,
-            max_aliases: 1_000,
+            // Many pools may share one anchor. The limits on nodes and replayed events stop bombs.
+            enforce_alias_anchor_ratio: false,
+            max_aliases: 20_000,
             max_anchors: 1_000,
         },
         alias_limits: serde_saphyr::alias_limits! {

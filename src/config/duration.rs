@@ -1,11 +1,11 @@
-//! Go-style durations, such as `30s`, `1h30m`, `1.5h` and `500ms`.
+//! Go-style durations, such as `30s`, `1h30m`, `1.5h` and `500ms`, and also days of 24 hours: `7d`.
 
 use std::time::Duration;
 
 /// Maximum duration: ten years.
 const MAX_MS: u128 = 10 * 365 * 24 * 3_600 * 1_000;
 
-const UNITS_NS: [(&str, u128); 8] = [
+const UNITS_NS: [(&str, u128); 9] = [
     ("ns", 1),
     ("us", 1_000),
     ("\u{b5}s", 1_000),
@@ -14,6 +14,7 @@ const UNITS_NS: [(&str, u128); 8] = [
     ("s", 1_000_000_000),
     ("m", 60 * 1_000_000_000),
     ("h", 3_600 * 1_000_000_000),
+    ("d", 24 * 3_600 * 1_000_000_000),
 ];
 
 /// The reason a duration string was rejected.
@@ -21,7 +22,7 @@ const UNITS_NS: [(&str, u128); 8] = [
 pub enum DurationError {
     /// The text is not a sequence of numbers with units.
     #[error(
-        "`{0}` is not a duration: write one like `30s`, `5m` or `1h30m` (units ns, us, ms, s, m, h)"
+        "`{0}` is not a duration: write one like `30s`, `5m` or `1h30m` (units ns, us, ms, s, m, h, d)"
     )]
     Malformed(String),
     /// The text is a number without a unit.
@@ -175,7 +176,7 @@ mod tests {
             ("", E::Malformed as fn(String) -> E),
             ("s", E::Malformed),
             ("5 m", E::Malformed),
-            ("5d", E::Malformed),
+            ("5w", E::Malformed),
             ("1h-5m", E::Malformed),
             (".s", E::Malformed),
             ("ten", E::Malformed),

@@ -16,7 +16,7 @@ pub enum ConfigError {
         source: io::Error,
     },
     /// The file exceeds the size limit.
-    #[error("{} has {bytes} bytes, and at most {limit} are allowed; is it a configuration file?", path.display())]
+    #[error("{} is larger than the limit of {limit} bytes; check the path, or shorten the contents", path.display())]
     TooLarge {
         /// The path of the file.
         path: PathBuf,

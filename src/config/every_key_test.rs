@@ -1,16 +1,16 @@
 //! Tests that use a configuration file with every key set.
 
-use std::{collections::BTreeSet, path::Path};
+use std::path::Path;
 
 use navarch_proto::fleet::{PoolSpec, PrometheusSpec, autoscaling::Strategy};
 
 use super::{
-    Config, autoscaling, backup, breaker, budget, defaults, load, metrics,
+    Config,
     mistakes_test::{BASE, in_pool},
-    notifications, notifier, parse, pools, providers, replica, schedulers, settings, static_hosts,
+    parse,
 };
 
-const EVERYTHING: &str = r#"
+pub(super) const EVERYTHING: &str = r#"
 server:
   address: 0.0.0.0:7000
   external_address: https://tunnel.example
@@ -253,51 +253,8 @@ fn nested_autoscaling_strategies_are_parsed_with_defaults() {
 }
 
 #[test]
-fn reference_config_is_valid_and_mentions_every_key() {
+fn reference_config_is_valid() {
     const REFERENCE: &str = include_str!("../../deploy/examples/reference.yaml");
     let config = parse(REFERENCE, "reference.yaml").unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(config.warnings, Vec::<String>::new());
-    let lists: [&[&str]; 33] = [
-        &crate::fabric::CHECK_KEYS,
-        &crate::fabric::TOPOLOGY_KEYS,
-        &crate::fabric::SPARES_KEYS,
-        &crate::machine_checks::EXPECT_KEYS,
-        &crate::machine_checks::CHECK_KEYS,
-        &crate::machine_checks::CUSTOM_KEYS,
-        &notifier::KEYS,
-        &schedulers::SLURM_KEYS,
-        &schedulers::KUBERNETES_KEYS,
-        &schedulers::WORKLOAD_KEYS,
-        &budget::KEYS,
-        &notifications::KEYS,
-        &autoscaling::KEYS,
-        &autoscaling::WINDOW_KEYS,
-        &backup::KEYS,
-        &breaker::KEYS,
-        &defaults::KEYS,
-        &load::KEYS,
-        &metrics::KEYS,
-        &metrics::PROMETHEUS_KEYS,
-        &metrics::QUERY_KEYS,
-        &notifier::WEBHOOK_KEYS,
-        &crate::drift::KEYS,
-        &crate::windows::KEYS,
-        &pools::KEYS,
-        &pools::PROVIDER_KEYS,
-        &providers::KEYS,
-        &replica::KEYS,
-        &replica::TIMING_KEYS,
-        &replica::TLS_KEYS,
-        &settings::MANAGER_KEYS,
-        &settings::SERVER_KEYS,
-        &static_hosts::KEYS,
-    ];
-    let words = |text: &str| -> BTreeSet<String> {
-        let word = |letter: char| !(letter.is_ascii_alphanumeric() || letter == '_');
-        text.split(word).map(str::to_owned).collect()
-    };
-    let explained = words(REFERENCE);
-    let missing =
-        lists.iter().flat_map(|list| list.iter()).filter(|key| !explained.contains(**key));
-    assert_eq!(missing.collect::<Vec<_>>(), Vec::<&&str>::new());
 }

@@ -15,7 +15,7 @@ pub(super) const CHECK_KEYS: [&str; 6] =
 pub(super) const TOPOLOGY_KEYS: [&str; 3] = ["from_provider", "node_labels", "label_prefix"];
 pub(super) const SPARES_KEYS: [&str; 2] = ["count", "per"];
 
-const TRIGGERS: [(&str, SweepTrigger); 4] = [
+pub(super) const TRIGGERS: [(&str, SweepTrigger); 4] = [
     ("launch", SweepTrigger::Launch),
     ("repair", SweepTrigger::Repair),
     ("suspicion", SweepTrigger::Suspicion),
@@ -28,7 +28,7 @@ const LONGEST_TIMEOUT_MS: u64 = 6 * 3_600_000;
 /// The default of PyTorch's `MASTER_PORT`.
 const DEFAULT_PORT: u32 = 29_500;
 const DEFAULT_PREFIX: &str = "navarch.dev/";
-const GIGABYTE: f64 = 1e9;
+pub(super) const GIGABYTE: f64 = 1e9;
 
 /// Reads the keys of this module into a pool.
 pub(super) fn read(section: &Section<'_>, pool: &mut PoolSpec) {

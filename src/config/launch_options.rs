@@ -11,8 +11,8 @@ use super::{
     section::Section, values::Zero,
 };
 
-const TEMPLATE_KEYS: [&str; 3] = ["id", "name", "version"];
-const NIC_KEYS: [&str; 3] = ["subnetwork", "network", "type"];
+pub(super) const TEMPLATE_KEYS: [&str; 3] = ["id", "name", "version"];
+pub(super) const NIC_KEYS: [&str; 3] = ["subnetwork", "network", "type"];
 
 /// Google allows flex-start machines to run for seven days ("About Flex-start VMs"). A node drains
 /// for the last 65 minutes, so a much shorter run would do no work.

@@ -1,11 +1,12 @@
 use std::{
     collections::BTreeMap,
     fs::File,
-    io::Read as _,
+    io::{self, Read},
     ops::Range,
     path::{Path, PathBuf},
 };
 
+use navarch_fleet::limits::{MAX_POOLS, MAX_PROVIDERS};
 use navarch_proto::fleet::FleetSpec;
 
 use super::{
@@ -24,16 +25,16 @@ use super::{
 };
 
 /// Maximum size of a configuration file, in bytes. This is enough for thousands of pools.
-const MAX_FILE: u64 = 4 * 1024 * 1024;
+pub(super) const MAX_FILE: u64 = 4 * 1024 * 1024;
 /// Maximum size of a health policy file, in bytes. It matches the policy compiler's limit.
 const MAX_POLICY: u64 = 64 * 1024;
 
 /// Maximum size of a user data file, in bytes. A launch request that contains it must fit in a Raft
 /// log entry.
-const MAX_USER_DATA: u64 = 48 * 1024;
+pub(super) const MAX_USER_DATA: u64 = 48 * 1024;
 
-pub(super) const KEYS: [&str; 6] =
-    ["server", "instance_manager", "providers", "pools", "defaults", "cluster"];
+pub(super) const KEYS: [&str; 7] =
+    ["server", "identity", "instance_manager", "providers", "pools", "defaults", "cluster"];
 
 /// A validated configuration file, with defaults applied.
 #[derive(Clone, Debug, PartialEq)]
@@ -77,12 +78,31 @@ pub struct ExtraConfig {
     user_data_files: Vec<(String, String)>,
     /// The `server.secrets` allowlist.
     pub secrets: SecretRules,
+    /// The keys in the file that configure one replica instead of the fleet.
+    pub replica_keys: Vec<String>,
 }
 
 /// Like `load`, but also returns the settings that `Config` does not contain.
 pub fn load_whole(path: &Path) -> Result<(Config, ExtraConfig), ConfigError> {
-    let text = read(path, MAX_FILE)?;
-    let (mut config, mut extra) = parse_whole(&text, &path.display().to_string())?;
+    load_text(&read(path, MAX_FILE)?, path)
+}
+
+/// Reads a configuration's text from a file, from the files of a directory, or from standard input
+/// if `path` is `-`. Also returns the path for [`load_text`].
+pub fn read_source(path: &Path) -> Result<(String, PathBuf), ConfigError> {
+    if path == "-" {
+        return Ok((read_from(io::stdin(), path, MAX_FILE)?, path.to_owned()));
+    }
+    if path.is_dir() {
+        return Ok((super::directory::merge(path)?, path.join(super::directory::MERGED)));
+    }
+    Ok((read(path, MAX_FILE)?, path.to_owned()))
+}
+
+/// Like `load_whole`, for the text that was read from `path`.
+pub fn load_text(text: &str, path: &Path) -> Result<(Config, ExtraConfig), ConfigError> {
+    let (mut config, mut extra) = parse_whole(text, &path.display().to_string())
+        .map_err(|error| super::directory::in_source_file(path, &error).unwrap_or(error))?;
     if let Some(policy) = &config.health_policy {
         config.fleet.policy_yaml = read_policy(policy)?;
     }
@@ -173,7 +193,9 @@ pub fn parse_fleet_with(
         report.finish()?;
     }
     let mut fleet = config.fleet;
-    policy_yaml.clone_into(&mut fleet.policy_yaml);
+    if !policy_yaml.is_empty() {
+        policy_yaml.clone_into(&mut fleet.policy_yaml);
+    }
     Ok(fleet)
 }
 
@@ -211,7 +233,11 @@ fn read_file(report: &Report, document: &Node, folder: &Path) -> Option<Parts> {
 fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
     let server = file.section("server", &settings::SERVER_KEYS);
     let manager = file.section("instance_manager", &settings::MANAGER_KEYS);
-    let settings = settings::read(server.as_ref(), manager.as_ref());
+    let mut settings = settings::read(server.as_ref(), manager.as_ref());
+    settings.issuers = super::identity::read(file);
+    let policy = server
+        .as_ref()
+        .map(|one| one.inline_file("health_policy_text", &["health_policy"], MAX_POLICY));
     let health_policy = server.as_ref().and_then(|server| server.text("health_policy"));
     let replica = replica::read(file, server.as_ref(), folder);
     let mut extra = ExtraConfig {
@@ -221,17 +247,30 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
         user_data_files: pools::user_data_files(file),
         files: BTreeMap::new(),
         secrets: secrets::read(server.as_ref()),
+        replica_keys: replica_keys(file, server.as_ref()),
     };
     let names = extra.user_data_files.iter().map(|(_, name)| (name.clone(), String::new()));
     extra.files = names.collect();
     let providers = providers::read(file);
     let defaults = Defaults::read(file);
     let pools = pools::read(file, &providers, &defaults);
+    for (key, count, limit) in
+        [("pools", pools.len(), MAX_POOLS), ("providers", providers.specs.len(), MAX_PROVIDERS)]
+    {
+        if count > limit {
+            file.problem(
+                key,
+                format!(
+                    "there are {count} {key}, but a fleet can have at most {limit}; remove some"
+                ),
+            );
+        }
+    }
     let fleet = FleetSpec {
         settings: Some(settings),
         providers: providers.specs,
         pools,
-        policy_yaml: String::new(),
+        policy_yaml: policy.unwrap_or_default(),
     };
     super::spares::check(file, &fleet);
     if let Some(server) = &server {
@@ -243,7 +282,15 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
     Parts { replica, extra, fleet, health_policy }
 }
 
-fn check_length(report: &Report, text: &str) -> Option<()> {
+fn replica_keys(file: &Section<'_>, server: Option<&Section<'_>>) -> Vec<String> {
+    let local =
+        ["address", "external_address", "tls", "backup", "require_token", "metrics", "secrets"];
+    let set = local.into_iter().filter(|key| server.is_some_and(|server| server.has(key)));
+    let cluster = file.has("cluster").then(|| "cluster".to_owned());
+    set.map(|key| format!("server.{key}")).chain(cluster).collect()
+}
+
+pub(super) fn check_length(report: &Report, text: &str) -> Option<()> {
     let bytes = text.len() as u64;
     if bytes > MAX_FILE {
         report.problem(
@@ -256,14 +303,18 @@ fn check_length(report: &Report, text: &str) -> Option<()> {
     Some(())
 }
 
-fn read_file_text(path: &Path, limit: u64) -> Result<String, ConfigError> {
+pub(super) fn read_file_text(path: &Path, limit: u64) -> Result<String, ConfigError> {
     let text = read(path, limit)?;
     Ok(text.strip_prefix('\u{feff}').map(ToOwned::to_owned).unwrap_or(text).replace("\r\n", "\n"))
 }
 
-fn read(path: &Path, limit: u64) -> Result<String, ConfigError> {
+pub(super) fn read(path: &Path, limit: u64) -> Result<String, ConfigError> {
     let failed = |source| ConfigError::Read { path: path.to_owned(), source };
-    let file = File::open(path).map_err(failed)?;
+    read_from(File::open(path).map_err(failed)?, path, limit)
+}
+
+fn read_from(file: impl Read, path: &Path, limit: u64) -> Result<String, ConfigError> {
+    let failed = |source| ConfigError::Read { path: path.to_owned(), source };
     let mut bytes = Vec::new();
     file.take(limit + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > limit {

@@ -18,7 +18,7 @@ pub(super) const WEBHOOK_KEYS: [&str; 7] = [
 ];
 pub(super) const KEYS: [&str; 4] = ["type", "webhook", "slurm", "kubernetes"];
 const TYPES: [&str; 5] = ["noop", "webhook", "custom", "slurm", "kubernetes"];
-const TIMEOUT_MS: u64 = 30_000;
+pub(super) const TIMEOUT_MS: u64 = 30_000;
 
 /// Reads `server.notifier`. The default is the `noop` notifier.
 pub(crate) fn read(server: Option<&Section<'_>>) -> NotifierSpec {

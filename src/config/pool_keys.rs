@@ -1,6 +1,6 @@
 //! The keys of a pool, and of its entries in `providers`.
 
-pub(super) const KEYS: [&str; 49] = [
+pub(super) const KEYS: [&str; 50] = [
     "provider",
     "providers",
     "strategy",
@@ -28,6 +28,7 @@ pub(super) const KEYS: [&str; 49] = [
     "command_timeout",
     "user_data",
     "user_data_file",
+    "user_data_text",
     "agent_package",
     "notifier",
     "workload",

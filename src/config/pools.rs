@@ -118,7 +118,11 @@ fn read_one(
         max_repurchases_per_hour: section
             .whole("max_repurchases_per_hour", 1..=MAX_NODES)
             .unwrap_or(0),
-        user_data: String::new(),
+        user_data: section.inline_file(
+            "user_data_text",
+            &["user_data", "user_data_file"],
+            super::load::MAX_USER_DATA,
+        ),
         agent_delivery: delivery(section),
         agent_package: package(section),
         budget: budget::read(section),
@@ -142,6 +146,11 @@ fn read_one(
 /// Reads `user_data`, which selects how the agent is installed on new machines. If empty, the
 /// provider type decides.
 fn delivery(section: &Section<'_>) -> String {
+    let written = section.entry("user_data").map(|entry| &entry.node.value);
+    if matches!(written, Some(super::DocumentValue::Scalar { text, .. }) if text.contains('\n')) {
+        section.problem("user_data", "is `agent` or `none`; put a script in `user_data_text`");
+        return String::new();
+    }
     let value = section.choice("user_data", &["agent", "none"]).unwrap_or_default();
     if !value.is_empty() && section.has("user_data_file") {
         section.problem("user_data", "cannot be combined with `user_data_file`; keep one of them");

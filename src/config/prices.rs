@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use navarch_proto::fleet::ProviderSpec;
 
-use super::{document::Value, pools::MARKETS, section::Section};
+use super::{Yaml, document::Value, pools::MARKETS, section::Section};
 
 /// Returns the market that bills a machine. Empty means on demand.
 pub fn market_of<'a>(market: &'a str, reservation: &str) -> &'a str {
@@ -49,6 +49,17 @@ pub(super) fn read(provider: &Section<'_>) -> BTreeMap<String, String> {
         }
     }
     prices
+}
+
+/// The inverse of [`read`], for options without the prefix `prices.`.
+pub(super) fn write(prices: impl Iterator<Item = (String, String)>) -> Option<Yaml> {
+    let mut types = None;
+    for (key, price) in prices {
+        let split = key.rsplit_once(':').filter(|(_, market)| MARKETS.contains(market));
+        let (name, market) = split.unwrap_or((&key, "on-demand"));
+        types.get_or_insert(Yaml::Null).map_mut(name).set(market, Yaml::Scalar(price));
+    }
+    types
 }
 
 #[cfg(test)]

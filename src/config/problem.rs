@@ -1,4 +1,10 @@
-use std::{cell::RefCell, fmt, ops::Range, sync::Arc};
+use std::{
+    cell::{OnceCell, RefCell},
+    collections::HashSet,
+    fmt,
+    ops::Range,
+    sync::Arc,
+};
 
 use miette::{LabeledSpan, NamedSource, SourceCode};
 
@@ -83,12 +89,22 @@ impl miette::Diagnostic for Problems {
     }
 }
 
+/// A problem without its line and column, which are computed only if it is listed.
+#[derive(PartialEq, Eq, Hash)]
+struct Note {
+    key: String,
+    span: Range<usize>,
+    message: String,
+}
+
 /// Collects errors and warnings while a file is read, so that all of them are reported together.
 pub struct Report {
     name: String,
     text: Arc<str>,
-    problems: RefCell<Vec<Problem>>,
-    warnings: RefCell<Vec<Problem>>,
+    /// The offset of each line break.
+    line_ends: OnceCell<Vec<usize>>,
+    problems: RefCell<Vec<Note>>,
+    warnings: RefCell<Vec<Note>>,
 }
 
 impl Report {
@@ -97,6 +113,7 @@ impl Report {
         Self {
             name: name.to_owned(),
             text: Arc::from(text),
+            line_ends: OnceCell::new(),
             problems: RefCell::default(),
             warnings: RefCell::default(),
         }
@@ -110,12 +127,14 @@ impl Report {
 
     /// Records an error, which makes the file invalid.
     pub fn problem(&self, key: &str, span: Range<usize>, message: impl Into<String>) {
-        push_unique(&self.problems, self.locate(key, span, message.into()));
+        let note = Note { key: key.to_owned(), span, message: message.into() };
+        self.problems.borrow_mut().push(note);
     }
 
     /// Records a warning about a valid but probably unintended setting.
     pub(crate) fn warning(&self, key: &str, span: Range<usize>, message: impl Into<String>) {
-        push_unique(&self.warnings, self.locate(key, span, message.into()));
+        let note = Note { key: key.to_owned(), span, message: message.into() };
+        self.warnings.borrow_mut().push(note);
     }
 
     /// Returns the formatted warnings, or the errors if any were recorded.
@@ -123,16 +142,17 @@ impl Report {
         if !self.problems.borrow().is_empty() {
             return Err(self.refuse());
         }
-        let line = |warning: Problem| format!("{}:{warning}", self.name);
-        Ok(self.warnings.into_inner().into_iter().map(line).collect())
+        let line = |warning: &Note| format!("{}:{}", self.name, self.locate(warning));
+        Ok(distinct(&self.warnings.take()).map(line).collect())
     }
 
     /// Returns the recorded errors in file order. At least one error must have been recorded.
     pub fn refuse(self) -> Box<Problems> {
-        let mut found = self.problems.into_inner();
+        let notes = self.problems.take();
+        let mut found: Vec<_> = distinct(&notes).collect();
         found.sort_by_key(|problem| problem.span.start);
         let more = found.len().saturating_sub(MAX_LISTED);
-        found.truncate(MAX_LISTED);
+        let found = found.into_iter().take(MAX_LISTED).map(|note| self.locate(note)).collect();
         let source = NamedSource::new(self.name, self.text).with_language("yaml");
         Box::new(Problems { source, found, more })
     }
@@ -149,22 +169,21 @@ impl Report {
 
     /// Returns the 1-based number of the line on which `span` starts.
     pub(crate) fn line_of(&self, span: &Range<usize>) -> usize {
-        let before = self.text.get(..span.start).unwrap_or(&self.text);
-        before.matches('\n').count() + 1
+        let find = || self.text.match_indices('\n').map(|(at, _)| at).collect();
+        self.line_ends.get_or_init(find).partition_point(|end| *end < span.start) + 1
     }
 
-    fn locate(&self, key: &str, span: Range<usize>, message: String) -> Problem {
+    fn locate(&self, Note { key, span, message }: &Note) -> Problem {
         let before = self.text.get(..span.start).unwrap_or(&self.text);
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
-        let line = self.line_of(&span);
+        let line = self.line_of(span);
         let column = before.get(line_start..).unwrap_or_default().chars().count() + 1;
-        Problem { key: key.to_owned(), message, span, line, column }
+        Problem { key: key.clone(), message: message.clone(), span: span.clone(), line, column }
     }
 }
-/// Adds a problem unless it is already recorded, because parts of a file may be read twice.
-fn push_unique(recorded: &RefCell<Vec<Problem>>, problem: Problem) {
-    let mut recorded = recorded.borrow_mut();
-    if !recorded.contains(&problem) {
-        recorded.push(problem);
-    }
+
+/// Leaves out repeated notes, because parts of a file may be read twice.
+fn distinct(notes: &[Note]) -> impl Iterator<Item = &Note> {
+    let mut seen = HashSet::new();
+    notes.iter().filter(move |note| seen.insert(*note))
 }

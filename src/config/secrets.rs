@@ -81,7 +81,7 @@ fn forbidden(variable: &str, url: &str) -> String {
 impl SecretRules {
     /// Checks that the value of `variable` may be sent to `url`. An empty name or URL is always
     /// allowed.
-    pub(crate) fn check(&self, variable: &str, url: &str) -> Result<(), String> {
+    pub fn check(&self, variable: &str, url: &str) -> Result<(), String> {
         let Some(rules) = self.0.as_ref().filter(|_| !variable.is_empty() && !url.is_empty())
         else {
             return Ok(());

@@ -1,7 +1,7 @@
 use std::ops::Range;
 
 use super::{
-    document::{Entry, Kind, Node, Value},
+    document::{Entry, Kind, Node, Value, is_invisible},
     nearest::nearest,
     problem::Report,
 };
@@ -208,10 +208,12 @@ pub(super) fn describe(node: &Node) -> String {
 }
 
 /// Prepares text from the file for a message by truncating it to 60 characters and replacing
-/// control characters.
+/// control characters and invisible ones.
 pub(super) fn shown(text: &str) -> String {
-    let clean = |letter: char| {
-        if letter.is_control() { '\u{fffd}' } else { letter }
+    let clean = |letter: char| match letter {
+        _ if letter.is_control() => '\u{fffd}'.to_string(),
+        _ if is_invisible(letter) => format!("<invisible U+{:04X}>", u32::from(letter)),
+        _ => letter.to_string(),
     };
     let mut short: String = text.chars().take(60).map(clean).collect();
     if text.chars().nth(60).is_some() {

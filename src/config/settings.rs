@@ -9,7 +9,7 @@ use super::{
     values::Zero,
 };
 
-pub(crate) const SERVER_KEYS: [&str; 23] = [
+pub(crate) const SERVER_KEYS: [&str; 24] = [
     "address",
     "external_address",
     "tls",
@@ -19,6 +19,7 @@ pub(crate) const SERVER_KEYS: [&str; 23] = [
     "autoscale_interval",
     "enabled_health_checks",
     "health_policy",
+    "health_policy_text",
     "notifier",
     "notifications",
     "max_registered_nodes",
@@ -114,6 +115,7 @@ pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) 
         // These default to 0 or empty, so that only a file that sets them requires feature level 2.
         interruption_lead_ms: server.and_then(interruption_lead_ms).unwrap_or(0),
         maintenance_limit_ms: period(server, "maintenance_limit").unwrap_or(0),
+        issuers: Vec::new(),
         standalone_repairs: server.and_then(standalone_repairs).unwrap_or_default(),
     }
 }

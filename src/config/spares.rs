@@ -8,6 +8,13 @@ pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
         let Some(section) =
             file.free_section("pools").and_then(|block| block.free_section(&pool.name))
         else {
+            // With `apply --pool`, the file may have only the pool that lends.
+            if !pool.spares_from.is_empty() && check_sharing(fleet, pool).is_err() {
+                file.problem(
+                    "pools",
+                    "another pool could no longer use this pool's spares; change both together",
+                );
+            }
             continue;
         };
         let least = pool.min_nodes + pool.spares;

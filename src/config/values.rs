@@ -20,6 +20,18 @@ pub enum Zero {
     Refused,
 }
 
+/// Returns the type of a value as if it had no quotes, because templates often quote numbers.
+fn unquoted(node: &Node) -> Kind {
+    match &node.value {
+        Value::Scalar { kind: Kind::Text, text } => {
+            let number = text.parse().map(Kind::Whole).or_else(|_| text.parse().map(Kind::Number));
+            number.or_else(|_| text.parse().map(Kind::Flag)).unwrap_or(Kind::Text)
+        }
+        Value::Scalar { kind, .. } => *kind,
+        Value::Null | Value::List(_) | Value::Map(_) => Kind::Text,
+    }
+}
+
 impl<'a> Section<'a> {
     /// Reads a single-line string. Numbers and booleans are returned as written.
     pub fn text(&self, key: &str) -> Option<String> {
@@ -88,9 +100,9 @@ impl<'a> Section<'a> {
     /// Reads a signed integer within `range`.
     pub(crate) fn integer(&self, key: &str, range: RangeInclusive<i64>) -> Option<i64> {
         let entry = self.entry(key)?;
-        let number = match entry.node.value {
-            Value::Scalar { kind: Kind::Whole(number), .. } => i64::try_from(number).ok(),
-            Value::Scalar { kind: Kind::Number(number), .. } if number.fract() == 0.0 =>
+        let number = match unquoted(&entry.node) {
+            Kind::Whole(number) => i64::try_from(number).ok(),
+            Kind::Number(number) if number.fract() == 0.0 =>
             {
                 #[allow(
                     clippy::cast_possible_truncation,
@@ -116,10 +128,10 @@ impl<'a> Section<'a> {
     /// Reads a floating-point number within `range`.
     pub fn number(&self, key: &str, range: RangeInclusive<f64>) -> Option<f64> {
         let entry = self.entry(key)?;
-        let number = match entry.node.value {
+        let number = match unquoted(&entry.node) {
             #[allow(clippy::cast_precision_loss, reason = "the range is far below 2^52")]
-            Value::Scalar { kind: Kind::Whole(number), .. } => number as f64,
-            Value::Scalar { kind: Kind::Number(number), .. } => number,
+            Kind::Whole(number) => number as f64,
+            Kind::Number(number) => number,
             _ => {
                 self.wrong(key, "a number");
                 return None;
@@ -137,7 +149,7 @@ impl<'a> Section<'a> {
     /// Reads a boolean.
     pub fn flag(&self, key: &str) -> Option<bool> {
         let entry = self.entry(key)?;
-        if let Value::Scalar { kind: Kind::Flag(flag), .. } = entry.node.value {
+        if let Kind::Flag(flag) = unquoted(&entry.node) {
             return Some(flag);
         }
         self.wrong(key, "`true` or `false`");
@@ -177,6 +189,14 @@ impl<'a> Section<'a> {
         let entry = self.entry(key)?;
         let text = self.long_text_of(&self.key(key), &entry.node, limit)?;
         Some((text.to_owned(), entry.node.span.clone()))
+    }
+
+    /// Reads a file's contents that are written inline, instead of with one of the keys `others`.
+    pub(crate) fn inline_file(&self, key: &str, others: &[&str], limit: u64) -> String {
+        if let Some(other) = others.iter().find(|other| self.has(key) && self.has(other)) {
+            self.problem(key, format!("cannot be combined with `{other}`; keep one of them"));
+        }
+        self.long_text(key, limit.try_into().unwrap_or(usize::MAX)).unwrap_or_default().0
     }
 
     /// Reads a list of possibly multi-line strings.

@@ -132,6 +132,14 @@ pub struct LocalHour {
 }
 
 impl LocalHour {
+    /// Returns every hour of a week.
+    pub(super) fn week() -> impl Iterator<Item = Self> {
+        Weekday::Monday
+            .cycle_forward()
+            .take(7)
+            .flat_map(|day| (0..24).map(move |hour| Self { day, hour }))
+    }
+
     /// Returns the local hour at `unix_ms`, or `None` if the time zone is unknown. An empty name
     /// means UTC.
     pub fn at(unix_ms: u64, time_zone: &str) -> Option<Self> {

@@ -118,7 +118,8 @@ impl Yaml {
         match self {
             Self::Null => text.push_str(" null\n"),
             Self::Scalar(scalar) => {
-                let _ = writeln!(text, " {scalar}");
+                let block = literal_block(scalar, indent + 2);
+                let _ = writeln!(text, " {}", block.as_ref().unwrap_or(scalar));
             }
             Self::List(items) if items.is_empty() => text.push_str(" []\n"),
             Self::Map(entries) if entries.is_empty() => text.push_str(" {}\n"),
@@ -176,13 +177,25 @@ impl From<&Node> for Yaml {
     }
 }
 
+/// Returns a quoted text of whole lines as a literal block, if that reads back as the same text.
+fn literal_block(quoted: &str, indent: usize) -> Option<String> {
+    let text: String = serde_json::from_str(quoted).ok()?;
+    let body = text.strip_suffix('\n').filter(|body| !body.is_empty() && body.trim() == *body)?;
+    let is_plain = |letter: char| {
+        letter == '\n' || !(letter.is_control() || super::document::is_invisible(letter))
+    };
+    let line =
+        |line: &str| format!("\n{}{line}", " ".repeat(if line.is_empty() { 0 } else { indent }));
+    body.chars().all(is_plain).then(|| format!("|{}", body.lines().map(line).collect::<String>()))
+}
+
 /// Quotes `text` as a JSON string, which is also a valid double-quoted YAML scalar.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
 /// Formats a map key, quoting it unless every YAML parser would read it as a plain string.
-fn key_text(key: &str) -> String {
+pub(super) fn key_text(key: &str) -> String {
     let plain = key.starts_with(|letter: char| letter.is_ascii_alphabetic())
         && key
             .chars()

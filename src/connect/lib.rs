@@ -48,8 +48,6 @@ mod fuzz_test;
 pub use error::{code_name, refusal};
 #[doc(hidden)]
 pub use json::from_protobuf as json;
-#[doc(hidden)]
-pub use reply::not_found as nothing_at;
 
 pub use bridge::{Bridge, BridgeParts};
 pub use gate::{CallAuthorizer, OpenGate};

@@ -93,7 +93,7 @@ pub(super) async fn no_such_path(uri: Uri) -> Response<Body> {
 }
 
 /// Returns the 404 response for a path that nothing serves.
-pub fn not_found(uri: &Uri) -> Response<Body> {
+pub(crate) fn not_found(uri: &Uri) -> Response<Body> {
     let text = format!("nothing is served at {}", uri.path());
     negotiation_failure(StatusCode::NOT_FOUND, &text)
 }

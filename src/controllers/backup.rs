@@ -118,7 +118,18 @@ impl Backups {
             every: self.parts.config.every,
             done_ms: known.max(found),
             waiting_ms: self.waiting.as_ref().map(|backup| backup.taken_ms),
-            not_before_ms: outcomes.failing().map_or(0, |failing| failing.next_ms),
+            not_before_ms: match outcomes.failing() {
+                Some(failing) => failing.next_ms,
+                // A backup of a new, empty group would take the place of the first useful one.
+                None if fleet.pools().next().is_none()
+                    && fleet.node_count() == 0
+                    && fleet.tokens().next().is_none()
+                    && known.is_none() =>
+                {
+                    now_ms + 1
+                }
+                None => 0,
+            },
         }
     }
 

@@ -98,7 +98,15 @@ impl FakeCloud {
             stop.clone(),
         )?;
         let heartbeats = heartbeats.unwrap_or_default();
-        let service = Service { cloud_state, receipts, heartbeats, token: options.token, dialect };
+        let node_faults = options.agents.map(|agents| agents.ailments).unwrap_or_default();
+        let service = Service {
+            node_faults,
+            cloud_state,
+            receipts,
+            heartbeats,
+            token: options.token,
+            dialect,
+        };
         Ok(Self { listener, service, clock, spawner, stop })
     }
 

@@ -1,10 +1,41 @@
 //! Accessors for the applied configuration.
 
-use navarch_proto::fleet::{NotifierSpec, PoolSpec, ProviderSpec};
+use std::sync::Arc;
+
+use navarch_proto::{
+    api::ConfigRevision,
+    fleet::{NotifierSpec, PoolSpec, ProviderSpec, SpecRevision},
+};
+use prost::Message as _;
 
 use crate::{ids::PoolName, state::FleetState};
 
+/// The limits of the configuration history.
+const MAX_REVISIONS: usize = 50;
+const MAX_HISTORY_BYTES: usize = 24 * 1024 * 1024;
+
 impl FleetState {
+    /// Returns the configurations that are kept, by ascending revision. The last one is in effect.
+    pub fn spec_history(&self) -> impl DoubleEndedIterator<Item = (u64, &SpecRevision)> {
+        self.spec_history.iter().map(|(revision, one)| (*revision, &**one))
+    }
+
+    /// Adds the current configuration to the history.
+    pub(crate) fn remember_spec(&mut self, info: ConfigRevision, request_id: &str) {
+        let (revision, spec) = (self.spec_revision, self.spec.as_deref().cloned());
+        if !self.has_operations() || spec.is_none() {
+            return;
+        }
+        let (info, request_id) = (Some(ConfigRevision { revision, ..info }), request_id.to_owned());
+        self.spec_history.insert(revision, Arc::new(SpecRevision { info, spec, request_id }));
+        let mut bytes = 0;
+        let kept = self.spec_history.iter().rev().take(MAX_REVISIONS).take_while(|(_, one)| {
+            bytes += one.encoded_len();
+            bytes <= MAX_HISTORY_BYTES
+        });
+        self.spec_history = kept.map(|(revision, one)| (*revision, Arc::clone(one))).collect();
+    }
+
     /// Returns the health policy's YAML. An empty string means the built-in policy.
     pub fn policy_yaml(&self) -> &str {
         self.spec.as_ref().map_or("", |spec| &spec.policy_yaml)

@@ -29,6 +29,8 @@ pub const HIGHEST_LEVEL: u32 = 2;
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
+        Kind::CreateToken(create) if create.sign_in.is_some() => 2,
+        Kind::ApplyFleetSpec(apply) if apply.if_unchanged || !apply.reason.is_empty() => 2,
         Kind::RecordOrphan(orphan) if !orphan.node_id.is_empty() => 2,
         Kind::RequestInstance(request) if request.spec_revision > 0 => 2,
         Kind::RequestInstance(one) if !one.market.is_empty() || !one.reservation.is_empty() => 2,
@@ -191,6 +193,7 @@ fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
                 || one.interruption_lead_ms > 0
                 || one.maintenance_limit_ms > 0
                 || !one.standalone_repairs.is_empty()
+                || !one.issuers.is_empty()
         })
 }
 

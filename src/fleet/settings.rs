@@ -37,6 +37,7 @@ pub(crate) fn default_settings() -> Settings {
         interruption_lead_ms: 86_400_000,
         maintenance_limit_ms: 259_200_000,
         standalone_repairs: Vec::new(),
+        issuers: Vec::new(),
     }
 }
 
@@ -101,6 +102,7 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         interruption_lead_ms: or(given.interruption_lead_ms, default.interruption_lead_ms),
         maintenance_limit_ms: or(given.maintenance_limit_ms, default.maintenance_limit_ms),
         standalone_repairs: given.standalone_repairs.clone(),
+        issuers: given.issuers.clone(),
     }
 }
 

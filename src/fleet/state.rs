@@ -3,7 +3,9 @@ use std::{fmt, sync::Arc};
 use imbl::OrdMap;
 use navarch_proto::{
     api::{FleetEvent, Sweep},
-    fleet::{Accepted, FleetSpec, Outcome, RecordBackup, RequestKey, Settings, outcome},
+    fleet::{
+        Accepted, FleetSpec, Outcome, RecordBackup, RequestKey, Settings, SpecRevision, outcome,
+    },
 };
 use prost::Message as _;
 
@@ -64,6 +66,8 @@ pub struct FleetState {
     /// The specification's settings with defaults filled in.
     pub(crate) settings: Arc<Settings>,
     pub(crate) spec_revision: u64,
+    /// The last configurations, by revision. Empty below level 2.
+    pub(crate) spec_history: OrdMap<u64, Arc<SpecRevision>>,
     pub(crate) policy_revision: u64,
     pub(crate) nodes: NodeTable,
     pub(crate) instances: InstanceTable,
@@ -122,6 +126,7 @@ impl Default for FleetState {
             spec: None,
             settings: Arc::new(default_settings()),
             spec_revision: 0,
+            spec_history: OrdMap::new(),
             policy_revision: 0,
             nodes: NodeTable::default(),
             instances: InstanceTable::default(),

@@ -10,8 +10,13 @@ impl FleetState {
         self.tokens.get(id)
     }
 
-    /// All tokens.
+    /// Returns the sessions of users who signed in, including some that have ended.
+    pub fn user_sessions(&self) -> impl Iterator<Item = &Arc<Token>> {
+        self.tokens.values().filter(|one| one.proof_until.is_some())
+    }
+
+    /// Returns all named tokens.
     pub fn tokens(&self) -> impl Iterator<Item = &Arc<Token>> {
-        self.tokens.values()
+        self.tokens.values().filter(|one| one.proof_until.is_none())
     }
 }

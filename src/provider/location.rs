@@ -94,4 +94,16 @@ mod tests {
         assert_eq!(check_path(&one), Ok(()));
         assert!(one != two && one.ends_with("/3/4/5/6/7/8/9"), "{one}");
     }
+
+    #[test]
+    fn fuzz_location_from_a_provider_can_always_be_stored() {
+        let target = navarch_fuzz::Target::document("provider-location", &["/", "..", "a b"]);
+        target.cases(500).seed("n1\nn2\nc\nd\ne\nf\ng\nh\ni").check(|input| {
+            let text = String::from_utf8_lossy(input);
+            let MachineLocation { path, nvlink_domain: name, .. } =
+                MachineLocation::new("m", text.lines(), &text);
+            assert!(path.is_empty() || navarch_fleet::check_path(&path).is_ok());
+            assert!(name.is_empty() || navarch_fleet::check_domain_name(&name).is_ok());
+        });
+    }
 }

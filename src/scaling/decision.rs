@@ -60,7 +60,7 @@ impl Decision {
         let (target, reason) = match view.target {
             target if target < min => (min, format!("target {target} is below the minimum {min}")),
             target if target > max => (max, format!("target {target} is above the maximum {max}")),
-            target => (target, format!("target {target} is within {min} to {max}")),
+            target => (target, format!("target {target} is within the pool's limits")),
         };
         // Validation rejects a maximum below the minimum, but if it occurs the maximum wins.
         let target = view.limits.clamp(target);

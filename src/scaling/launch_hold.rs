@@ -131,7 +131,7 @@ impl fmt::Display for LaunchHold {
                 write!(
                     out,
                     "launching one instance as a trial ({location}), because earlier instances \
-                     never became ready"
+                     failed soon after launch"
                 )
             }
             Self::ObserveMode { provider, count, instance_type } => {

@@ -17,6 +17,13 @@ pub(super) fn build(
     certificate_problems: CertificateProblems,
     stopping: CancellationToken,
 ) -> Result<Bridge, ServerError> {
+    let (environment, rules) =
+        (auth::outbound_environment(), options.plugins.extra.secrets.clone());
+    api.set_identity_providers(navarch_identity::IdentityProviders::new(
+        host.timers.clone(),
+        environment,
+        rules,
+    ));
     let gate = auth::gate(api, options, certificate_problems);
     let events = navarch_api::event_stream(Arc::clone(api), Arc::clone(&gate))?;
     let probes = match options.plugins.extra.access.metrics {
@@ -28,7 +35,7 @@ pub(super) fn build(
     Ok(Bridge::new(BridgeParts {
         methods: MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES)?,
         routes: dispatcher.into_routes(),
-        plain: probes.merge(events).merge(program).merge(ui),
+        plain: probes.merge(events).merge(program).merge(ui).merge(navarch_api::openapi_route()),
         gate,
         limits: Limits::default(),
         clock: host.clock.clone(),

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, time::Duration};
 
-use navarch_provider::fake::CloudOptions;
+use navarch_provider::{InstanceType, fake::CloudOptions};
 
 use super::{
     assertion::Assertion, configuration::Configuration, step::Step, training::plan::TrainingPlan,
@@ -42,12 +42,20 @@ pub(super) struct CloudPlan {
     pub(super) capacity: BTreeMap<String, u32>,
     /// The provider name that agents report, if it differs from the configured name.
     pub(super) agents_name: Option<String>,
+    /// US dollars per hour by instance type, in place of the made-up prices.
+    pub(super) prices: BTreeMap<String, f64>,
 }
 
 impl Default for CloudPlan {
     fn default() -> Self {
         let (boot_delay, shutdown_delay) = (Duration::from_secs(30), Duration::from_secs(5));
-        Self { boot_delay, shutdown_delay, capacity: BTreeMap::new(), agents_name: None }
+        Self {
+            boot_delay,
+            shutdown_delay,
+            capacity: BTreeMap::new(),
+            agents_name: None,
+            prices: BTreeMap::new(),
+        }
     }
 }
 
@@ -56,13 +64,29 @@ impl CloudPlan {
     /// GPUs, or the default count if it is 0.
     pub(super) fn options(&self, gpu_count: u32) -> CloudOptions {
         let default = CloudOptions::default();
-        CloudOptions {
+        let mut options = CloudOptions {
             boot_delay: self.boot_delay,
             shutdown_delay: self.shutdown_delay,
             capacity: self.capacity.clone(),
             default_gpu_count: if gpu_count > 0 { gpu_count } else { default.default_gpu_count },
             ..default
+        };
+        for (name, price) in &self.prices {
+            match options.types.iter_mut().find(|one| one.name == *name) {
+                Some(known) => known.price_per_hour = *price,
+                None => options.types.push(InstanceType {
+                    name: name.clone(),
+                    gpu_count: options.default_gpu_count,
+                    gpu_type: "simulated".to_owned(),
+                    price_per_hour: *price,
+                    memory_gb: 0,
+                    vcpus: 0,
+                    regions: Vec::new(),
+                    available: true,
+                }),
+            }
         }
+        options
     }
 }
 

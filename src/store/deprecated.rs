@@ -1,10 +1,13 @@
 //! Aliases for names from earlier releases.
 
+use navarch_fleet::NodeNumber;
+use navarch_proto::api::NodeMetrics;
 use tokio::sync::watch;
 
 pub use super::Consensus as Agreement;
 use super::{
     Consensus, FleetStore, LeadershipState, RestoredFleet, SnapshotFileError, ThrottledViews,
+    liveness::Liveness,
 };
 
 /// The old name of [`FleetStore`].
@@ -50,5 +53,31 @@ impl FleetStore {
     #[deprecated(since = "0.2.0", note = "renamed to `set_leadership_state`")]
     pub fn set_standing(&self, state: LeadershipState) {
         self.set_leadership_state(state);
+    }
+}
+
+impl Liveness {
+    /// The old name of [`Liveness::record_heartbeat`].
+    #[deprecated(since = "0.3.0", note = "renamed to `record_heartbeat`")]
+    pub fn beat(
+        &self,
+        number: NodeNumber,
+        now_ms: u64,
+        metrics: Option<&NodeMetrics>,
+        hint_ms: u32,
+    ) {
+        self.record_heartbeat(number, now_ms, metrics, hint_ms);
+    }
+
+    /// The old name of [`Liveness::record_unregistered`].
+    #[deprecated(since = "0.3.0", note = "renamed to `record_unregistered`")]
+    pub fn beat_unknown(&self, node_id: &str) {
+        self.record_unregistered(node_id);
+    }
+
+    /// The old name of [`Liveness::count_recently_seen`].
+    #[deprecated(since = "0.3.0", note = "renamed to `count_recently_seen`")]
+    pub fn heard_lately(&self, now_ms: u64, usual_interval_ms: u32) -> usize {
+        self.count_recently_seen(now_ms, usual_interval_ms)
     }
 }

@@ -35,6 +35,8 @@ mod machine;
 #[doc(hidden)]
 pub mod refused_agents;
 #[doc(hidden)]
+pub mod refused_connections;
+#[doc(hidden)]
 pub mod scheduler_work;
 mod session_clock;
 mod snapshot_file;

@@ -15,7 +15,8 @@ use navarch_proto::{
 };
 
 use crate::{
-    held_orphans::HeldOrphans, refused_agents::RefusedAgents, scheduler_work::SchedulerWork,
+    held_orphans::HeldOrphans, refused_agents::RefusedAgents,
+    refused_connections::RefusedConnections, scheduler_work::SchedulerWork,
 };
 
 /// Maximum number of nodes per digest entry, which amounts to about 200 KiB.
@@ -37,6 +38,7 @@ pub struct Liveness {
     inner: Mutex<Memory>,
     held_orphans: HeldOrphans,
     refused_agents: RefusedAgents,
+    refused_connections: RefusedConnections,
     scheduler_work: SchedulerWork,
 }
 
@@ -105,6 +107,7 @@ impl Liveness {
         };
         drop(old);
         self.held_orphans.retain(|_| false);
+        self.refused_connections.reset();
     }
 
     /// Returns the orphaned machines that wait for an operator in this session.
@@ -131,6 +134,12 @@ impl Liveness {
     #[doc(hidden)]
     pub fn refused_agents(&self) -> &RefusedAgents {
         &self.refused_agents
+    }
+
+    /// Returns the record of the connections that this replica has refused.
+    #[doc(hidden)]
+    pub fn refused_connections(&self) -> &RefusedConnections {
+        &self.refused_connections
     }
 
     /// Records a heartbeat and the interval assigned to the node in the response.
@@ -365,32 +374,6 @@ fn to_percent(mean: f64) -> u8 {
 /// The old name of [`LastHeartbeat`].
 #[deprecated(since = "0.3.0", note = "renamed to `LastHeartbeat`")]
 pub type Beat = LastHeartbeat;
-
-impl Liveness {
-    /// The old name of [`Liveness::record_heartbeat`].
-    #[deprecated(since = "0.3.0", note = "renamed to `record_heartbeat`")]
-    pub fn beat(
-        &self,
-        number: NodeNumber,
-        now_ms: u64,
-        metrics: Option<&NodeMetrics>,
-        hint_ms: u32,
-    ) {
-        self.record_heartbeat(number, now_ms, metrics, hint_ms);
-    }
-
-    /// The old name of [`Liveness::record_unregistered`].
-    #[deprecated(since = "0.3.0", note = "renamed to `record_unregistered`")]
-    pub fn beat_unknown(&self, node_id: &str) {
-        self.record_unregistered(node_id);
-    }
-
-    /// The old name of [`Liveness::count_recently_seen`].
-    #[deprecated(since = "0.3.0", note = "renamed to `count_recently_seen`")]
-    pub fn heard_lately(&self, now_ms: u64, usual_interval_ms: u32) -> usize {
-        self.count_recently_seen(now_ms, usual_interval_ms)
-    }
-}
 
 #[cfg(test)]
 #[path = "liveness_test.rs"]

@@ -9,6 +9,11 @@ use navarch_host::{Clock, Instant};
 /// elapsed time. A wall-clock jump therefore does not make deadlines expire immediately.
 const SLEW_DIVISOR: u32 = 100;
 
+/// A session that opens further ahead of a majority's wall clocks runs at half speed until the lead
+/// is gone. Time cannot step back, because deadlines would then stand still; slower time only delays
+/// them.
+const LARGE_LEAD: Duration = Duration::from_secs(60);
+
 /// The replicated clock within a leader session: the time at which the session opened plus the
 /// monotonic time elapsed since, gradually adjusted toward the wall clock.
 #[derive(Debug)]
@@ -21,20 +26,29 @@ pub struct SessionClock {
 struct Reading {
     log_time: Duration,
     at: Instant,
+    /// The remaining lead that is removed at half speed.
+    lead: Duration,
 }
 
 impl SessionClock {
     /// Creates a clock that starts at zero. Call [`SessionClock::open`] to set it.
     pub fn new(clock: Clock) -> Self {
-        let reading = Reading { log_time: Duration::ZERO, at: clock.now() };
+        let reading = Reading { log_time: Duration::ZERO, at: clock.now(), lead: Duration::ZERO };
         Self { clock, reading: Mutex::new(reading) }
     }
 
     /// Sets the clock to `log_time_ms`, the timestamp of the Raft log entry that opened the
     /// session.
     pub fn open(&self, log_time_ms: u64) {
+        self.open_beside(log_time_ms, log_time_ms);
+    }
+
+    /// Like [`SessionClock::open`], with the wall clock of a majority of the replicas.
+    pub(crate) fn open_beside(&self, log_time_ms: u64, majority_ms: u64) {
+        let lead = Duration::from_millis(log_time_ms.saturating_sub(majority_ms));
+        let lead = if lead > LARGE_LEAD { lead } else { Duration::ZERO };
         let reading =
-            Reading { log_time: Duration::from_millis(log_time_ms), at: self.clock.now() };
+            Reading { log_time: Duration::from_millis(log_time_ms), at: self.clock.now(), lead };
         *self.reading.lock().unwrap_or_else(PoisonError::into_inner) = reading;
     }
 
@@ -47,7 +61,9 @@ impl SessionClock {
         let slew = elapsed / SLEW_DIVISOR;
         let straight = reading.log_time + elapsed;
         let wall = Duration::from_millis(self.clock.wall_ms());
-        reading.log_time = wall.clamp(straight.saturating_sub(slew), straight + slew);
+        let brake = reading.lead.min(elapsed / 2);
+        reading.lead -= brake;
+        reading.log_time = wall.clamp(straight.saturating_sub(slew.max(brake)), straight + slew);
         reading.at = now;
         u64::try_from(reading.log_time.as_millis()).unwrap_or(u64::MAX)
     }
@@ -85,5 +101,16 @@ mod tests {
             session.now_ms();
         }
         assert_eq!(session.now_ms(), 10_000_000 + 100 * 60_000);
+    }
+
+    #[tokio::test]
+    async fn lead_of_eight_hours_over_the_majority_is_gone_after_sixteen() {
+        let fake = FakeClock::new(0);
+        let session = SessionClock::new(Clock::fake(fake.clone()));
+        session.open_beside(8 * 3_600_000, 0);
+        for expected_hours in [12, 16, 24] {
+            fake.advance(8 * HOUR).await;
+            assert_eq!(session.now_ms(), expected_hours * 3_600_000);
+        }
     }
 }

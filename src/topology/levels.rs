@@ -106,7 +106,7 @@ fn all_leaves(listing: &Listing, used: &Switches) -> Switches {
     let attached = listing.adapters.values().flat_map(|adapter| &adapter.leaves);
     let is_leaf =
         |guid: &&Guid| used.contains(guid) || listing.switches[guid].neighbors.is_disjoint(used);
-    attached.filter(is_leaf).copied().collect()
+    attached.collect::<BTreeSet<_>>().into_iter().filter(is_leaf).copied().collect()
 }
 
 /// Groups the switches that are one link above the groups of a level, and adds them to `reached`.
@@ -120,9 +120,8 @@ fn level_above(listing: &Listing, level: &[Group], reached: &mut Switches) -> Ve
     let mut groups = group(sets.iter().zip(level).map(|(set, one)| (set, one.nodes)));
     for Group { switches, children, .. } in &mut groups {
         // A leaf whose machines are off seems to be above its spines, but joins no two groups.
-        let joins = |guid: &&Guid| {
-            children.iter().filter(|child| sets[**child].contains(guid)).nth(1).is_some()
-        };
+        let links = counts(children.iter().flat_map(|child| &sets[*child]));
+        let joins = |guid: &&Guid| links.get(guid).is_some_and(|count| *count > 1);
         let joining: Switches = switches.iter().filter(joins).copied().collect();
         if !joining.is_empty() {
             *switches = joining;
@@ -146,9 +145,9 @@ fn group<'a>(sets: impl Iterator<Item = (&'a Switches, usize)>) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     let mut group_of: BTreeMap<Guid, usize> = BTreeMap::new();
     for (set, (nodes, children)) in distinct {
-        let overlapped = set.iter().filter_map(|guid| group_of.get(guid)).copied();
-        let overlap = |position: usize| groups[position].switches.intersection(set).count();
-        if let Some(best) = overlapped.max_by_key(|&one| (overlap(one), Reverse(one))) {
+        let overlaps = counts(set.iter().filter_map(|guid| group_of.get(guid)).copied());
+        let most = overlaps.into_iter().max_by_key(|&(one, overlap)| (overlap, Reverse(one)));
+        if let Some((best, _)) = most {
             groups[best].nodes += nodes;
             groups[best].children.extend(children);
         } else {
@@ -157,4 +156,10 @@ fn group<'a>(sets: impl Iterator<Item = (&'a Switches, usize)>) -> Vec<Group> {
         }
     }
     groups
+}
+
+fn counts<T: Ord>(items: impl Iterator<Item = T>) -> BTreeMap<T, usize> {
+    let mut counts = BTreeMap::new();
+    items.for_each(|item| *counts.entry(item).or_default() += 1);
+    counts
 }

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) type Guid = u64;
 
+/// InfiniBand numbers the ports of a device with one byte.
+const MAX_LINKS: usize = 255;
+
 /// The switches and adapters in the output of `ibnetdiscover`.
 #[derive(Clone, Debug)]
 pub struct Listing {
@@ -130,6 +133,12 @@ fn records(text: &str) -> Result<BTreeMap<Guid, Record<'_>>, String> {
         } else if kind.starts_with('[')
             && let Some(record) = current.and_then(|guid| records.get_mut(&guid))
         {
+            if record.peers.len() == MAX_LINKS {
+                return Err(format!(
+                    "line {number} gives a device more than {MAX_LINKS} links; use the unchanged \
+                     output of `ibnetdiscover`"
+                ));
+            }
             record.peers.push((named_guid()?, number));
         }
     }
@@ -179,5 +188,40 @@ mod tests {
             let error = Listing::parse(text).unwrap_err();
             assert!(error.contains(problem), "{error}");
         }
+    }
+
+    #[test]
+    fn device_with_more_links_than_port_numbers_is_rejected() {
+        let parse =
+            |links| Listing::parse(&format!("Switch 8 \"S-1\"{}", "\n[1] \"S-1\"".repeat(links)));
+        assert!(parse(MAX_LINKS).is_ok());
+        assert!(parse(MAX_LINKS + 1).unwrap_err().starts_with("line 257 gives a device more"));
+    }
+
+    #[test]
+    fn fuzz_listing_is_rejected_or_yields_paths_that_can_be_stored_and_exported() {
+        const WORDS: [&str; 9] =
+            ["S-1", "S-2", "S-3", "H-4", "H-5", "a x", "a/b", "MF0;root:x", "top"];
+        let fabric = "Switch \"S-1\" # \"top\"\n[] \"S-2\"\n[] \"S-3\"\n\
+            Switch \"S-2\" # \"left\"\n[] \"S-1\"\n[] \"H-4\"\n\
+            Switch \"S-3\" # \"right\"\n[] \"S-1\"\n[] \"H-5\"\n\
+            Ca \"H-4\" # \"a x\"\n[] \"S-2\"\nCa \"H-5\" # \"b x\"\n[] \"S-3\"\n[] \"S-3\"\n";
+        let target = navarch_fuzz::Target::document("topology-listing", &WORDS);
+        target.seed(LISTING).seed(fabric).check(|input| {
+            let listing = match Listing::parse(&String::from_utf8_lossy(input)) {
+                Ok(listing) => listing,
+                Err(error) => return assert!(error.len() < 1_000, "{error}"),
+            };
+            let mut members = crate::members(&["a", "b", "gpu-1"]);
+            members[1].guids = "5";
+            let import = listing.locate(&members);
+            for (member, placement) in members.iter_mut().zip(&import.nodes) {
+                let Ok(placement) = placement else { continue };
+                navarch_fleet::check_path(&placement.path).unwrap();
+                member.path = &placement.path;
+            }
+            crate::slurm_tree(&members, crate::NodeNames::NodeId).unwrap();
+            crate::slurm_block(&members, crate::NodeNames::NodeId, &[]).unwrap();
+        });
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of nodes that register with a join token and then authenticate with a per-node secret.
 
-use navarch_fleet::FleetState;
+use navarch_fleet::{FleetState, JoinTerms};
 use navarch_proto::{
     api::{RegisterNodeRequest, TokenRole},
     fleet::{
@@ -129,4 +129,23 @@ fn join_token_cannot_register_an_instance_of_another_pool() {
     }
     assert_eq!(join(&mut fleet, request("rack-a-b", 7)), Err(RejectionCode::Precondition));
     assert_eq!(join(&mut fleet, request("rack-a-a", 7)), Ok(()));
+}
+
+#[test]
+fn star_in_node_pattern_matches_any_text() {
+    let has = |nodes: &str, id: &str| JoinTerms { nodes: nodes.into(), uses_left: None }.has(id);
+    for (nodes, id) in [
+        ("*", "x"),
+        ("rack-a-*", "rack-a-7"),
+        ("*-gpu", "a-gpu"),
+        ("a*b*c", "a-b-b-c"),
+        ("n1", "n1"),
+    ] {
+        assert!(has(nodes, id), "{nodes} {id}");
+    }
+    for (nodes, id) in
+        [("rack-a-*", "rack-b-7"), ("a*b*c", "a-c"), ("n1", "n11"), ("", "n1"), ("a*a", "a")]
+    {
+        assert!(!has(nodes, id), "{nodes} {id}");
+    }
 }

@@ -80,6 +80,7 @@ fn token([one, two, three]: [u8; 3], pool: String, fleet: &Fleet) -> Kind {
             pools: (one > 2).then_some(pool).into_iter().collect(),
             nodes: if three == 0 { "m*".to_owned() } else { String::new() },
             uses: u32::from(three == 0) * 2,
+            sign_in: None,
         }),
         5..=7 => Kind::RotateToken(RotateToken {
             name,

@@ -1,6 +1,9 @@
 use std::{fs, path::PathBuf};
 
-use navarch::client::{CallOptions, Client, rpc::GetFleetStatus};
+use navarch::client::{
+    CallOptions, Client,
+    rpc::{GetFleetStatus, RegisterNode},
+};
 use navarch_chaos::{
     Host,
     proc::{FleetFile, Group, GroupOptions, http},
@@ -59,6 +62,10 @@ async fn backups_continue_after_failover_and_can_be_restored() {
     let host = &turn.host;
     let mut group = Group::start(host, GroupOptions { fleet: fleet(), ..group() }).await.unwrap();
     let first = group.leader(LIMIT).await.unwrap();
+    host.clock.sleep(std::time::Duration::from_secs(3)).await;
+    assert!(files(&group, first).is_empty(), "an empty fleet is not backed up");
+    let node = api::RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+    group.client().unwrap().call::<RegisterNode>(node, &CallOptions::default()).await.unwrap();
     wait_for(host, &group, first, RETAINED).await;
     let oldest = files(&group, first)[0].clone();
     until(host, "the oldest backup to be deleted", LIMIT, || async {

@@ -1,4 +1,7 @@
-use navarch::client::{CallOptions, rpc::RegisterNode};
+use navarch::client::{
+    CallOptions,
+    rpc::{GetFleetStatus, RegisterNode},
+};
 use navarch_chaos::{proc::Group, until};
 use navarch_proto::api;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
@@ -40,6 +43,9 @@ async fn connection_limit_reserves_file_descriptors_for_snapshots() {
         if log().contains("too many connections") { Ok(()) } else { Err(log()) }
     });
     waiting.await.unwrap();
+    let status = client.call::<GetFleetStatus>(Default::default(), &CallOptions::default()).await;
+    let reasons = status.unwrap().message.breakers;
+    assert!(reasons.iter().any(|reason| reason.contains("refused connections")), "{reasons:?}");
     for number in 1..=5 * SNAPSHOT_EVERY {
         register(number).await;
     }

@@ -24,6 +24,7 @@ mod live;
 mod membership;
 mod nodes;
 mod nvml;
+mod operator_output;
 mod peers;
 mod pools;
 mod queue;

@@ -174,3 +174,25 @@ async fn agents_that_crowd_one_replica_behind_a_load_balancer_move_to_the_others
     spread.await.unwrap();
     stop.cancel();
 }
+
+#[tokio::test]
+async fn search_for_a_ready_replica_skips_a_frozen_one_and_fails_without_a_quorum() {
+    let turn = Turn::take().await;
+    let mut group = Group::start(&turn.host, group()).await.unwrap();
+    let leader = group.leader(LIMIT).await.unwrap();
+    let (frozen, timeout) = ((leader + 1) % 3, std::time::Duration::from_secs(2));
+    let options = client_options(turn.host.clock.clone(), Arc::clone(&turn.host.spawner));
+    let addresses = group.addresses();
+    let client = || Client::new(&addresses, options.clone()).unwrap();
+    group.pause(frozen).unwrap();
+    // Each client starts at a random replica.
+    let searches = (0..20).map(async |_| {
+        let client = client();
+        assert!(client.find_ready_replica(timeout).await);
+        let once = CallOptions { tries: 1, ..CallOptions::default() };
+        client.call::<rpc::ListNodes>(Default::default(), &once).await.unwrap();
+    });
+    futures::future::join_all(searches).await;
+    group.kill(leader).await.unwrap();
+    assert!(!client().find_ready_replica(timeout).await);
+}

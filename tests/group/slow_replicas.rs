@@ -15,7 +15,7 @@ use navarch_proto::api::RegisterNodeRequest;
 
 use crate::group::{LIMIT, Turn, group, quiet_fleet::metric, skip, workloads::cli_output};
 
-async fn wait_for_status(turn: &Turn, address: &str, expected: &str) -> String {
+pub(super) async fn wait_for_status(turn: &Turn, address: &str, expected: &str) -> String {
     let shown = until(&turn.host, expected, LIMIT, || async {
         let status = cli_output(address, "status --timeout 1s").await;
         if status.contains(expected) { Ok(status) } else { Err(status) }

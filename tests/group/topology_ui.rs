@@ -71,5 +71,6 @@ async fn web_ui_groups_nodes_by_topology_and_shows_a_failing_rack_as_one_problem
     let (_, text) = run(address, "explain node a0");
     assert!(text.contains("not judged while a circuit breaker is open"), "{text}");
     assert_eq!(run(address, command).0, 0);
-    shows("/ui/", "<bdi>a3</bdi></a> is unhealthy").await.unwrap();
+    // The rack's four nodes now count as unhealthy, together with `c0`.
+    shows("/ui/", "5 nodes</a> of <bdi>p</bdi> are unhealthy").await.unwrap();
 }

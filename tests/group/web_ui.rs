@@ -158,6 +158,7 @@ async fn operation_is_shown_in_the_web_ui_and_the_metrics_and_can_be_canceled_th
         r#"navarch_operations{pool="",cause="operator""#,
         r#"navarch_node_conditions{pool="",class="fault"} 1"#,
         r#"navarch_node_holds{pool="",owner="operator"} 1"#,
+        r#"navarch_xid_nodes{pool="",xid="119"} 1"#,
     ] {
         assert!(metrics.contains(part), "{part}: {metrics}");
     }

@@ -2,7 +2,7 @@
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/browser.py [FOLDER]
 
-FOLDER receives screenshots of each page: light and dark, wide and narrow.
+FOLDER receives screenshots of rare states. screenshots.py covers the usual ones.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ class Browser:
 
     def picture(self, file: pathlib.Path, width: int, scheme: str) -> None:
         self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
-        size = {"width": width, "height": 1000, "deviceScaleFactor": 1, "mobile": width < 700}
+        size = {"width": width, "height": 760, "deviceScaleFactor": 1, "mobile": width < 700}
         self.devtools("Emulation.setDeviceMetricsOverride", **size)
         answer = self.devtools("Page.captureScreenshot", captureBeyondViewport=True)
         file.write_bytes(base64.b64decode(answer["data"]))
@@ -344,7 +344,8 @@ def ui_passes_accessibility_checks(browser: Browser, group: Group) -> None:
     node, violations = group.nodes()[0], []
     for scheme in ("light", "dark"):
         browser.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
-        for path in ("/ui/", f"/ui/node?id={node}", "/ui/pool?name=training", "/ui/journal", "/ui/replicas", "/ui/sign-in"):
+        for path in ("/ui/", f"/ui/node?id={node}", "/ui/pool?name=training", "/ui/journal", "/ui/replicas", "/ui/sign-in",
+                     "/ui/nodes", "/ui/operations", "/ui/config"):
             browser.go(group.url(1, path))
             browser.run(script)
             body = {"script": "const done = arguments[0]; axe.run().then(found => done(found.violations))", "args": []}
@@ -380,18 +381,6 @@ def save_screenshot(browser: Browser, name: str) -> None:
         browser.devtools("Emulation.clearDeviceMetricsOverride")
 
 
-def pictures(browser: Browser, group: Group, folder: pathlib.Path) -> None:
-    folder.mkdir(parents=True, exist_ok=True)
-    node = group.nodes()[3]
-    pages = {"fleet": "/ui/", "node": f"/ui/node?id={node}", "pool": "/ui/pool?name=training", "journal": "/ui/journal", "replicas": "/ui/replicas"}
-    for name, path in pages.items():
-        browser.go(group.url(1, path))
-        for scheme in ("light", "dark"):
-            for width in (1400, 390):
-                browser.picture(folder / f"{name}-{scheme}-{width}.png", width, scheme)
-    browser.devtools("Emulation.clearDeviceMetricsOverride")
-
-
 def main() -> None:
     absent = [one for one in ("chromium", "chromedriver") if shutil.which(one) is None]
     if absent:
@@ -408,8 +397,6 @@ def main() -> None:
             for check in checks:
                 check(browser, group)
                 print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
-            if len(sys.argv) > 1:
-                pictures(browser, group, pathlib.Path(sys.argv[1]))
             ui_survives_leader_loss(browser, group)
             print("ui survives leader loss: ok", flush=True)
             errors = browser.errors()

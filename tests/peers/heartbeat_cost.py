@@ -18,6 +18,7 @@ import argparse
 import asyncio
 import gc
 import json
+import math
 import pathlib
 import resource
 import signal
@@ -34,6 +35,8 @@ SETTLE_SECONDS = 10
 REGISTRATION_TIMEOUT = 60
 # With a limit, busy servers slow the set-up down instead of timing out handshakes.
 CONCURRENT_REGISTRATIONS = 128
+# More would saturate two cores, and cost Nomad its leader.
+REGISTRATIONS_PER_SECOND = 200
 SPARE_FILES = 100
 
 
@@ -49,7 +52,9 @@ class Fleet:
 
     async def start(self) -> None:
         began = time.monotonic()
-        await asyncio.gather(*(self.start_node(node, began + self.interval * node / self.nodes) for node in range(self.nodes)))
+        # A whole number of intervals spreads the heartbeats evenly.
+        ramp = self.interval * math.ceil(self.nodes / REGISTRATIONS_PER_SECOND / self.interval)
+        await asyncio.gather(*(self.start_node(node, began + ramp * node / self.nodes) for node in range(self.nodes)))
         print(f"registered {self.nodes} nodes in {time.monotonic() - began:.1f} s", file=sys.stderr)
 
     async def start_node(self, node: int, phase: float) -> None:

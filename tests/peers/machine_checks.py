@@ -183,7 +183,7 @@ OTHER_CASES = [
     Case("fabric-degraded", gpus(*FABRIC, "mask 1 169"), "nvlink-degraded=warn", gpus(*FABRIC)),
     Case("power-brake", gpus("throttle 1 128"), "gpu-slowdown=warn"),
     Case("idle-or-capped", gpus("throttle * 5")),
-    Case("narrow-link", pci(GPU, "current_link_width", "8"), "pcie-width=reboot"),
+    Case("narrow-link", steps(pci(GPU, "current_link_width", "8"), gpus("load 0 99")), "pcie-width=reboot"),
     Case("narrow-card", pci(address(1), "current_link_width", "8"), "pcie-width=reboot"),
     Case("narrow-slot", before=steps(pci(GPU, "current_link_width", "8"), pci(GPU, "../max_link_width", "8"))),
     Case("narrow-other", pci("0000:70:00.0", "current_link_width", "4"), before=lambda tree: tree.device("0000:70:00.0", "0x8086", "0x020000")),

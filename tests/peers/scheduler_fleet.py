@@ -13,7 +13,7 @@ import tempfile
 import time
 import urllib.request
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -275,6 +275,8 @@ class Machines:
         self.cordoned = False
         # Whether new machines boot.
         self.booting = True
+        # Returns more flags for the agent of a machine.
+        self.agent_flags: Callable[[str], list[str]] = lambda _: []
         (self.folder / "runs").mkdir(exist_ok=True)
         self.diagnostic = self.folder / "diagnostic"
         self.diagnostic.write_text(DIAGNOSTIC)
@@ -307,7 +309,7 @@ class Machines:
     def start_agent(self, machine: str) -> None:
         home = self.folder / machine
         command = [PROGRAM, "agent", "--server", self.group.servers, "--node-id", machine, "--fake-gpus", "8"]
-        command += ["--kmsg", f"{home}.kmsg", "--state-dir", str(home), "--proc-dir", f"{home}.proc"]
+        command += ["--kmsg", f"{home}.kmsg", "--state-dir", str(home), "--proc-dir", f"{home}.proc", *self.agent_flags(machine)]
         command += [f"--diagnostic={name}={self.diagnostic} {self.folder}/runs/{machine}.{name}" for name in DIAGNOSTICS]
         if self.metadata:
             command += ["--notices", "aws", "--metadata-url", f"{self.metadata}/{machine}"]

@@ -73,6 +73,8 @@ class MixedFleet:
     def pools_follow_their_queues(self) -> None:
         for pool in self.pools:
             self.run_job(pool)
+        # The agents do not state their provider or instance type.
+        assert [node["instance_type"] for node in self.group.query("list", "--provider", "cloud")] == ["h100-8x"] * 2
         self.log("each pool launched a machine only for its own job")
 
     def topology_is_read_and_published(self) -> None:

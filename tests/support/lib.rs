@@ -1,5 +1,7 @@
 //! Helpers for the tests of every crate in the workspace.
 
+pub mod issuer;
+
 use std::{
     env,
     fs::OpenOptions,

@@ -5,6 +5,7 @@
 //! | `target` | [`Target`]: the parser under test, its seed inputs, and how failures are reported |
 //! | `mutator` | selection of the next mutation |
 //! | `bytes` | byte and text mutations |
+//! | `values` | mutations of the numbers and strings in a document, which keep its syntax |
 //! | `wire` | schema-less mutations of protobuf messages |
 //! | `finding` | shrinking and saving of inputs that cause a panic |
 //! | `random` | a seeded random number generator |
@@ -19,6 +20,7 @@ mod finding;
 mod mutator;
 mod random;
 mod target;
+mod values;
 mod wire;
 
 pub use target::Target;

@@ -1,4 +1,4 @@
-use crate::{bytes, random::Random, wire};
+use crate::{bytes, random::Random, values, wire};
 
 /// The input format, which determines the mutations to use.
 #[derive(Clone, Copy, Debug)]
@@ -8,6 +8,8 @@ pub(crate) enum Shape {
     Message,
     /// Text, with a dictionary of the format's keywords.
     Text(&'static [&'static str]),
+    /// Text with a strict syntax, with a dictionary of string values.
+    Document(&'static [&'static str]),
 }
 
 /// Tokens that commonly trigger bugs in text parsers.
@@ -50,11 +52,13 @@ impl Mutator<'_> {
             match self.shape {
                 Shape::Message
                     if !random.once_in(16) && wire::mutate(&mut input, other, random) => {}
-                Shape::Text(words) if !random.once_in(3) => {
+                Shape::Document(words)
+                    if !random.once_in(8) && values::mutate(&mut input, words, random) => {}
+                Shape::Text(words) | Shape::Document(words) if !random.once_in(3) => {
                     let words = if random.once_in(2) { words } else { &WORDS };
                     bytes::insert_word(&mut input, words, random);
                 }
-                Shape::Bytes | Shape::Message | Shape::Text(_) => {
+                Shape::Bytes | Shape::Message | Shape::Text(_) | Shape::Document(_) => {
                     bytes::mutate(&mut input, other, random);
                 }
             }

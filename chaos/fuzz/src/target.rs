@@ -43,6 +43,13 @@ impl Target {
         Self::new(name, Shape::Text(words))
     }
 
+    /// Creates a target for JSON, XML or a similar format. Most mutations replace a number, or a
+    /// string with one of `words`, so that the input reaches the code behind the parser.
+    #[must_use]
+    pub fn document(name: &'static str, words: &'static [&'static str]) -> Self {
+        Self::new(name, Shape::Document(words))
+    }
+
     /// Sets the number of inputs, for slow targets. `NAVARCH_FUZZ_CASES` takes precedence.
     #[must_use]
     pub fn cases(mut self, cases: usize) -> Self {

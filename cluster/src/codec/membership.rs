@@ -34,6 +34,9 @@ pub(crate) fn decode_membership(message: peer::Membership) -> Result<Membership,
     let voter_sets = message.voter_sets.into_iter();
     let configs: Vec<BTreeSet<u64>> =
         voter_sets.map(|set| set.replica_ids.into_iter().collect()).collect();
+    if configs.iter().any(BTreeSet::is_empty) {
+        return Err(CodecError::InvalidMembership("a set of voters is empty".to_owned()));
+    }
     let mut nodes = BTreeMap::new();
     for member in message.members {
         let info = member.info.ok_or(CodecError::Missing { message: "member", field: "info" })?;

@@ -6,7 +6,7 @@ use navarch_proto::peer;
 use super::{Build, LevelHold, ReplicaBuild, decode_build};
 use crate::{
     context::Context, error::StoreError, replica_id::ReplicaId, transport::send_hello,
-    types::ReplicaInfo,
+    types::ReplicaInfo, vitals::PeerReport,
 };
 
 /// The interval between queries of the other replicas' builds.
@@ -67,6 +67,13 @@ async fn send_hello_to_all(context: &Context) -> Answers {
         let answer = send_hello(context, &info.address).await;
         let took = answer.is_ok().then(|| context.clock.now().since(sent));
         context.vitals.record_round_trip(id, took);
+        let now_ms = context.callers_clock.wall_ms();
+        let report = answer
+            .as_ref()
+            .ok()
+            .zip(took)
+            .map(|(hello, took)| PeerReport::new(hello, now_ms, took));
+        context.vitals.reports().insert(id, report);
         if let Ok(hello) = &answer {
             context.levels.learn_hold(hello.level_hold.as_ref());
             context.vitals.remember(id, hello.vitals.as_ref());

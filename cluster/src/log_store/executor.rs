@@ -47,6 +47,7 @@ impl Executor {
     /// Executes and drains `commands` in order and sends their responses. A [`Command::Close`] is
     /// returned to the caller, which owns the engine.
     pub(super) fn run(&mut self, commands: &mut Vec<Command>) -> Option<Closing> {
+        self.host.syncs.begin(self.host.clock.now());
         let succeeded = self.guarded(|executor| {
             if planted::is(Bug::SkipSync) {
                 executor.storage.sync()?;

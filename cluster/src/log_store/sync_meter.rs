@@ -1,7 +1,12 @@
 use std::{
-    sync::atomic::{AtomicU64, Ordering},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
+
+use navarch_host::Instant;
 
 /// Measures the number and duration of log syncs since the log was opened.
 #[derive(Debug, Default)]
@@ -9,6 +14,8 @@ pub(crate) struct SyncMeter {
     count: AtomicU64,
     total_us: AtomicU64,
     longest_us: AtomicU64,
+    /// The start of the sync that is in progress.
+    started: Mutex<Option<Instant>>,
 }
 
 /// Statistics on the log's syncs since it was opened.
@@ -23,7 +30,21 @@ pub struct LogSyncs {
 }
 
 impl SyncMeter {
+    pub(super) fn begin(&self, now: Instant) {
+        *self.started() = Some(now);
+    }
+
+    /// Returns how long the sync in progress has taken, or zero if there is none.
+    pub(crate) fn current(&self, now: Instant) -> Duration {
+        self.started().map_or(Duration::ZERO, |started| now.since(started))
+    }
+
+    fn started(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.started.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn record(&self, took: Duration) {
+        *self.started() = None;
         let took_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         self.count.fetch_add(1, Ordering::Relaxed);
         self.total_us.fetch_add(took_us, Ordering::Relaxed);

@@ -26,7 +26,7 @@ use crate::{
     log_growth::LogGrowth,
     snapshot_store::{SnapshotFile, SnapshotStore},
     types::{
-        Answer, Entry, LeaderId, LogEntryPayload, LogId, ReplicaInfo, SnapshotMeta,
+        Answer, Entry, LeaderId, LogEntryPayload, LogId, Membership, SnapshotMeta,
         StoredMembership, TypeConfig,
     },
 };
@@ -255,7 +255,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
 
     async fn get_current_snapshot(
         &mut self,
-    ) -> Result<Option<Snapshot<LeaderId, u64, ReplicaInfo, SnapshotFile>>, io::Error> {
+    ) -> Result<Option<Snapshot<LeaderId, Membership, SnapshotFile>>, io::Error> {
         Ok(self
             .snapshots
             .newest()

@@ -8,7 +8,7 @@ use crate::{
     error::StoreError,
     fatal::FatalHook,
     snapshot_store::{SnapshotFile, SnapshotStore},
-    types::{LeaderId, ReplicaInfo, SnapshotMeta, TypeConfig},
+    types::{LeaderId, Membership, SnapshotMeta, TypeConfig},
 };
 
 /// A snapshot store method that writes a state snapshot to a file.
@@ -57,7 +57,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotJob {
 
     async fn build_snapshot(
         &mut self,
-    ) -> Result<Snapshot<LeaderId, u64, ReplicaInfo, SnapshotFile>, io::Error> {
+    ) -> Result<Snapshot<LeaderId, Membership, SnapshotFile>, io::Error> {
         match self.build().await {
             Ok(file) => Ok(Snapshot { meta: file.meta().clone(), snapshot: file }),
             Err(fault) => {

@@ -11,15 +11,14 @@ use std::{
 use futures::{FutureExt as _, Stream, StreamExt as _, future, future::BoxFuture};
 use navarch_host::Clock;
 use navarch_proto::peer::{self, peer_service_client::PeerServiceClient};
-use openraft::{OptionalSend, raft::StreamAppendResult};
+use openraft::OptionalSend;
 use tokio::sync::oneshot;
 use tonic::{Status, Streaming, transport::Channel};
 
 use super::{
-    messages::{AppendRequest, decode_append_result, encode_append},
+    messages::{AppendRequest, AppendResult, decode_append_result, encode_append},
     network::{AppendResults, Peer, RpcError, codec_error, rpc_error},
 };
-use crate::types::TypeConfig;
 
 /// The interval between stall checks. A peer that leaves an append unanswered for a whole interval
 /// is treated as down, for example because its disk hangs. openraft does not purge entries that are
@@ -69,7 +68,7 @@ struct Results {
 }
 
 impl Stream for Results {
-    type Item = Result<StreamAppendResult<TypeConfig>, RpcError>;
+    type Item = Result<AppendResult, RpcError>;
 
     fn poll_next(mut self: Pin<&mut Self>, task: &mut TaskContext<'_>) -> Poll<Option<Self::Item>> {
         if self.failed {

@@ -65,6 +65,7 @@ pub(crate) fn answer_hello(
         build: Some(encode_build(context.levels.own())),
         level_hold: Some(context.levels.hold()),
         vitals: context.vitals.own().map(Into::into),
+        certificate_problems: context.vitals.certificate_problems().clone(),
         ..peer::HelloResponse::default()
     };
     if let Some(stored) = context.committed_membership() {

@@ -1,9 +1,7 @@
 //! Converts Raft requests and responses to and from protobuf messages.
 
 use navarch_proto::peer::{self, append_reply};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
 
 use crate::{
     codec::{
@@ -14,9 +12,8 @@ use crate::{
 };
 
 pub(crate) type AppendRequest = AppendEntriesRequest<TypeConfig>;
-pub(crate) type AppendResponse = AppendEntriesResponse<TypeConfig>;
-/// The result of a streamed append. On success it is the last entry that both logs share.
-pub(crate) type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
+/// The result of an append. On success it is the last entry that both logs share.
+pub(crate) type AppendResult = Result<Option<LogId>, AppendError<TypeConfig>>;
 
 pub(crate) fn encode_append(
     request: &AppendRequest,
@@ -41,23 +38,16 @@ pub(crate) fn decode_append(call: peer::AppendCall) -> Result<AppendRequest, Cod
     })
 }
 
-/// Returns the last log ID that both replicas share if `request` succeeds.
-pub(crate) fn last_of(request: &AppendRequest) -> Option<LogId> {
-    let last = request.entries.last().map(|entry| entry.log_id);
-    last.or(request.prev_log_id)
-}
-
 pub(crate) fn encode_append_result(result: AppendResult) -> peer::AppendReply {
     let result = match result {
         Ok(matched) => append_reply::Result::Matched(peer::AppendMatch {
             log_id: matched.as_ref().map(encode_log_id),
         }),
-        Err(StreamAppendError::Conflict(log_id)) => {
+        // The hint would only shorten a search, and the released `AppendReply` must stay `Copy`.
+        Err(AppendError::Conflict { log_id, hint: _ }) => {
             append_reply::Result::Conflict(encode_log_id(&log_id))
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
-            append_reply::Result::HigherVote(encode_vote(&vote))
-        }
+        Err(AppendError::HigherVote(vote)) => append_reply::Result::HigherVote(encode_vote(&vote)),
     };
     peer::AppendReply { result: Some(result) }
 }
@@ -68,22 +58,12 @@ pub(crate) fn decode_append_result(reply: &peer::AppendReply) -> Result<AppendRe
             Ok(Ok(matched.log_id.as_ref().map(decode_log_id)))
         }
         Some(append_reply::Result::Conflict(log_id)) => {
-            Ok(Err(StreamAppendError::Conflict(decode_log_id(log_id))))
+            Ok(Err(AppendError::Conflict { log_id: decode_log_id(log_id), hint: None }))
         }
         Some(append_reply::Result::HigherVote(vote)) => {
-            Ok(Err(StreamAppendError::HigherVote(decode_vote(vote))))
+            Ok(Err(AppendError::HigherVote(decode_vote(vote))))
         }
         None => Err(CodecError::Missing { message: "append reply", field: "result" }),
-    }
-}
-
-/// Converts the result of a single append, whose last entry was `sent`, to openraft's response.
-pub(crate) fn append_response(result: AppendResult, sent: Option<LogId>) -> AppendResponse {
-    match result {
-        Ok(matched) if matched == sent => AppendResponse::Success,
-        Ok(matched) => AppendResponse::PartialSuccess(matched),
-        Err(StreamAppendError::Conflict(_)) => AppendResponse::Conflict,
-        Err(StreamAppendError::HigherVote(vote)) => AppendResponse::HigherVote(vote),
     }
 }
 
@@ -95,17 +75,24 @@ pub(crate) fn encode_vote_request(
         envelope: Some(envelope),
         vote: Some(encode_vote(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(encode_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transferring_leader: request.leadership_transfer_from.as_ref().map(encode_vote),
     }
 }
 
+/// Decodes a request to a replica whose vote is `own`. Earlier releases do not name the leader that
+/// transfers leadership, but it is the leader of the term before the candidate's.
 pub(crate) fn decode_vote_request(
     call: &peer::VoteCall,
+    own: Vote,
 ) -> Result<VoteRequest<TypeConfig>, CodecError> {
+    let vote = required_vote(call.vote.as_ref(), "vote request")?;
+    let is_next_term = own.leader_id.term.checked_add(1) == Some(vote.leader_id.term);
+    let implied = (call.leadership_transfer && is_next_term).then_some(own);
     Ok(VoteRequest {
-        vote: required_vote(call.vote.as_ref(), "vote request")?,
+        vote,
         last_log_id: call.last_log_id.as_ref().map(decode_log_id),
-        leadership_transfer: call.leadership_transfer,
+        leadership_transfer_from: call.transferring_leader.as_ref().map(decode_vote).or(implied),
     })
 }
 
@@ -132,4 +119,32 @@ pub(crate) fn required_vote(
     message: &'static str,
 ) -> Result<Vote, CodecError> {
     vote.map(decode_vote).ok_or(CodecError::Missing { message, field: "vote" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transfer_by_an_earlier_release_ends_only_the_lease_of_the_previous_term() {
+        let own = Vote::new_committed(4, 1);
+        for (term, leadership_transfer, expected) in
+            [(5, true, Some(own)), (5, false, None), (4, true, None), (6, true, None)]
+        {
+            let vote = Some(encode_vote(&Vote::new(term, 2)));
+            let call = peer::VoteCall { vote, leadership_transfer, ..Default::default() };
+            assert_eq!(decode_vote_request(&call, own).unwrap().leadership_transfer_from, expected);
+        }
+    }
+
+    #[test]
+    fn transfer_names_its_leader_and_sets_the_flag_that_earlier_releases_read() {
+        let request = VoteRequest {
+            leadership_transfer_from: Some(Vote::new_committed(4, 1)),
+            ..VoteRequest::new(Vote::new(5, 2), None)
+        };
+        let call = encode_vote_request(&request, peer::Envelope::default());
+        assert!(call.leadership_transfer);
+        assert_eq!(decode_vote_request(&call, Vote::new_committed(4, 3)).unwrap(), request);
+    }
 }

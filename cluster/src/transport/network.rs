@@ -1,6 +1,6 @@
-use std::{future::Future, sync::Arc};
+use std::{future::Future, sync::Arc, time::Duration};
 
-use futures::{Stream, StreamExt as _, future};
+use futures::{Stream, StreamExt as _};
 use navarch_proto::peer::{self, peer_service_client::PeerServiceClient};
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
@@ -8,8 +8,7 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, stream_append_sequential},
     raft::{
-        SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
-        VoteRequest, VoteResponse,
+        SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
 use tonic::{Code, Status, transport::Channel};
@@ -18,8 +17,8 @@ use super::{
     append_stream,
     channels::Lane,
     messages::{
-        AppendRequest, AppendResponse, append_response, decode_append_result, decode_vote_response,
-        encode_append, encode_vote_request, last_of,
+        AppendRequest, AppendResult, decode_append_result, decode_vote_response, encode_append,
+        encode_vote_request,
     },
     snapshots,
 };
@@ -28,11 +27,11 @@ use crate::{
     context::Context,
     group::Snapshot,
     snapshot_store::SnapshotFile,
-    types::{LogId, ReplicaInfo, TypeConfig, Vote},
+    types::{ReplicaInfo, TypeConfig, Vote},
 };
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
-pub(crate) type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>;
+pub(crate) type AppendResults<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
 
 /// Creates openraft's network clients. They are cheap, because connections are cached.
 pub(crate) struct NetworkFactory {
@@ -49,7 +48,6 @@ impl NetworkFactory {
             context: Arc::clone(&self.context),
             peer: Peer { id, info: info.clone() },
             lane,
-            last_answered: None,
         }
     }
 }
@@ -82,8 +80,6 @@ pub(crate) struct PeerNetwork {
     context: Arc<Context>,
     peer: Peer,
     lane: Lane,
-    /// The previous log ID of the last probe that was answered locally.
-    last_answered: Option<LogId>,
 }
 
 impl PeerNetwork {
@@ -100,24 +96,12 @@ impl PeerNetwork {
         rpc_error(&self.peer, status)
     }
 
-    /// Answers one of openraft's log probes without sending it, if the peer's vote showed that the
-    /// peer has the preceding entry. The response confirms only that entry, and does not count as
-    /// contact with the peer. An earlier leader wrote the entry, so confirming it cannot advance
-    /// the commit index. If openraft repeats the probe, the repeat is sent to the peer.
-    fn answer_locally(&mut self, request: &AppendRequest) -> Option<LogId> {
-        let known = self.context.voter_log_ids.known(self.peer.id, request);
-        let unanswered = known.filter(|known| self.last_answered != Some(*known));
-        self.last_answered = unanswered.or(self.last_answered);
-        unanswered
-    }
-
-    /// Runs a call with the timeout that openraft specifies.
     async fn call<T>(
         &self,
-        option: &RPCOption,
+        timeout: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
     ) -> Result<T, RpcError> {
-        match self.context.clock.timeout(option.hard_ttl(), call).await {
+        match self.context.clock.timeout(timeout, call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => Err(self.rpc_error(&status)),
             Err(_) => Err(self.rpc_error(&Status::deadline_exceeded("the request timed out"))),
@@ -131,14 +115,13 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     async fn append_entries(
         &mut self,
         request: AppendRequest,
-        option: RPCOption,
-    ) -> Result<AppendResponse, RpcError> {
+        _: RPCOption,
+    ) -> Result<AppendResult, RpcError> {
         let mut client = self.client(self.lane)?;
-        let sent = last_of(&request);
         let call = encode_append(&request, Some(self.envelope()));
-        let reply = self.call(&option, client.append(call)).await?;
-        let result = decode_append_result(&reply).map_err(|error| codec_error(&error))?;
-        Ok(append_response(result, sent))
+        // openraft suggests one heartbeat interval, but a later response still renews the lease.
+        let reply = self.call(self.context.lease(), client.append(call)).await?;
+        decode_append_result(&reply).map_err(|error| codec_error(&error))
     }
 
     fn stream_append<'s, S>(
@@ -160,9 +143,6 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };
-            if let Some(known) = self.answer_locally(&first) {
-                return Ok(futures::stream::once(future::ready(Ok(Ok(Some(known))))).boxed());
-            }
             let client = self.client(self.lane)?;
             let (peer, clock) = (self.peer.clone(), self.context.clock.clone());
             let opened = append_stream::open(client, self.envelope(), peer, clock, first, input);
@@ -183,12 +163,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let mut client = self.client(Lane::Urgent)?;
         let call = encode_vote_request(&request, self.envelope());
-        let reply = self.call(&option, client.vote(call)).await?;
-        let response = decode_vote_response(&reply).map_err(|error| codec_error(&error))?;
-        if response.vote_granted {
-            self.context.voter_log_ids.granted(self.peer.id, &request, response.last_log_id);
-        }
-        Ok(response)
+        let reply = self.call(option.hard_ttl(), client.vote(call)).await?;
+        decode_vote_response(&reply).map_err(|error| codec_error(&error))
     }
 
     async fn pre_vote(
@@ -198,7 +174,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let mut client = self.client(Lane::Urgent)?;
         let call = encode_vote_request(&request, self.envelope());
-        let reply = self.call(&option, client.pre_vote(call)).await?;
+        let reply = self.call(option.hard_ttl(), client.pre_vote(call)).await?;
         decode_vote_response(&reply).map_err(|error| codec_error(&error))
     }
 
@@ -213,7 +189,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let spawner = self.context.raft_tasks.as_ref();
         let chunks = snapshots::outbound(self.envelope(), &vote, &snapshot.snapshot, spawner)
             .map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
-        let sent = self.call(&option, client.install_snapshot(chunks));
+        let sent = self.call(option.hard_ttl(), client.install_snapshot(chunks));
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             reply = sent => snapshots::decode_reply(&reply?).map_err(|error| codec_error(&error).into()),
@@ -232,7 +208,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             to_replica_id: *request.to_node_id(),
             last_log_id: request.last_log_id().map(encode_log_id),
         };
-        let reply = self.call(&option, client.transfer_leader(call)).await?;
+        let reply = self.call(option.hard_ttl(), client.transfer_leader(call)).await?;
         match reply.refusal.as_str() {
             "" => Ok(Ok(())),
             refusal => Err(NetworkError::from_string(refusal).into()),

@@ -2,15 +2,17 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt as _};
 use navarch_proto::peer::{self, peer_service_server::PeerService, read_index_reply};
-use openraft::raft::{StreamAppendError, TransferLeaderRequest};
+use openraft::{
+    async_runtime::watch::WatchReceiver as _,
+    raft::{AppendError, TransferLeaderRequest, VoteRequest},
+};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     answer_hello,
-    heartbeats::Heartbeats,
     messages::{
-        decode_append, decode_vote_request, encode_append_result, encode_vote_response, last_of,
+        decode_append, decode_vote_request, encode_append_result, encode_vote_response,
         required_vote,
     },
     snapshots,
@@ -23,6 +25,10 @@ use crate::{
     replica_error::ReadError,
     types::TypeConfig,
 };
+
+/// During a longer sync, the replica rejects heartbeats, so that the leader does not count a replica
+/// with a hung disk as live.
+const LONGEST_SYNC: Duration = Duration::from_secs(3);
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -40,7 +46,6 @@ pub(crate) struct PeerPortService {
     handler: Arc<dyn RelayHandler>,
     invitations: mpsc::Sender<JoinDecision>,
     snapshots: snapshots::Inbox,
-    heartbeats: Heartbeats,
 }
 
 impl PeerPortService {
@@ -51,7 +56,7 @@ impl PeerPortService {
         invitations: mpsc::Sender<JoinDecision>,
         snapshots: snapshots::Inbox,
     ) -> Self {
-        Self { context, reads, handler, invitations, snapshots, heartbeats: Heartbeats::default() }
+        Self { context, reads, handler, invitations, snapshots }
     }
 
     /// Checks the envelope and returns the caller's replica ID and the running Raft state.
@@ -122,7 +127,7 @@ impl PeerService for PeerPortService {
     ) -> Result<Response<peer::VoteReply>, Status> {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
-        let request = decode_vote_request(&call).map_err(malformed)?;
+        let request = vote_request(&call, running)?;
         let response = self.within(running.raft.vote(request)).await?;
         Ok(Response::new(encode_vote_response(&response)))
     }
@@ -133,7 +138,7 @@ impl PeerService for PeerPortService {
     ) -> Result<Response<peer::VoteReply>, Status> {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
-        let request = decode_vote_request(&call).map_err(malformed)?;
+        let request = vote_request(&call, running)?;
         let response = self.within(running.raft.pre_vote(request)).await?;
         Ok(Response::new(encode_vote_response(&response)))
     }
@@ -145,22 +150,13 @@ impl PeerService for PeerPortService {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
         let request = decode_append(call).map_err(malformed)?;
-        let (previous, last) = (request.prev_log_id, last_of(&request));
-        let appended = self.heartbeats.append(&self.context, &running.raft, request);
-        let response = self.within(appended).await?;
-        if !matches!(response, openraft::raft::AppendEntriesResponse::HigherVote(_)) {
+        let result = self.within(running.raft.append_entries(request)).await?;
+        if !matches!(result, Err(AppendError::HigherVote(_))) {
             self.context.record_leader_contact();
         }
-        let result = match response {
-            // An append without a previous log ID has no entry to conflict with.
-            openraft::raft::AppendEntriesResponse::Conflict if previous.is_none() => {
-                return Err(Status::internal(
-                    "Raft reported a conflict for an append at the start of the log, which \
-                     should be impossible",
-                ));
-            }
-            response => response.into_stream_result(previous, last),
-        };
+        if result.is_ok() && self.context.syncs.current(self.context.clock.now()) > LONGEST_SYNC {
+            return Err(Status::unavailable("this replica's disk does not respond"));
+        }
         Ok(Response::new(encode_append_result(result)))
     }
 
@@ -190,7 +186,7 @@ impl PeerService for PeerPortService {
         let context = Arc::clone(&self.context);
         let replies = results.map(move |result| match result {
             Ok(result) => {
-                if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+                if !matches!(result, Err(AppendError::HigherVote(_))) {
                     context.record_leader_contact();
                 }
                 Ok(encode_append_result(result))
@@ -269,6 +265,14 @@ async fn first<T>(messages: &mut Streaming<T>) -> Result<T, Status> {
     message.unwrap_or_else(|| {
         Err(Status::invalid_argument("the stream ended before its first message"))
     })
+}
+
+fn vote_request(
+    call: &peer::VoteCall,
+    running: &Running,
+) -> Result<VoteRequest<TypeConfig>, Status> {
+    let own = running.raft.server_metrics().borrow_watched().vote;
+    decode_vote_request(call, own).map_err(malformed)
 }
 
 fn malformed(error: CodecError) -> Status {

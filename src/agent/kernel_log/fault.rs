@@ -205,4 +205,15 @@ mod tests {
         ];
         assert_eq!(summarize(&lines), ["SXid 12033 true", "", "SXid 19084 false", ""]);
     }
+
+    #[test]
+    fn fuzz_bursts_and_timestamps_of_the_kernel_log_are_read_without_panic() {
+        const WORDS: [&str; 4] = ["NVRM: ", "23:59:59,", "[18446744073709.551615] ", "\u{e4}"];
+        let seed = "[ 12.5] NVRM: Xid (PCI:0000:2a:00): 13, a\n\
+            Jan 1 08:00:01.25 host kernel: NVRM: Xid (PCI:0000:2a:00): 13, b\n\
+            3,7,12500000,-;nvidia-nvswitch3: SXid (PCI:0000:0a:00.0): 12033, Fatal, c";
+        navarch_fuzz::Target::text("kernel-log-burst", &WORDS).seed(seed).check(|input| {
+            summarize(&String::from_utf8_lossy(input).lines().collect::<Vec<_>>());
+        });
+    }
 }

@@ -102,4 +102,25 @@ mod tests {
             run(("mine", &"/bin/sleep 60".parse().unwrap()), &settings, &Clock::system()).await;
         assert_eq!(sign.state, State::Unknown);
     }
+
+    #[test]
+    fn fuzz_custom_check_output_yields_a_short_printable_line_and_never_sets_the_state() {
+        const WORDS: [&str; 7] =
+            ["\x1b[", "\x1b]", "\x1b", "\u{9b}", "\u{202e}", "|", "exit status: 2"];
+        let target = navarch_fuzz::Target::text("custom-check", &WORDS);
+        target.seed("\x1b[31mLOW\x1b[0m | used=3\nmore").seed("\u{20ac}".repeat(90)).check(
+            |input| {
+                let text = String::from_utf8_lossy(input).into_owned();
+                let warning = Outcome::exited(format!("exit status: 1: {text}"), text.clone());
+                for (outcome, expected) in
+                    [(warning, State::Warning), (Outcome::succeeded(text), State::Good)]
+                {
+                    let (state, line) = read(&outcome, false);
+                    assert_eq!(state, expected);
+                    assert!(line.len() <= MAX_MESSAGE_BYTES);
+                    assert!(!line.contains(navarch_outbound::is_unprintable));
+                }
+            },
+        );
+    }
 }

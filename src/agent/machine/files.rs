@@ -20,8 +20,8 @@ use navarch_host::Spawner;
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The most threads that may hang. With more, nothing is read until one returns.
 const MAX_HUNG: usize = 16;
-/// The most bytes that are read from one file.
-const MAX_BYTES: u64 = 16 << 20;
+/// A larger file has no value, because whatever its end lists would seem to be missing.
+const MAX_MIB: u64 = 16;
 
 /// Why there is no value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +66,12 @@ fn reading<T>(result: io::Result<T>) -> Reading<T> {
 
 fn read_text(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::with_capacity(64);
-    File::open(path)?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+    File::open(path)?.take((MAX_MIB << 20) + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_MIB << 20 {
+        return Err(io::Error::other(format!(
+            "it is larger than {MAX_MIB} MiB; check --sys-dir and --proc-dir"
+        )));
+    }
     Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
 }
 

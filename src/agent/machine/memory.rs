@@ -80,8 +80,12 @@ impl Memory {
             ("nvlinks", &["nvlink-down"]),
         ];
         let owed = counts.into_iter().filter(|(_, checks)| has_failed(checks));
-        let owed = owed.filter_map(|(name, _)| {
-            Some((name.to_owned(), *self.best.get(name).max(self.owed.get(name))?))
+        let narrow = self.open.get("pcie-width").into_iter().flatten();
+        let narrow = narrow.filter(|(_, one)| one.cleared_ms.is_none());
+        let widths = narrow.map(|(address, _)| format!("{address} link_width"));
+        let owed = owed.map(|(name, _)| name.to_owned()).chain(widths).filter_map(|name| {
+            let count = *self.best.get(&name).max(self.owed.get(&name))?;
+            Some((name, count))
         });
         let (owed, Self { log_position, settings, .. }) = (owed.collect(), self);
         Self { boot_id, owed, log_position, settings, ..Self::default() }

@@ -16,6 +16,8 @@ mod cards;
 mod custom;
 mod escapes;
 mod files;
+#[cfg(test)]
+mod fuzz_test;
 mod gpus;
 mod inspector;
 mod log_messages;

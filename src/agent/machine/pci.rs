@@ -1,7 +1,10 @@
 //! The PCIe links and errors of GPUs and fabric cards. Other devices have slow links by design.
 //! Source: the kernel's `Documentation/ABI/testing/sysfs-bus-pci` and `sysfs-bus-pci-devices-aer`.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use super::{
     cards::Card,
@@ -52,6 +55,7 @@ pub(super) fn check(
             );
         }
     };
+    let mut links = Vec::new();
     for address in addresses {
         let path = bus.join(&address);
         let is_same = |gpu: &&GpuLinks| {
@@ -72,7 +76,10 @@ pub(super) fn check(
             None => continue,
         };
         let part = (&*address, &*address);
-        check_link(scan, &path, part, &name, Measure::Width);
+        let is_in_use = match gpu {
+            Some(gpu) => gpu.utilization.map(|percent| percent > 0),
+            None => (!is_gpu).then_some(true),
+        };
         if gpu.is_some_and(|gpu| gpu.utilization >= Some(BUSY_PERCENT)) {
             check_link(scan, &path, part, &name, Measure::Speed);
         }
@@ -81,18 +88,44 @@ pub(super) fn check(
                 scan.count(check, part, file, total);
             }
         }
+        links.push(Link { is_gpu: is_gpu || gpu.is_some(), is_in_use, address, path, name });
+    }
+    for link in &links {
+        let part = (&*link.address, &*link.address);
+        check_link(scan, &link.path, part, &link.name, Measure::Width(link, &links));
+    }
+}
+
+struct Link {
+    address: String,
+    path: PathBuf,
+    name: String,
+    is_gpu: bool,
+    is_in_use: Option<bool>,
+}
+
+impl Link {
+    /// Returns whether most devices of the same kind and in the same state have more than `lanes`.
+    /// Neither the machine's design nor power saving then explains this link.
+    fn is_outlier(&self, scan: &mut Scan<'_>, lanes: u32, all: &[Self]) -> bool {
+        let alike =
+            all.iter().filter(|one| (one.is_gpu, one.is_in_use) == (self.is_gpu, self.is_in_use));
+        let widths =
+            alike.clone().map(|one| scan.files.parsed(&one.path.join("current_link_width"), width));
+        2 * widths.flatten().filter(|width| *width > lanes).count() > alike.count()
     }
 }
 
 #[derive(Clone, Copy)]
-enum Measure {
-    Width,
+enum Measure<'a> {
+    /// The width of one link among all of the machine.
+    Width(&'a Link, &'a [Link]),
     Speed,
 }
 
-fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, measure: Measure) {
+fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, measure: Measure<'_>) {
     let (check, file, unit, parse): (_, _, _, fn(&str) -> Option<u32>) = match measure {
-        Measure::Width => ("pcie-width", "link_width", "lanes", width),
+        Measure::Width(..) => ("pcie-width", "link_width", "lanes", width),
         Measure::Speed => ("pcie-speed", "link_speed", "GT/s", speed),
     };
     let mut read = |name: String| -> Reading<u32> { scan.files.parsed(&path.join(name), parse) };
@@ -112,7 +145,29 @@ fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, meas
     };
     // Without the parent's maximum, the slot may be the limit.
     let possible = own.ok().zip(parent.ok()).map_or(0, |(own, parent)| own.min(parent));
-    let wanted = scan.memory.best(&key, current).max(possible);
+    scan.memory.owed.retain(|name, owed| *name != key || current < *owed);
+    let owed = scan.memory.owed.get(&key).copied().unwrap_or(0);
+    let earlier = scan.memory.best(&key, current).max(owed);
+    let wanted = earlier.max(possible);
     let message = format!("the PCIe link of {name} has {current} of {wanted} {unit}");
-    scan.note(check, part, if current < wanted { State::Bad } else { State::Good }, message);
+    let open = scan.memory.open.get(check).and_then(|parts| parts.get(part.0));
+    let is_held = open.is_some_and(|open| open.has_held && open.cleared_ms.is_none());
+    let (state, remark) = match measure {
+        _ if current >= wanted => (State::Good, ""),
+        Measure::Speed => (State::Bad, ""),
+        // The drain makes a GPU idle, which must not end its problem.
+        Measure::Width(link, all)
+            if current < earlier && (is_held || link.is_in_use == Some(true))
+                || link.is_outlier(scan, current, all) =>
+        {
+            (State::Bad, "")
+        }
+        // An idle GPU may narrow its link. Source: "GPU Link information" in nvidia-smi(1).
+        Measure::Width(Link { is_in_use: Some(false), .. }, _) => {
+            (State::Good, " while the GPU is idle")
+        }
+        // Some machines connect fewer lanes by design (aws/aws-parallelcluster-cookbook 2803).
+        Measure::Width(..) => (State::Warning, ""),
+    };
+    scan.note(check, part, state, message + remark);
 }

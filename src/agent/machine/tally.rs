@@ -32,13 +32,17 @@ impl Tally {
     }
 
     pub(super) fn forget(&mut self, now_ms: u64, keep_ms: u64) {
-        self.increases.retain(|(at_ms, _)| at_ms + keep_ms + SLACK_MS >= now_ms);
+        self.increases.retain(|(at_ms, _)| is_recent(*at_ms, keep_ms, now_ms));
     }
 
     /// Returns the increase that certainly happened in the last `window_ms`.
     pub(super) fn within(&self, window_ms: u64, now_ms: u64) -> u64 {
         let recent =
-            self.increases.iter().filter(|(at_ms, _)| at_ms + window_ms + SLACK_MS >= now_ms);
+            self.increases.iter().filter(|(at_ms, _)| is_recent(*at_ms, window_ms, now_ms));
         recent.fold(0, |sum, (_, increase)| sum.saturating_add(*increase))
     }
+}
+
+fn is_recent(at_ms: u64, window_ms: u64, now_ms: u64) -> bool {
+    now_ms.saturating_sub(at_ms) <= window_ms.saturating_add(SLACK_MS)
 }

@@ -157,6 +157,58 @@ async fn increase_while_the_agent_was_stopped_is_not_taken_for_a_burst() {
     assert_eq!(machine.after(60 * MINUTE), "port-downed(a/1) warn");
 }
 
+#[tokio::test]
+async fn pcie_link_that_was_always_narrow_is_repaired_only_if_most_others_are_wider() {
+    for (widths, expected) in
+        [(["8", "16", "16"], "pcie-width(0000:10:00.0) reboot"), (["8", "8", "16"], "")]
+    {
+        let mut machine = Machine::new();
+        machine.gpus.clear();
+        for (index, lanes) in (0..).zip(widths) {
+            let address = format!("0000:1{index}:00.0");
+            for (file, text) in [("max", "16"), ("../max", "16"), ("current", lanes)] {
+                machine.write(&format!("sys/bus/pci/devices/{address}/{file}_link_width"), text);
+            }
+            machine.gpus.push(GpuLinks {
+                index,
+                address,
+                utilization: Some(0),
+                ..Default::default()
+            });
+        }
+        machine.after(MINUTE);
+        assert_eq!(machine.after(MINUTE), expected);
+    }
+}
+
+#[tokio::test]
+async fn single_pcie_link_is_repaired_only_if_it_has_lost_lanes_while_in_use() {
+    const GPU: &str = "0000:10:00.0";
+    let mut machine = Machine::new();
+    machine.gpus = vec![GpuLinks { address: GPU.to_owned(), ..Default::default() }];
+    for file in ["max_link_width", "../max_link_width"] {
+        machine.write(&format!("sys/bus/pci/devices/{GPU}/{file}"), "16");
+    }
+    for (boot, lanes, utilization, expected) in [
+        ("first", "8", Some(90), "warn"),
+        ("first", "16", Some(90), ""),
+        ("first", "8", Some(0), ""),
+        ("first", "8", None, "warn"),
+        ("first", "8", Some(90), "reboot"),
+        ("first", "8", Some(0), "reboot"),
+        ("second", "8", Some(0), ""),
+        ("second", "8", Some(90), "reboot"),
+        ("third", "16", Some(90), ""),
+    ] {
+        machine.boot(boot, 1_000);
+        machine.write(&format!("sys/bus/pci/devices/{GPU}/current_link_width"), lanes);
+        machine.gpus[0].utilization = utilization;
+        machine.after(MINUTE);
+        let found = machine.after(MINUTE).replace(&format!("pcie-width({GPU}) "), "");
+        assert_eq!(found, expected, "{boot} boot, {lanes} lanes, {utilization:?}");
+    }
+}
+
 fn gpus(links: &[u32]) -> Vec<GpuLinks> {
     let gpu = |(index, links): (u32, &u32)| GpuLinks {
         index,

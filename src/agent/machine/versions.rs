@@ -13,6 +13,9 @@ use crate::gpu::GpuLinks;
 
 pub(super) type Facts = BTreeMap<String, String>;
 
+/// A longer text is no version, and could make the health report too large to send.
+const MAX_VERSION_BYTES: usize = 128;
+
 /// Updates the versions. One that cannot be read keeps its last value, and is not compared.
 pub(super) fn check(
     scan: &mut Scan<'_>,
@@ -21,7 +24,8 @@ pub(super) fn check(
     facts: &mut Facts,
 ) {
     let mut read = |paths: Vec<PathBuf>| -> BTreeSet<String> {
-        paths.iter().filter_map(|path| scan.files.text(path).ok()).collect()
+        let texts = paths.iter().filter_map(|path| scan.files.text(path).ok());
+        texts.filter(|text| text.len() <= MAX_VERSION_BYTES).collect()
     };
     let found = [
         ("driver", gpus.iter().map(|gpu| gpu.driver.clone()).collect()),

@@ -10,11 +10,11 @@ use navarch_store::liveness::Liveness;
 pub(super) fn refusal(
     fleet: &FleetState,
     liveness: &Liveness,
+    node: &Node,
     request: &RegisterNodeRequest,
     now_ms: u64,
 ) -> Option<String> {
-    let node = fleet.node(&request.node_id).filter(|node| !node.is_gone())?;
-    let is_live = liveness.is_live(fleet.settings(), node.number, now_ms);
+    let is_live = !node.is_gone() && liveness.is_live(fleet.settings(), node.number, now_ms);
     let difference = is_live.then(|| difference(node, request))??;
     Some(format!(
         "another machine is registered as node {} and is still sending heartbeats \
@@ -87,7 +87,7 @@ mod tests {
         let liveness = Liveness::default();
         let now_ms = store.log_time_ms();
         let refused = |request: &RegisterNodeRequest, at_ms| {
-            refusal(&fleet, &liveness, request, at_ms).is_some()
+            refusal(&fleet, &liveness, fleet.node("gpu-node").unwrap(), request, at_ms).is_some()
         };
         let other = request("b2", "g2", "10.0.0.2");
         assert!(!refused(&other, now_ms), "the first machine has sent no heartbeat");

@@ -14,8 +14,8 @@ use navarch_reports::driver_report::{DRIVER_GRACE, DriverReport};
 
 /// Keeps the earlier GPU count of a node that registers without GPUs, because the registration
 /// replaces its inventory.
-pub(super) fn keep_earlier_count(fleet: &FleetState, request: &mut RegisterNodeRequest) {
-    let node = fleet.node(&request.node_id).filter(|node| !node.is_gone());
+pub(super) fn keep_earlier_count(known: Option<&Node>, request: &mut RegisterNodeRequest) {
+    let node = known.filter(|node| !node.is_gone());
     let earlier = node.filter(|_| request.gpus.is_empty()).map_or(0, |node| node.last_known_gpus());
     if let Some(metadata) = &mut request.metadata
         && earlier > 0

@@ -21,7 +21,7 @@ fn register(store: &FleetStore, gpus: usize) {
         metadata: Some(NodeMetadata::default()),
         ..RegisterNodeRequest::default()
     };
-    keep_earlier_count(&store.view().fleet, &mut request);
+    keep_earlier_count(store.view().fleet.node(&request.node_id).map(|node| &**node), &mut request);
     accept(
         store,
         Kind::RegisterNode(RegisterNode { request: Some(request), ..Default::default() }),

@@ -1,10 +1,11 @@
-use navarch_fleet::Node;
+use navarch_fleet::{FleetState, Node};
 use navarch_proto::api::{ListNodesRequest, ListNodesResponse, NodeStatus};
 use tonic::Status;
 
 use crate::{
     call::{Answer, Call},
     paging::{known_enum, page},
+    placement::Placement,
 };
 
 /// Lists nodes, sorted by id.
@@ -14,8 +15,10 @@ pub(crate) async fn list_nodes(
 ) -> Result<Answer<ListNodesResponse>, Status> {
     let status = known_enum::<NodeStatus>("status", request.status)?;
     let view = call.view().await?;
-    let matching =
-        view.fleet.nodes_after(&request.page_token).filter(|node| matches(node, &request, status));
+    let matching = view
+        .fleet
+        .nodes_after(&request.page_token)
+        .filter(|node| matches(&view.fleet, node, &request, status));
     let mut gate = call.api.gate(&view);
     let (nodes, next_page_token) = page(
         matching,
@@ -26,10 +29,16 @@ pub(crate) async fn list_nodes(
     Ok(Answer { message: ListNodesResponse { nodes, next_page_token }, index: view.index })
 }
 
-fn matches(node: &Node, request: &ListNodesRequest, status: NodeStatus) -> bool {
+fn matches(
+    fleet: &FleetState,
+    node: &Node,
+    request: &ListNodesRequest,
+    status: NodeStatus,
+) -> bool {
     let equal = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
-    equal(&request.provider, &node.provider)
-        && equal(&request.region, &node.region)
+    let placement = || Placement::of(fleet, node);
+    (request.provider.is_empty() || request.provider == placement().provider)
+        && (request.region.is_empty() || request.region == placement().region)
         && equal(&request.pool, node.pool.as_ref().map_or("", |pool| pool.as_str()))
         && (status == NodeStatus::Unknown || status == node.status())
         // Labels are stored encoded, so this filter runs last.

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch_fleet::{FleetState, POOL_LABEL};
+use navarch_fleet::{FleetState, Node, POOL_LABEL};
 use navarch_proto::{
     api::{NodeConfig, RegisterNodeRequest, RegisterNodeResponse},
     fleet::{RegisterNode, Settings, proposal::Kind},
@@ -9,7 +9,7 @@ use navarch_store::liveness::{LastHeartbeat, interval_hint_ms, timeout_ms};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::{duplicate_node, gpu_driver};
+use super::{duplicate_node, gpu_driver, machine_checks};
 use crate::{
     auth::{
         join_proof,
@@ -26,7 +26,10 @@ pub(crate) async fn register_node(
     require_node_id(&request.node_id)?;
     let (fleet, liveness) = (call.api.store.view().fleet, &call.api.liveness);
     let now_ms = call.api.store.log_time_ms();
-    if let Some(reason) = duplicate_node::refusal(&fleet, liveness, &request, now_ms) {
+    let known: Option<&Node> = fleet.node(&request.node_id).map(|node| &**node);
+    if let Some(node) = known
+        && let Some(reason) = duplicate_node::refusal(&fleet, liveness, node, &request, now_ms)
+    {
         liveness.note_duplicate(&request.node_id, now_ms);
         return Err(Status::already_exists(reason));
     }
@@ -39,7 +42,7 @@ pub(crate) async fn register_node(
             ));
         }
     }
-    let secret_accepted = accepts_secret(&call, &fleet, &request)?;
+    let secret_accepted = accepts_secret(&call, &fleet, known, &request)?;
     if !secret_accepted {
         request.secret_hash.clear();
     }
@@ -48,10 +51,10 @@ pub(crate) async fn register_node(
         metadata.boot_id.clear();
     }
     let author = agent_author(&request.node_id);
-    require_same_pool(&call, &fleet, &mut request)?;
-    gpu_driver::keep_earlier_count(&fleet, &mut request);
+    require_same_pool(&call, known, &mut request)?;
+    gpu_driver::keep_earlier_count(known, &mut request);
     let node_id = request.node_id.clone();
-    let has_secret = fleet.node(&request.node_id).is_some_and(|node| node.secret.is_some());
+    let has_secret = known.is_some_and(|node| node.secret.is_some());
     let is_shared = call.context.principal == Principal::Agent;
     let register = RegisterNode {
         drops_secret: is_shared && has_secret && request.secret_hash.is_empty(),
@@ -63,8 +66,10 @@ pub(crate) async fn register_node(
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;
-    let expected_gpus = fleet.node(&node_id).map_or(0, |node| fleet.expected_gpus(node));
-    let machine_checks_digest = super::machine_checks::digest(&call.api, &node_id);
+    let node = fleet.node(&node_id);
+    let expected_gpus = node.map_or(0, |node| fleet.expected_gpus(node));
+    let machine_checks_digest =
+        node.map_or(0, |node| machine_checks::settings(&call.api, &fleet, node).digest);
     let config = NodeConfig {
         expected_gpus,
         machine_checks_digest,
@@ -82,10 +87,10 @@ pub(crate) async fn register_node(
 /// Prevents a node that joined a pool with a pool-scoped token from moving itself to another pool.
 fn require_same_pool(
     call: &Call,
-    fleet: &FleetState,
+    known: Option<&Node>,
     request: &mut RegisterNodeRequest,
 ) -> Result<(), Status> {
-    let known = fleet.node(&request.node_id).filter(|node| node.keeps_pool);
+    let known = known.filter(|node| node.keeps_pool);
     let (Some(node), None) = (known, call.context.principal.role()) else { return Ok(()) };
     let Some(pool) = &node.pool else { return Ok(()) };
     let labels = &mut request.metadata.get_or_insert_default().labels;
@@ -112,11 +117,11 @@ fn require_same_pool(
 fn accepts_secret(
     call: &Call,
     fleet: &FleetState,
+    known: Option<&Node>,
     request: &RegisterNodeRequest,
 ) -> Result<bool, Status> {
     let principal = &call.context.principal;
-    let node = fleet.node(&request.node_id);
-    let other = node.filter(|node| {
+    let other = known.filter(|node| {
         node.secret.is_some()
             && !node.secrets().any(|hash| hash.as_slice() == &*request.secret_hash)
     });

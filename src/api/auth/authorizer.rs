@@ -194,8 +194,10 @@ impl TokenAuthorizer {
         path: &str,
         headers: &HeaderMap,
     ) -> Result<CallContext, Status> {
-        let principal = self.principal(headers)?;
-        if !routes::find(path).is_some_and(|route| route.admits(&principal)) {
+        let route = routes::find(path);
+        let is_public = route.is_some_and(|route| route.is_public);
+        let principal = if is_public { Principal::Anonymous } else { self.principal(headers)? };
+        if !route.is_some_and(|route| route.admits(&principal)) {
             return Err(Status::permission_denied(match principal.role() {
                 Some(role) => format!(
                     "{} has the role {}, which may not call {path}; ask an admin for a different \

@@ -12,6 +12,10 @@ use tonic::Status;
 pub(crate) const TOKEN_PREFIX: &str = "nvr_";
 /// The actor prefix of named tokens in the event log.
 const NAMED: &str = "token:";
+/// The prefix of a session's id in forwarded calls. A user can have several sessions.
+const SESSION: &str = "session:";
+/// The start of every session's id. The ids of named tokens are hexadecimal.
+pub(crate) const SESSION_ID: &str = "sso";
 /// The prefix of node secrets.
 pub(crate) const NODE_PREFIX: &str = "nvn_";
 /// The actor prefix of nodes in forwarded calls.
@@ -31,6 +35,8 @@ pub(crate) fn agent_author(node_id: &str) -> Author {
 pub(crate) enum Principal {
     /// A caller with the shared operator token, or any caller if authentication is disabled.
     Operator,
+    /// A caller of a method that needs no token.
+    Anonymous,
     /// A caller with the shared agent token.
     Agent,
     /// A caller with a replica's `admin.token`, named `local:<replica>`.
@@ -48,8 +54,10 @@ pub(crate) enum Principal {
 /// The identity and permissions of a caller with a named token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bearer {
-    /// The actor name, `token:<name>`.
+    /// The actor name, `token:<name>` or `user:<issuer>/<name>`.
     pub actor: String,
+    /// For a user's session, its name in forwarded calls.
+    session: Option<String>,
     pub role: TokenRole,
     pub scope: Scope,
     pub token_id: Arc<str>,
@@ -66,6 +74,7 @@ impl Principal {
         match self {
             Self::Operator => "operator",
             Self::Agent => "agent",
+            Self::Anonymous => "anonymous",
             Self::Local(actor) | Self::Node(actor) | Self::Machine(actor) => actor,
             Self::Named(bearer) | Self::Joiner(bearer) => &bearer.actor,
         }
@@ -75,7 +84,9 @@ impl Principal {
     pub(crate) fn role(&self) -> Option<TokenRole> {
         match self {
             Self::Operator | Self::Local(_) => Some(TokenRole::Admin),
-            Self::Agent | Self::Joiner(_) | Self::Node(_) | Self::Machine(_) => None,
+            Self::Anonymous | Self::Agent | Self::Joiner(_) | Self::Node(_) | Self::Machine(_) => {
+                None
+            }
             Self::Named(bearer) => Some(bearer.role),
         }
     }
@@ -91,9 +102,12 @@ impl Principal {
     /// Returns the pools that the caller may access.
     pub(crate) fn scope(&self) -> Scope {
         match self {
-            Self::Operator | Self::Agent | Self::Local(_) | Self::Node(_) | Self::Machine(_) => {
-                Scope::default()
-            }
+            Self::Operator
+            | Self::Anonymous
+            | Self::Agent
+            | Self::Local(_)
+            | Self::Node(_)
+            | Self::Machine(_) => Scope::default(),
             Self::Named(bearer) | Self::Joiner(bearer) => bearer.scope.clone(),
         }
     }
@@ -102,7 +116,12 @@ impl Principal {
     /// applied. Empty for other callers.
     pub(crate) fn token_id(&self) -> &str {
         match self {
-            Self::Operator | Self::Agent | Self::Local(_) | Self::Node(_) | Self::Machine(_) => "",
+            Self::Operator
+            | Self::Anonymous
+            | Self::Agent
+            | Self::Local(_)
+            | Self::Node(_)
+            | Self::Machine(_) => "",
             Self::Named(bearer) | Self::Joiner(bearer) => &bearer.token_id,
         }
     }
@@ -112,6 +131,7 @@ impl Principal {
     pub(crate) fn relay_name(&self, level: u32) -> &str {
         match self {
             Self::Local(_) | Self::Named(_) if level == 0 => Self::Operator.name(),
+            Self::Named(bearer) => bearer.session.as_ref().unwrap_or(&bearer.actor),
             _ => self.name(),
         }
     }
@@ -125,6 +145,12 @@ impl Principal {
         match name {
             "operator" => Some(Self::Operator),
             "agent" => Some(Self::Agent),
+            "anonymous" => Some(Self::Anonymous),
+            _ if name.starts_with(SESSION) => {
+                let (fleet, now) = fleet();
+                let session = fleet.token(name.strip_prefix(SESSION)?)?;
+                (!session.is_expired(now)).then(|| Self::bearer(session, None))
+            }
             _ if name.starts_with(LOCAL) => Some(Self::Local(Arc::from(name))),
             _ if name.starts_with(NODE) => Some(Self::Node(Arc::from(name))),
             _ if name.starts_with(MACHINE) => Some(Self::Machine(Arc::from(name))),
@@ -136,12 +162,19 @@ impl Principal {
         }
     }
 
+    /// Returns whether the caller signed in through an identity provider.
+    pub(crate) fn is_session(&self) -> bool {
+        matches!(self, Self::Named(bearer) if bearer.session.is_some())
+    }
+
     /// Returns whether the caller's role applies to all pools and nodes.
     pub(crate) fn is_unlimited(&self) -> bool {
         match self {
             Self::Operator | Self::Local(_) => true,
             Self::Named(bearer) => bearer.scope.is_all(),
-            Self::Agent | Self::Joiner(_) | Self::Node(_) | Self::Machine(_) => false,
+            Self::Anonymous | Self::Agent | Self::Joiner(_) | Self::Node(_) | Self::Machine(_) => {
+                false
+            }
         }
     }
 
@@ -177,6 +210,10 @@ impl Principal {
         let hash = *blake3::hash(secret.as_bytes()).as_bytes();
         match fleet.token(id) {
             Some(token) if accepts_hash(token, &hash, now) => Ok(Self::bearer(token, Some(hash))),
+            // Records of ended sessions are dropped, so only the id shows that this was one.
+            _ if id.starts_with(SESSION_ID) => Err(Status::unauthenticated(
+                "this session has ended; sign in again with `navarch login`",
+            )),
             Some(token) if token.is_expired(now) && token.hash.ct_eq(&hash).into() => {
                 let name = &token.name;
                 Err(Status::unauthenticated(format!(
@@ -198,7 +235,8 @@ impl Principal {
 
     pub(crate) fn bearer(token: &Token, hash: Option<[u8; 32]>) -> Self {
         let bearer = Arc::new(Bearer {
-            actor: format!("{NAMED}{}", token.name),
+            actor: format!("{}{}", token.proof_until.map_or(NAMED, |_| "user:"), token.name),
+            session: token.proof_until.map(|_| format!("{SESSION}{}", token.id)),
             role: token.role,
             scope: token.scope.clone(),
             token_id: Arc::clone(&token.id),

@@ -8,11 +8,24 @@ use super::{
 #[derive(Default)]
 pub(crate) struct AuthState {
     pub(crate) settings: OnceLock<SecuritySettings>,
+    pub(crate) identity: OnceLock<navarch_identity::IdentityProviders>,
     pub(crate) failures: AuthFailures,
     pub(crate) failure_delay: AuthFailureDelay,
 }
 
 impl AuthState {
+    /// Counts a failed sign-in, and waits if its address fails often.
+    pub(crate) async fn penalize(
+        &self,
+        from: Option<std::net::IpAddr>,
+        clock: &navarch_host::Clock,
+    ) {
+        self.failures.note(from);
+        if let Some(from) = from {
+            clock.sleep(self.failure_delay.delay(from, clock.now())).await;
+        }
+    }
+
     /// Returns whether authentication is disabled, which makes every caller an admin.
     pub(crate) fn is_open(&self) -> bool {
         self.settings.get().is_some_and(|settings| settings.open)

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use navarch_cluster::Replica;
 use navarch_fleet::{FleetState, LogTime};
 use x509_parser::pem::Pem;
 
@@ -59,7 +60,7 @@ impl CertificateProblems {
         (!is_known).then_some(message)
     }
 
-    fn all(&self) -> Vec<String> {
+    pub(crate) fn all(&self) -> Vec<String> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 }
@@ -93,7 +94,9 @@ pub(crate) fn warnings(
                 .to_owned(),
         );
     }
-    if security.metrics_open && fleet.tokens().any(|token| !token.scope.is_all()) {
+    if security.metrics_open
+        && fleet.tokens().chain(fleet.user_sessions()).any(|token| !token.scope.is_all())
+    {
         warnings.push(
             "/metrics exposes all pools without a token, but some tokens are limited to specific \
              pools: set server.metrics to `token`"
@@ -110,6 +113,8 @@ pub(crate) fn warnings(
     warnings.extend(security.certificate_problems.all());
     warnings
         .extend(security.certificates.iter().filter_map(|(_, path)| expiry_warning(path, wall)));
+    // Both ports may use the same file.
+    warnings.dedup();
     let soon = now.plus_ms(TOKEN_WARNING_MS);
     let expiring = fleet.tokens().filter_map(|token| {
         let at = token.expires_at.filter(|at| *at <= soon)?;
@@ -136,13 +141,31 @@ fn expiry_of(path: &Path) -> Option<i64> {
 
 /// Returns a warning if the certificate has expired or expires soon.
 fn expiry_warning(path: &Path, wall: Duration) -> Option<String> {
-    let ends = u64::try_from(expiry_of(path)?).ok()?.saturating_mul(1_000);
-    let now = u64::try_from(wall.as_millis()).ok()?;
-    let name = path.display();
-    match ends.checked_sub(now) {
+    Some(format!("certificate {} {}", path.display(), near_expiry(expiry_of(path)?, wall)?))
+}
+
+/// Returns the warnings about the certificates of the other replicas.
+pub(crate) fn peer_warnings(replica: &Replica, wall: Duration) -> Vec<String> {
+    let (status, mut warnings) = (replica.status(), Vec::new());
+    for peer in status.replicas.iter().filter(|peer| Some(peer.id) != status.local) {
+        let ends = peer.vitals.map(|vitals| vitals.certificate_ends).filter(|ends| *ends != 0);
+        let expiry = ends
+            .and_then(|ends| near_expiry(ends, wall))
+            .map(|when| format!("a certificate {when}"));
+        let problems = replica.peer_report(peer.id).unwrap_or_default().certificate_problems;
+        warnings.extend(
+            problems.iter().chain(&expiry).map(|text| format!("replica {}: {text}", peer.name)),
+        );
+    }
+    warnings
+}
+
+fn near_expiry(ends_seconds: i64, wall: Duration) -> Option<String> {
+    let ends = u64::try_from(ends_seconds).ok()?.saturating_mul(1_000);
+    match ends.checked_sub(u64::try_from(wall.as_millis()).ok()?) {
         Some(left) if left > CERTIFICATE_WARNING_MS => None,
-        Some(left) => Some(format!("certificate {name} expires in {}", days(left))),
-        None => Some(format!("certificate {name} has expired")),
+        Some(left) => Some(format!("expires in {}", days(left))),
+        None => Some("has expired".to_owned()),
     }
 }
 

@@ -28,6 +28,7 @@ impl Api {
         let warning = timing_warning(&status.name, &replicas, self.replica().heartbeat_interval());
         let mut group = ListReplicasResponse {
             replicas,
+            clock_warnings: super::clocks::warnings(self, &status),
             timing_warning: warning.unwrap_or_default(),
             cluster_id: status.cluster_id.unwrap_or_default(),
             leader_id: status.leader.map_or(0, |id| id.0),
@@ -38,17 +39,17 @@ impl Api {
     }
 }
 
-/// Returns a warning if the longest round trip exceeds half of the heartbeat interval, because the
-/// leader ignores a response that takes longer than the interval.
+/// Returns a warning if the longest round trip exceeds half of the heartbeat interval. A heartbeat
+/// waits for the response to the one before, so little room is then left for delays.
 fn timing_warning(from: &str, replicas: &[ReplicaInfo], heartbeat: Duration) -> Option<String> {
     let farthest = replicas.iter().max_by_key(|replica| replica.round_trip_us)?;
     let (to, ms) = (&farthest.name, u128::from(farthest.round_trip_us?) / 1_000);
-    let (current, advised) = (heartbeat.as_millis(), (3 * ms).next_multiple_of(100));
+    let (current, advised) = (heartbeat.as_millis(), (2 * ms).next_multiple_of(200));
     (2 * ms > current).then(|| {
         format!(
             "a round trip from {from} to {to} takes {ms} ms, more than half of the heartbeat of \
-             {current} ms, so the group may lose its leader; on every replica, set cluster.timings \
-             to {{heartbeat: {advised}ms, election_min: {}ms, election_max: {}ms}}",
+             {current} ms, so a short delay may cost the group its leader; on every replica, set \
+             cluster.timings to {{heartbeat: {advised}ms, election_min: {}ms, election_max: {}ms}}",
             advised * 5 / 2,
             advised * 5
         )

@@ -3,6 +3,7 @@
 mod add_replica;
 pub(super) mod administration;
 mod change_level;
+mod clocks;
 mod get_level;
 mod list_replicas;
 mod promote_replica;

@@ -41,6 +41,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The upper limit on the timeout that a caller can request.
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(300);
 
+type Pending<T> = BoxFuture<'static, Result<T, Status>>;
+
 /// The service that handles all Navarch methods and passes other requests to fallback routes. Cheap
 /// to clone.
 #[derive(Clone)]
@@ -89,40 +91,48 @@ impl Dispatcher {
 }
 
 impl Inner {
-    /// Serves a call to a Navarch method. Every agent has a poll that waits in this future, so it
-    /// holds no headers and boxes its larger steps.
-    async fn serve(
-        &self,
+    /// Reads the request of a Navarch method, and returns the future of its response. Every agent
+    /// has a poll that waits for minutes, and that future is much smaller than this one.
+    async fn start(
+        self: Arc<Self>,
         route: Route,
         uri: Uri,
         body: Body,
         context: CallContext,
-    ) -> Result<Response<Body>, Status> {
+    ) -> Result<Pending<Response<Body>>, Status> {
         let frame = frame::read_request(body).await?;
-        let checked = Box::pin(self.api.store.require_level((route.level)(&frame))).await;
+        let checked = self.api.store.require_level((route.level)(&frame)).await;
         checked.map_err(|error| from_propose(&error))?;
-        let started = self.api.clock().now();
-        let answer = match route.handler {
+        let (api, started) = (Arc::clone(&self.api), self.api.clock().now());
+        // The URI would keep the connection's header buffer alive.
+        let method = routes::method_name(uri.path()).map(str::to_owned);
+        let record = move |answer: &Result<Response<Body>, Status>| {
+            let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);
+            api.metrics.calls.ended(method.as_deref(), code, api.clock().now().since(started));
+        };
+        Ok(match route.handler {
             Handler::Streaming(handler) => {
-                let stream = async {
+                let stream = async move {
                     route.check_scope(&context.principal, &self.api.store, &frame)?;
                     handler(Call { api: Arc::clone(&self.api), context }, frame).await
                 };
-                Box::pin(stream).await.map(frame::stream_response)
+                stream.map_ok(frame::stream_response).inspect(record).boxed()
             }
             Handler::Unary(handler) => {
-                let call = UnaryCall { uri: uri.clone(), route, handler, frame, context };
-                let answer = match route.target {
-                    RouteTarget::Here => self.handle(call).boxed(),
-                    RouteTarget::Leader | RouteTarget::LeaderIfAny => self.answer(call).boxed(),
-                };
-                answer.await.map(frame::response)
+                let call = UnaryCall { uri, route, handler, frame, context };
+                self.answer(call).map_ok(frame::response).inspect(record).boxed()
             }
-        };
-        let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        let took = self.api.clock().now().since(started);
-        self.api.metrics.calls.ended(routes::method_name(uri.path()), code, took);
-        answer
+        })
+    }
+
+    fn answer(self: Arc<Self>, call: UnaryCall) -> Pending<UnaryResponse> {
+        match call.route.target {
+            RouteTarget::Leader => async move { self.forward(call).await }.boxed(),
+            RouteTarget::LeaderIfAny if self.should_try_leader(&call.context) => {
+                async move { self.forward_or_handle(call).await }.boxed()
+            }
+            RouteTarget::LeaderIfAny | RouteTarget::Here => self.handle(call),
+        }
     }
 
     fn with_deadline(
@@ -137,23 +147,15 @@ impl Inner {
         Ok(CallContext { deadline: self.api.clock().now() + timeout, ..context })
     }
 
-    async fn answer(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
-        match call.route.target {
-            RouteTarget::Leader => {
-                let registers = call.route.registers() && call.context.principal.role().is_none();
-                let handled = forward_to_leader(self, call).await?;
-                if registers {
-                    // The node's next call may reach this replica, which must already know the
-                    // secret that the node just registered.
-                    self.catch_up(handled.index).await;
-                }
-                Ok(handled)
-            }
-            RouteTarget::LeaderIfAny if self.should_try_leader(&call.context) => {
-                Box::pin(self.forward_or_handle(call)).await
-            }
-            RouteTarget::LeaderIfAny | RouteTarget::Here => self.handle(call).await,
+    async fn forward(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
+        let registers = call.route.registers() && call.context.principal.role().is_none();
+        let handled = forward_to_leader(self, call).await?;
+        if registers {
+            // The node's next call may reach this replica, which must already know the secret that
+            // the node just registered.
+            self.catch_up(handled.index).await;
         }
+        Ok(handled)
     }
 
     /// Waits briefly for this replica to apply the entry at `index`.
@@ -182,27 +184,26 @@ impl Inner {
 
     /// Runs the handler on this replica. A handler that scans the fleet runs off the connection's
     /// thread, which other connections share.
-    pub(crate) async fn handle(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
+    pub(crate) fn handle(&self, call: UnaryCall) -> Pending<UnaryResponse> {
         let UnaryCall { route, handler, frame, context, .. } = call;
-        route.check_scope(&context.principal, &self.api.store, &frame)?;
-        let handled = handler(Call { api: Arc::clone(&self.api), context }, frame);
-        if !route.scans {
-            return handled.await;
+        if let Err(status) = route.check_scope(&context.principal, &self.api.store, &frame) {
+            return ready(Err(status)).boxed();
         }
-        self.run_offloaded(handled).await?
+        let handled = handler(Call { api: Arc::clone(&self.api), context }, frame);
+        if route.scans { self.run_offloaded(handled).map(Result::flatten).boxed() } else { handled }
     }
 
     /// Runs potentially slow `work` off the connection's thread.
-    async fn run_offloaded<T: Send + 'static>(
+    fn run_offloaded<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
-    ) -> Result<T, Status> {
+    ) -> Pending<T> {
         let (answer, answered) = oneshot::channel();
         self.spawner.spawn("long-call", async move {
             // Sending fails only if the caller has disconnected.
             let _ = answer.send(work.await);
         });
-        answered.await.map_err(|_| Status::unavailable("this replica is stopping"))
+        answered.map_err(|_| Status::unavailable("this replica is stopping")).boxed()
     }
 
     fn finish(&self, outcome: Result<Response<Body>, Status>) -> Response<Body> {
@@ -241,9 +242,11 @@ impl Service<Request<axum::body::Body>> for Dispatcher {
         };
         let (Parts { uri, headers, .. }, body) = request.into_parts();
         match inner.with_deadline(context, &headers) {
-            Ok(context) => Box::pin(async move {
-                Ok(inner.finish(inner.serve(route, uri, Body::new(body), context).await))
-            }),
+            Ok(context) => {
+                let started =
+                    Arc::clone(&inner).start(route, uri, Body::new(body), context).boxed();
+                started.try_flatten().map(move |outcome| Ok(inner.finish(outcome))).boxed()
+            }
             Err(status) => ready(Ok(inner.finish(Err(status)))).boxed(),
         }
     }

@@ -42,6 +42,8 @@ pub(crate) struct Route {
     pub target: RouteTarget,
     /// Whether agent credentials may call the method.
     pub agents: bool,
+    /// Whether the method needs no token.
+    pub is_public: bool,
     /// The minimum role that a named token needs.
     pub role: TokenRole,
     /// How the method is authorized for a token that is scoped to some pools.
@@ -62,6 +64,7 @@ const fn at(target: RouteTarget, handler: Handler) -> Route {
     Route {
         target,
         agents: false,
+        is_public: false,
         role,
         scope_rule,
         level: |_| 0,
@@ -108,6 +111,10 @@ impl Route {
 
     const fn for_agents_as_well(self) -> Self {
         Self { agents: true, ..self }
+    }
+
+    const fn public(self) -> Self {
+        Self { is_public: true, ..self }
     }
 
     const fn for_admins(self) -> Self {
@@ -180,6 +187,7 @@ impl Route {
     /// Returns whether `principal` may call the method.
     pub(crate) fn admits(self, principal: &Principal) -> bool {
         match principal {
+            Principal::Anonymous => self.is_public,
             Principal::Agent
             | Principal::Joiner(_)
             | Principal::Node(_)
@@ -197,7 +205,7 @@ pub(crate) fn find(path: &str) -> Option<Route> {
     let (service, method) = path.strip_prefix("/navarch.")?.split_once('/')?;
     match service {
         "ControlPlaneService" => control_plane_route(method),
-        "OperatorService" => operator_route(method),
+        "OperatorService" => operator_route(method).or_else(|| token_route(method)),
         "ReplicaService" => replica_route(method),
         _ => None,
     }
@@ -258,22 +266,16 @@ fn operator_route(method: &str) -> Option<Route> {
         "CheckProvider" => at(LeaderIfAny, unary!(operator::check_provider)),
         "ReportPoolMetrics" => at(Leader, unary!(operator::report_pool_metrics))
             .for_pools::<ReportPoolMetricsRequest>(),
-        "CreateToken" => at(Leader, unary!(operator::create_token)).for_admins().above_level(|_| 1),
-        // Any caller may rotate its own token. The handler requires the admin role for other
-        // tokens.
-        "RotateToken" => {
-            at(Leader, unary!(operator::rotate_token)).for_viewers().above_level(|_| 1)
-        }
-        "WhoAmI" => at(Here, unary!(operator::who_am_i)).for_viewers().for_agents_as_well(),
-        "RevokeToken" => at(Leader, unary!(operator::revoke_token)).for_admins().above_level(|_| 1),
-        "ListTokens" => at(Here, unary!(operator::list_tokens)).for_admins(),
         "RepairNode" => at(Leader, unary!(operator::repair_node))
             .for_pools::<RepairNodeRequest>()
             .above_level(operator::level_of_repair),
         "GetGpuHistory" => at(Here, unary!(operator::get_gpu_history)).scanning().for_viewers(),
         "ForgiveGpu" => at(Leader, unary!(operator::forgive_gpu)).for_pools::<ForgiveGpuRequest>(),
         "ListGivenUpGpus" => at(Here, unary!(operator::list_given_up_gpus)).for_viewers(),
-        "ApplyFleet" => at(Leader, unary!(operator::apply_fleet)),
+        "ApplyFleet" => at(Leader, unary!(operator::apply_fleet))
+            .within_view()
+            .above_level(operator::level_of_apply),
+        "GetConfig" => at(Here, unary!(operator::get_config)).scanning().within_view(),
         "EndAdoption" => at(Leader, unary!(operator::end_adoption)).for_admins(),
         "ResetNodeSecret" => at(Leader, unary!(operator::reset_node_secret))
             .for_pools::<ResetNodeSecretRequest>()
@@ -294,8 +296,27 @@ fn operator_route(method: &str) -> Option<Route> {
     })
 }
 
+fn token_route(method: &str) -> Option<Route> {
+    Some(match method {
+        "CreateToken" => at(Leader, unary!(operator::create_token)).for_admins().above_level(|_| 1),
+        // Any caller may rotate its own token. The handler requires the admin role for other
+        // tokens.
+        "RotateToken" => {
+            at(Leader, unary!(operator::rotate_token)).for_viewers().above_level(|_| 1)
+        }
+        "WhoAmI" => at(Here, unary!(operator::who_am_i)).for_viewers().for_agents_as_well(),
+        "RevokeToken" => at(Leader, unary!(operator::revoke_token)).for_admins().above_level(|_| 1),
+        "ListTokens" => at(Here, unary!(operator::list_tokens)).for_admins(),
+        _ => return None,
+    })
+}
+
 fn operation_route(method: &str) -> Option<Route> {
     let route = match method {
+        "ListConfigRevisions" => at(Here, unary!(operator::list_config_revisions)),
+        "BeginSignIn" => at(Here, unary!(operator::begin_sign_in)).public(),
+        "SignIn" => at(Leader, unary!(operator::sign_in)).public(),
+        "SignOut" => at(Leader, unary!(operator::sign_out)).for_viewers(),
         "ListOperations" => at(Here, unary!(operator::list_operations)).scanning().for_viewers(),
         "GetOperation" => at(Here, unary!(operator::get_operation)).for_viewers(),
         "CancelOperation" => {

@@ -2,5 +2,6 @@
 
 pub(crate) mod agent_binary;
 pub(crate) mod event_stream;
+pub(crate) mod openapi;
 pub(crate) mod probes;
 pub(crate) mod services;

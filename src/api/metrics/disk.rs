@@ -42,6 +42,9 @@ pub(crate) async fn publish_vitals(
             disk_size_bytes: disk.map_or(0, |disk| disk.size_bytes),
             certificate_ends,
         });
+        replica.set_certificate_problems(
+            settings.map(|one| one.certificate_problems.all()).unwrap_or_default(),
+        );
         clock.sleep(INTERVAL).await;
     }
 }

@@ -12,7 +12,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::{disk, lifecycle_series};
+use super::{disk, gpu_series, lifecycle_series};
 use crate::{auth::warnings::SecuritySettings, call::Api};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -84,6 +84,7 @@ pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
 /// Registers the fleet-wide metrics, which only the leader exports.
 pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: LogTime) {
     register_costs(registry, view, now);
+    gpu_series::register(registry, &view.fleet, now);
     lifecycle_series::register(registry, &view.fleet, now);
     let utilization = Real::<Pool>::default();
     let held = Family::<Held, Gauge>::default();

@@ -82,11 +82,7 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
     let mut gate = fleet.gate(now);
     // The index of tracked nodes lacks advisories and spares.
     for node in fleet.nodes() {
-        // An agent may name any pool, so only configured pools become labels.
-        let pool = || {
-            let pool = node.pool.as_ref().filter(|pool| fleet.pool_spec(pool.as_str()).is_some());
-            pool.map(ToString::to_string).unwrap_or_default()
-        };
+        let pool = || super::gpu_series::pool_label(fleet, node).to_owned();
         for one in fleet.conditions_info(node, now) {
             conditions.get_or_create(&ConditionLabels { pool: pool(), class: one.class }).inc();
         }

@@ -1,23 +1,31 @@
-//! Pool history for the last 24 hours, sampled by this replica. The history is kept in memory and
-//! is lost on restart.
+//! Pool history for the last 24 hours, sampled by this replica. It is not replicated, but is saved in
+//! the data directory. A missing or damaged file only empties the charts.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::{Mutex, PoisonError},
+    collections::BTreeMap,
+    fs, io,
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use navarch_fleet::{FleetState, Pool};
+use navarch_host::Spawner;
 use navarch_store::{FleetStore, liveness::Liveness};
+use serde::{Deserialize, Serialize};
 
 use super::gpu_metrics::GpuMetricsCache;
 
 /// The number of samples per day.
 pub(crate) const SAMPLES: usize = 288;
-const INTERVAL: Duration = Duration::from_mins(5);
+const INTERVAL_MS: u64 = 300_000;
+const FILE: &str = "pool-history.json";
+
+/// The samples of each pool, by the number of their interval since the Unix epoch.
+type Samples = BTreeMap<String, BTreeMap<u64, Sample>>;
 
 /// A pool's target, size and utilization at one point in time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sample {
     pub(crate) target: u32,
     pub(crate) size: u32,
@@ -25,26 +33,23 @@ pub(crate) struct Sample {
     pub(crate) busy: Option<u8>,
 }
 
-/// The samples of each pool, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct PoolHistory(Mutex<BTreeMap<String, VecDeque<Sample>>>);
+pub(crate) struct PoolHistory(Mutex<Samples>);
 
 impl PoolHistory {
-    /// Returns a pool's samples of the last 24 hours, ending with a current sample. The result
-    /// always has `SAMPLES` slots and is padded with `None` at the start.
+    /// Returns a pool's `SAMPLES` samples, ending with a current one. Those from a time when this
+    /// replica did not run are `None`.
     pub(crate) fn of(
         &self,
-        fleet: &FleetState,
+        store: &FleetStore,
         liveness: &Liveness,
         pool: &str,
     ) -> Vec<Option<Sample>> {
-        let now = fleet.pool(pool).map(|pool| sample(fleet, liveness, pool));
-        let pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = pools.get(pool).into_iter().flatten().copied().chain(now).map(Some);
-        let mut known: Vec<_> = known.collect();
-        known.drain(..known.len().saturating_sub(SAMPLES));
-        let missing = std::iter::repeat_n(None, SAMPLES - known.len());
-        missing.chain(known).collect()
+        let (fleet, current) = (store.view().fleet, store.clock().wall_ms() / INTERVAL_MS);
+        let now = fleet.pool(pool).map(|pool| sample(&fleet, liveness, pool));
+        let pools = self.lock();
+        let earlier = |ago| pools.get(pool)?.get(&current.checked_sub(ago)?).copied();
+        (1..SAMPLES as u64).rev().map(earlier).chain([now]).collect()
     }
 
     /// Periodically samples all pools and evicts deleted nodes from `gpus`. Never returns.
@@ -53,32 +58,71 @@ impl PoolHistory {
         store: &FleetStore,
         liveness: &Liveness,
         gpus: &GpuMetricsCache,
+        data_dir: Option<&Path>,
+        spawner: &Arc<dyn Spawner>,
     ) {
+        let file =
+            data_dir.filter(|directory| directory.is_dir()).map(|directory| directory.join(FILE));
+        *self.lock() = file.as_deref().map(load).unwrap_or_default();
         loop {
-            self.take(&store.view().fleet, liveness, gpus);
-            store.clock().sleep(INTERVAL).await;
+            store
+                .clock()
+                .sleep(Duration::from_millis(INTERVAL_MS - store.clock().wall_ms() % INTERVAL_MS))
+                .await;
+            gpus.forget_gone(&store.view().fleet);
+            let samples =
+                self.take(&store.view().fleet, liveness, store.clock().wall_ms() / INTERVAL_MS);
+            if let Some(file) = file.clone().filter(|_| !samples.is_empty())
+                && let Ok(saved) = spawner.on_thread("pool-history", move || save(&file, &samples))
+                && let Ok(Err(error)) = saved.await
+            {
+                tracing::warn!(%error, "cannot save the history for the web UI's charts");
+            }
         }
     }
 
-    fn take(&self, fleet: &FleetState, liveness: &Liveness, gpus: &GpuMetricsCache) {
-        gpus.forget_gone(fleet);
-        let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        pools.retain(|name, _| fleet.pool(name).is_some());
+    fn take(&self, fleet: &FleetState, liveness: &Liveness, current: u64) -> Samples {
+        let mut pools = self.lock();
         for pool in fleet.pools() {
-            let sample = sample(fleet, liveness, pool);
-            let samples = pools.entry(pool.name.to_string()).or_default();
-            if samples.len() == SAMPLES {
-                samples.pop_front();
-            }
-            samples.push_back(sample);
+            pools
+                .entry(pool.name.to_string())
+                .or_default()
+                .insert(current, sample(fleet, liveness, pool));
         }
+        pools.retain(|_, samples| {
+            samples.retain(|interval, _| interval.abs_diff(current) < SAMPLES as u64);
+            !samples.is_empty()
+        });
+        pools.clone()
     }
+
+    fn lock(&self) -> MutexGuard<'_, Samples> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn load(file: &Path) -> Samples {
+    serde_json::from_slice(&fs::read(file).unwrap_or_default()).unwrap_or_default()
+}
+
+fn save(file: &Path, samples: &Samples) -> io::Result<()> {
+    use std::{io::Write as _, os::unix::fs::OpenOptionsExt as _};
+
+    let staged = file.with_added_extension("new");
+    fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&staged)?
+        .write_all(&serde_json::to_vec(samples)?)?;
+    fs::rename(staged, file)
 }
 
 fn sample(fleet: &FleetState, liveness: &Liveness, pool: &Pool) -> Sample {
     let name = pool.name.as_str();
     let size = fleet.pool_counts(name).size();
-    Sample { target: pool.target, size, busy: mean_utilization(fleet, liveness, name) }
+    Sample { target: fleet.wanted_size(pool), size, busy: mean_utilization(fleet, liveness, name) }
 }
 
 /// Returns the current mean GPU utilization of a pool, in percent.
@@ -90,4 +134,26 @@ pub(crate) fn mean_utilization(fleet: &FleetState, liveness: &Liveness, pool: &s
     let (sum, count) =
         reported.fold((0_u64, 0_u64), |(sum, count), one| (sum + u64::from(one), count + 1));
     u8::try_from(sum.checked_div(count)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn saved_samples_outlast_a_restart_for_a_day() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join(FILE);
+        let samples = Samples::from([(
+            "a".to_owned(),
+            [(1_000, Sample { target: 2, size: 1, busy: None })].into(),
+        )]);
+        save(&file, &samples).unwrap();
+        let restarted = PoolHistory(Mutex::new(load(&file)));
+        let take =
+            |interval| restarted.take(&FleetState::default(), &Liveness::default(), interval);
+        assert_eq!([take(1_287), take(1_288)], [samples, Samples::new()]);
+        fs::write(&file, "{").unwrap();
+        assert!(load(&file).is_empty());
+    }
 }

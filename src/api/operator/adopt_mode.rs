@@ -22,7 +22,7 @@ pub(super) fn adopt_mode(api: &Api, fleet: &FleetState) -> Option<AdoptMode> {
 }
 
 /// Returns the cluster id that the fleet's machines are tagged with.
-pub(super) fn cluster_id(api: &Api, fleet: &FleetState) -> String {
+pub(crate) fn cluster_id(api: &Api, fleet: &FleetState) -> String {
     let group_id = api.replica().status().cluster_id.unwrap_or_default();
     fleet.cluster_id(&group_id).to_owned()
 }

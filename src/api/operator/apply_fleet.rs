@@ -1,191 +1,187 @@
-use std::collections::BTreeSet;
-
-use navarch_fleet::FleetState;
+use bytes::Bytes;
+use navarch_config::configured;
+use navarch_fleet::{FleetState, LIFECYCLE_LEVEL};
 use navarch_health::Policy;
 use navarch_proto::{
-    api::{ApplyFleetRequest, ApplyFleetResponse, TokenRole},
-    fleet::{ApplyFleetSpec, Bootstrap, FleetSpec, NotifierSpec, ProviderSpec, proposal::Kind},
+    api::{ApplyFleetRequest, ApplyFleetResponse},
+    fleet::{ApplyFleetSpec, FleetSpec, PoolSpec, proposal::Kind},
+    frame,
 };
-use tonic::Status;
+use navarch_store::View;
+use tonic::{Code, Status};
 
-use super::observe_mode;
+use super::{config_access, get_config::revision, observe_mode};
 use crate::call::{Answer, Call};
 
-/// The provider options that the operator role may change. All others require the admin role, so
-/// new options are restricted by default.
-const OPERATOR_OPTIONS: [&str; 10] = [
-    "disk_gb",
-    "disk_type",
-    "gpus",
-    "kind",
-    "launches_per_minute",
-    "mode",
-    "node_selectors",
-    "prices",
-    "regions",
-    "schedule_timeout",
-];
-
-/// Replaces the fleet configuration with the one in the request. A dry run only reports the
-/// changes.
+/// Changes the fleet's configuration. A dry run only reports the changes.
 pub(crate) async fn apply_fleet(
     call: Call,
     request: ApplyFleetRequest,
 ) -> Result<Answer<ApplyFleetResponse>, Status> {
-    let wanted =
-        navarch_config::parse_fleet_with(&request.yaml, &request.policy_yaml, &request.files)
-            .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    // A policy that does not compile must never enter the log.
-    let policy = Policy::compile(&wanted.policy_yaml, 0)
-        .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;
-    let view = call.api.store.view();
-    if view.fleet.level() == 0 {
-        let refused = |reason| {
-            let message = format!(
-                "health policy: {reason} (this restriction applies while the group may have \
-                     replicas that run 0.1.0)"
-            );
-            Status::invalid_argument(message)
-        };
-        policy.for_first_release().map_err(refused)?;
+    let scope = call.context.principal.scope();
+    let is_in_scope = !request.pools.is_empty() && request.pools.iter().all(|pool| scope.has(pool));
+    if !scope.is_all() && !is_in_scope {
+        let pools: Vec<_> = scope.pools().iter().map(ToString::to_string).collect();
+        return Err(Status::permission_denied(format!(
+            "{} is limited to pool {}; apply only that with --pool",
+            call.context.principal.name(),
+            pools.join(", ")
+        )));
     }
-    let present = view.fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
-    require_admin_for_new_destinations(&call, &present, &wanted)?;
-    let left = |block: &str, name: &str| left(&view.fleet, block, name, request.force);
-    let mut changes = navarch_config::diff_with_removal_notes(&present, &wanted, left);
-    changes.extend(observe_mode::pending_terminations(&view.fleet, &wanted));
-    let released_operations =
-        observe_mode::released_operations(&view.fleet, &wanted, &mut call.api.gate(&view));
-    let drift = navarch_rollout::drift_changes(&view.fleet, &wanted);
+    loop {
+        let view = call.api.store.view();
+        match attempt(&call, &request, &view).await {
+            // Another change came first, so this one is merged and authorized again.
+            Err(status)
+                if status.code() == Code::Aborted
+                    && call.api.store.view().fleet.spec_revision()
+                        != view.fleet.spec_revision() => {}
+            result => return result,
+        }
+    }
+}
+
+/// An older leader would ignore `pools`, and remove all other pools.
+pub(crate) fn level_of_apply(frame: &Bytes) -> u32 {
+    let request = frame::decode::<ApplyFleetRequest>(frame.clone()).unwrap_or_default();
+    let is_plain =
+        request.pools.is_empty() && request.rollback_to == 0 && request.reason.is_empty();
+    if is_plain { 0 } else { LIFECYCLE_LEVEL }
+}
+
+async fn attempt(
+    call: &Call,
+    request: &ApplyFleetRequest,
+    view: &View,
+) -> Result<Answer<ApplyFleetResponse>, Status> {
+    let (fleet, scope) = (&view.fleet, call.context.principal.scope());
+    let present = fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
+    let (mut wanted, warnings) = wanted(request, fleet, &present)?;
+    config_access::restore_secrets(&present, &mut wanted)?;
+    check_policy(&wanted, fleet.level())?;
+    if !scope.is_all() {
+        config_access::check_pool_operator(&present, &wanted)?;
+    }
+    config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
+    let left = |block: &str, name: &str| left(fleet, block, name, request.force);
+    let added = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name).is_none());
+    let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
+    let mut message = ApplyFleetResponse {
+        changes: navarch_config::diff_with_removal_notes(&present, &wanted, left),
+        applied: false,
+        released_operations: observe_mode::released_operations(
+            fleet,
+            &wanted,
+            &mut call.api.gate(view),
+        ),
+        drift: navarch_rollout::drift_changes(fleet, &wanted),
+        notes: warnings.chain(added.map(|pool| describe_new_pool(fleet, &wanted, pool))).collect(),
+    };
+    message.changes.extend(observe_mode::pending_terminations(fleet, &wanted));
+    message.notes.extend(wanted.pools.iter().filter_map(|pool| describe_shrink(fleet, pool)));
+    message.drift.retain(|one| scope.has(&one.pool));
+    message.released_operations.retain(|one| scope.has(&one.pool));
     // A retried request is proposed even if nothing would change, because the first attempt may
     // have applied the changes already.
-    if request.dry_run || (changes.is_empty() && !call.context.may_be_retry) {
-        let message = ApplyFleetResponse { changes, applied: false, released_operations, drift };
+    if request.dry_run || (message.changes.is_empty() && !call.context.may_be_retry) {
         return Ok(Answer { message, index: view.index });
     }
-    let author = call.operator_once("ApplyFleet", &request);
-    let mut apply =
-        ApplyFleetSpec { spec: Some(wanted), force: request.force, ..ApplyFleetSpec::default() };
-    if view.fleet.level() >= 1 {
-        apply.changes = changes.join("; ");
-        apply.compared_revision = view.fleet.spec_revision();
-    }
-    let committed = call.propose(Kind::ApplyFleetSpec(apply), &author).await?;
-    let message = ApplyFleetResponse { changes, applied: true, released_operations, drift };
-    Ok(Answer { message, index: committed.index })
-}
-
-/// Requires the admin role to add an endpoint, a credential, or anything that runs on machines.
-/// Such a change could be used to steal secrets or to take over machines.
-fn require_admin_for_new_destinations(
-    call: &Call,
-    present: &FleetSpec,
-    wanted: &FleetSpec,
-) -> Result<(), Status> {
-    let principal = &call.context.principal;
-    if principal.role() == Some(TokenRole::Admin) {
-        return Ok(());
-    }
-    let known = destinations(present);
-    let is_new = |(key, destination): &(String, String)| {
-        !destination.is_empty() && !known.contains(&(key.clone(), destination.clone()))
+    let mut apply = ApplyFleetSpec {
+        spec: Some(wanted),
+        force: request.force,
+        reason: request.reason.clone(),
+        if_unchanged: fleet.has_operations(),
+        ..ApplyFleetSpec::default()
     };
-    match destinations(wanted).into_iter().find(is_new) {
-        None => Ok(()),
-        Some((key, _)) => Err(Status::permission_denied(format!(
-            "only an admin may change {key}, because it controls endpoints, secrets or what \
-             machines run; {} is not an admin",
-            principal.name()
-        ))),
+    if fleet.level() >= 1 {
+        apply.changes = message.changes.join("; ");
+        apply.compared_revision = fleet.spec_revision();
     }
+    let committed = call
+        .propose(Kind::ApplyFleetSpec(apply), &call.operator_once("ApplyFleet", request))
+        .await?;
+    // The revision was in the history before this attempt only if an earlier attempt created it.
+    let earlier = fleet.spec_history().find(|(number, one)| {
+        *number == committed.accepted.revision && *one.request_id == *call.context.request_id
+    });
+    if let Some(info) = earlier
+        .and_then(|(_, one)| one.info.as_ref())
+        .filter(|info| info.actor == call.context.principal.name())
+    {
+        message.changes.clone_from(&info.changes);
+    }
+    Ok(Answer { message: ApplyFleetResponse { applied: true, ..message }, index: committed.index })
 }
 
-/// Returns the security-sensitive settings of `spec` as pairs of configuration path and value.
-fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
-    let providers = spec.providers.iter().flat_map(provider_destinations);
-    // SSH keys are not listed per pool, so an operator may add a key that another pool already has.
-    let ssh_keys = spec.pools.iter().flat_map(|pool| &pool.ssh_keys);
-    let ssh_keys = ssh_keys.map(|key| ("ssh_keys".to_owned(), key.clone()));
-    let pools = spec.pools.iter().filter_map(|pool| {
-        let prometheus = pool.metrics.as_ref()?.prometheus.as_ref()?;
-        let sent = [&prometheus.url, &prometheus.token_env, &prometheus.password_env];
-        let key = format!("pools.{}.metrics.prometheus", pool.name);
-        Some((key, sent.map(String::as_str).join(" ")))
-    });
-    let set_ups = spec.pools.iter().filter_map(|pool| {
-        let Bootstrap { setup_commands, ssh_user, ssh_private_key_path, .. } =
-            pool.bootstrap.as_ref()?;
-        let key = format!("pools.{}.setup_commands", pool.name);
-        Some((key, format!("{ssh_user} {ssh_private_key_path} {setup_commands:?}")))
-    });
-    let first_boots = spec.pools.iter().flat_map(|pool| {
-        let keys = [("user_data_file", &pool.user_data), ("agent_package", &pool.agent_package)];
-        keys.map(|(key, value)| (format!("pools.{}.{key}", pool.name), value.clone()))
-    });
-    let images = spec.pools.iter().flat_map(|pool| {
-        let disks = pool.providers.iter().map(|entry| &entry.boot_disk).chain([&pool.boot_disk]);
-        let images = disks.flatten().map(|disk| ("image", &disk.image));
-        // Templates and networks decide what a machine runs, and who can reach it.
-        let options = pool.providers.iter().flat_map(|entry| &entry.launch_options);
-        let options = options.chain(&pool.launch_options).map(|(key, value)| (key.as_str(), value));
-        images.chain(options).map(|(key, one)| (format!("pools.{}.{key}", pool.name), one.clone()))
-    });
-    let settings = spec.settings.as_ref();
-    let alerts = settings
-        .and_then(|settings| settings.notifications.as_ref())
-        .map(|alerts| ("server.notifications".to_owned(), format!("{alerts:?}")));
-    let of_server = settings
-        .and_then(|settings| settings.notifier.as_ref())
-        .map(|notifier| ("server.notifier".to_owned(), notifier_destination(notifier)));
-    let of_pools = spec.pools.iter().filter_map(|pool| {
-        Some((
-            format!("pools.{}.notifier", pool.name),
-            notifier_destination(pool.notifier.as_ref()?),
-        ))
-    });
-    providers
-        .chain(ssh_keys)
-        .chain(pools)
-        .chain(set_ups)
-        .chain(first_boots)
-        .chain(images)
-        .chain(alerts)
-        .chain(of_server)
-        .chain(of_pools)
-        .collect()
+/// Returns the requested configuration, and the warnings that the client could not find itself.
+fn wanted(
+    request: &ApplyFleetRequest,
+    fleet: &FleetState,
+    present: &FleetSpec,
+) -> Result<(FleetSpec, Vec<String>), Status> {
+    let ApplyFleetRequest { yaml, policy_yaml, files, pools, .. } = request;
+    let parsed = match (request.rollback_to, pools.is_empty()) {
+        (0, true) => navarch_config::parse_fleet_with(yaml, policy_yaml, files)
+            .map(|spec| (spec, Vec::new())),
+        (0, false) => navarch_config::with_pools(configured(present), yaml, files, pools),
+        (number, true) if yaml.is_empty() => Ok((revision(fleet, number)?, Vec::new())),
+        _ => {
+            return Err(Status::invalid_argument(
+                "rollback_to cannot be combined with yaml or pools",
+            ));
+        }
+    };
+    parsed.map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// Returns the security-sensitive settings of a provider and of its hosts.
-fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
-    let fields = [
-        ("url", &provider.url),
-        ("token_env", &provider.token_env),
-        ("api_key_env", &provider.api_key_env),
-        ("ca_file", &provider.ca_file),
-    ];
-    let options = provider.options.iter().map(|(key, value)| (key.as_str(), value));
-    let options = options.filter(|(key, _)| {
-        !OPERATOR_OPTIONS.contains(&key.split_once('.').map_or(*key, |(block, _)| block))
-    });
-    let set = fields.into_iter().chain(options).filter(|(_, value)| !value.is_empty());
-    let sent = set.map(|entry| format!("{entry:?}")).collect::<Vec<_>>().concat();
-    let key = format!("providers.{}", provider.name);
-    let hosts = provider.hosts.iter().map(|host| {
-        let controller =
-            [&host.bmc_url, &host.bmc_user, &host.bmc_password_env, &host.bmc_fingerprint];
-        (
-            format!("{key}.hosts"),
-            format!("{} {} {controller:?} {sent}", host.address, host.ssh_port),
+/// A policy that does not compile must never enter the log.
+fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
+    let policy = Policy::compile(&wanted.policy_yaml, 0)
+        .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;
+    if level == 0 {
+        policy.for_first_release().map_err(|reason| {
+            Status::invalid_argument(format!(
+                "health policy: {reason} (this restriction applies while the group may have \
+                 replicas that run 0.1.0)"
+            ))
+        })?;
+    }
+    Ok(())
+}
+
+/// Describes a new pool's size, and its cost if its first provider's price is configured or is that
+/// of a running machine.
+fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> String {
+    let PoolSpec { name, min_nodes, max_nodes, instance_type, .. } = pool;
+    let price = || {
+        let entry = pool.providers.iter().min_by_key(|entry| entry.priority)?;
+        let provider = wanted.providers.iter().find(|one| one.name == entry.name)?;
+        let named =
+            if entry.instance_type.is_empty() { instance_type } else { &entry.instance_type };
+        let native = navarch_config::ProviderType::of(provider)?.native_instance_type(named)?;
+        let market = navarch_config::market_of(&entry.market, &entry.reservation);
+        let mut running = fleet.billed_instances().filter(|one| {
+            one.provider.as_str() == entry.name && [named, native].contains(&&*one.instance_type)
+        });
+        let paid = running.find(|one| *one.market == *market && one.price_per_hour > 0.0);
+        navarch_config::price(provider, native, market).or(paid.map(|one| one.price_per_hour))
+    };
+    let cost = price().map_or("its price is not known yet".to_owned(), |price| {
+        format!(
+            "about ${:.0} to ${:.0} per hour",
+            price * f64::from(*min_nodes),
+            price * f64::from(*max_nodes)
         )
     });
-    hosts.chain([(key.clone(), sent.clone())]).collect()
+    format!("new pool {name}: {min_nodes} to {max_nodes} machines of type {instance_type}; {cost}")
 }
 
-/// Returns all settings of a notifier except its type and timeout, so that new keys are restricted
-/// by default. Empty if there are no such settings.
-fn notifier_destination(notifier: &NotifierSpec) -> String {
-    let destination = NotifierSpec { r#type: String::new(), timeout_ms: 0, ..notifier.clone() };
-    if destination == NotifierSpec::default() { String::new() } else { format!("{destination:?}") }
+fn describe_shrink(fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
+    let PoolSpec { name, max_nodes, .. } = pool;
+    let machines = fleet.pool_counts(name).occupancy();
+    (*max_nodes < fleet.pool_spec(name)?.max_nodes && *max_nodes < machines).then(|| {
+        format!("pool {name} will scale down from {machines} to its new max_nodes of {max_nodes}")
+    })
 }
 
 /// Describes what happens to the machines of a removed pool or provider, as a suffix for its line
@@ -200,55 +196,5 @@ fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
         (0, _) => String::new(),
         (_, true) => format!(", {verb} {machines} {noun}"),
         (_, false) => format!(", {verb} {machines} {noun} (needs --force)"),
-    }
-}
-
-#[cfg(test)]
-mod destination_tests {
-    use super::*;
-
-    #[test]
-    fn notifier_package_and_ssh_key_changes_require_admin() {
-        let of = |key: &str| {
-            let text = format!(
-                "providers: {{c: {{type: fake}}}}\npools: {{a: {{provider: c, instance_type: t, max_nodes: 1, {key}}}}}"
-            );
-            destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)
-        };
-        for key in [
-            "notifier: {type: slurm, slurm: {url: 'http://slurm.example', token_env: T}}",
-            "notifier: {type: kubernetes}",
-            "agent_package: 'https://packages.example/a.deb'",
-            "ssh_keys: [mine]",
-            "image: mine",
-        ] {
-            assert!(of(key).difference(&of("")).any(|(_, sent)| !sent.is_empty()), "{key}");
-        }
-        assert_eq!(of("min_nodes: 1"), of(""));
-    }
-
-    #[test]
-    fn provider_host_and_image_changes_require_admin() {
-        let of = |provider: &str| {
-            let text = format!("providers: {{c: {{{provider}}}}}");
-            destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)
-        };
-        let hosts =
-            "type: static, ssh_known_hosts_path: /k, hosts: [{address: a, instance_type: t}]";
-        let cloud = "type: aws, region: us-east-1";
-        for (provider, old, new, needs_admin) in [
-            (hosts, "static", "static, wipe_command: id", true),
-            (hosts, "ssh_known_hosts_path: /k,", "", true),
-            (hosts, "address: a", "address: b", true),
-            (hosts, "t}", "t, bmc_url: 'https://b', bmc_user: u, bmc_password_env: KEY}", true),
-            (hosts, "t}", "t, out_of_service: true}", false),
-            (cloud, "aws", "aws, images: {us-east-1: ami-1}", true),
-            (cloud, "aws", "aws, instance_profile: root", true),
-            (cloud, "aws", "aws, disk_gb: 500, prices: {p5.48xlarge: 55}", false),
-        ] {
-            let (before, after) = (of(provider), of(&provider.replace(old, new)));
-            let is_new = after.difference(&before).any(|(_, sent)| !sent.is_empty());
-            assert_eq!(is_new, needs_admin, "{old} to {new}");
-        }
     }
 }

@@ -49,7 +49,7 @@ pub(crate) async fn get_fleet_status(
         pools: fleet.pools().map(|pool| fleet.pool_info(pool)).collect(),
         // Controller reports can mention any pool, so scoped tokens do not get them.
         controllers: if sees_all { (call.api.reports)() } else { Vec::new() },
-        breakers: open_breakers.iter().map(line).collect(),
+        breakers: open_breakers.iter().map(line).chain(refusals(&call.api, fleet, now)).collect(),
         adopt_mode: adopt_mode(&call.api, fleet),
         failing_rules: failing_rules(&call.api, fleet),
         open_breakers,
@@ -77,10 +77,23 @@ pub(crate) async fn get_fleet_status(
     Ok(Answer { message, index: view.index })
 }
 
+/// Explains why no node is marked lost, if this replica leads and has just refused a connection.
+fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
+    api.store.leadership_state().session()?;
+    api.liveness.refused_connections().any_recent(fleet, now.as_ms()).then(|| {
+        "no node is marked lost, because the leader has just refused connections; if this lasts, \
+         give it more cores or open files"
+            .to_owned()
+    })
+}
+
 /// Returns the part of the status that lists the nodes and operations that need attention.
 fn needing_attention(api: &Api, view: &View, now: LogTime) -> GetFleetStatusResponse {
     let (fleet, mut gate) = (&view.fleet, api.gate(view));
-    let inactive = fleet.inactive_nodes().filter(|node| !node.is_gone()).take(MAX_UNHEALTHY);
+    let inactive = fleet
+        .inactive_nodes()
+        .filter(|node| !node.is_gone() && !node.is_ready_spare())
+        .take(MAX_UNHEALTHY);
     let operations = fleet.operations().map(|(_, one)| one);
     let blocked: Vec<_> = operations.filter(|one| one.state == OperationState::Blocked).collect();
     let named = blocked.iter().take(MAX_NAMED);

@@ -7,12 +7,14 @@ mod apply_fleet;
 mod backup_status;
 mod check_provider;
 mod clear_rule_verdicts;
+mod config_access;
 mod end_adoption;
 mod explain;
 mod fabric;
 mod forget_node;
 mod forgive_gpu;
 mod get_command;
+mod get_config;
 mod get_costs;
 mod get_fleet_status;
 mod get_gpu_history;
@@ -36,6 +38,7 @@ mod report_pool_metrics;
 mod retry_pool;
 mod rollouts;
 mod scale_pool;
+mod sign_in;
 mod terminate_instance;
 mod tokens;
 mod watch_events;
@@ -76,4 +79,10 @@ pub(super) use self::{
     terminate_instance::{level_of_termination, terminate_instance, terminate_orphans},
     tokens::{create_token, list_tokens, revoke_token, rotate_token, who_am_i},
     watch_events::{watch_event_frames, watch_events},
+};
+pub(crate) use self::{
+    adopt_mode::cluster_id,
+    apply_fleet::level_of_apply,
+    get_config::{get_config, list_config_revisions},
+    sign_in::{begin_sign_in, sign_in, sign_out},
 };

@@ -30,7 +30,11 @@ pub(crate) async fn scale_pool(
         allowed.map_err(|rejection| from_rejection(&rejection))?;
         let pool = pool_info(&view.fleet, &request.name)?;
         let surplus = leaving(&call.api, &view.fleet, &request);
-        let message = ScalePoolResponse { pool: Some(pool), surplus };
+        let message = ScalePoolResponse {
+            pool: Some(pool),
+            surplus,
+            warning: warning(&call, &view.fleet, &request).unwrap_or_default(),
+        };
         return Ok(Answer { message, index: view.index });
     }
     let author = call.operator_once("ScalePool", &request);
@@ -45,7 +49,25 @@ pub(crate) async fn scale_pool(
     let fleet = call.api.store.view().fleet;
     let pool = Some(pool_info(&fleet, &request.name)?);
     let surplus = leaving(&call.api, &fleet, &request);
-    Ok(Answer { message: ScalePoolResponse { pool, surplus }, index: committed.index })
+    let warning = warning(&call, &fleet, &request).unwrap_or_default();
+    Ok(Answer { message: ScalePoolResponse { pool, surplus, warning }, index: committed.index })
+}
+
+/// Returns what keeps the pool from growing to the requested size.
+fn warning(call: &Call, fleet: &FleetState, request: &ScalePoolRequest) -> Option<String> {
+    let name = &request.name;
+    let pool = fleet.pool(name).filter(|_| {
+        fleet.pool_counts(name).size() < request.nodes + fleet.wanted_spares(name, request.nodes)
+    })?;
+    let budget = fleet.pool_spec(name)?.budget.as_ref().filter(|budget| budget.hold);
+    match budget.map(|budget| budget.dollars_a_month) {
+        Some(dollars) if fleet.spent_this_month(name, call.now()) >= dollars => Some(
+            navarch_scaling::LaunchHold::CostBudgetSpent { pool: name.clone(), dollars }
+                .to_string(),
+        ),
+        _ if pool.paused => Some(format!("it is paused; run `navarch pool resume {name}`")),
+        _ => (!pool.held_reason.is_empty()).then(|| pool.held_reason.to_string()),
+    }
 }
 
 /// Returns the instances that would be removed to reach the requested size.

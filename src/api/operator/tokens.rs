@@ -31,6 +31,7 @@ pub(crate) async fn create_token(
         pools: request.pools,
         nodes: request.nodes,
         uses: request.uses,
+        sign_in: None,
     };
     let committed = call.propose(Kind::CreateToken(create), &author).await?;
     let expires_at = LogTime::optional(expires_ms).map(LogTime::to_timestamp);
@@ -98,13 +99,14 @@ pub(crate) async fn revoke_token(
     Ok(Answer { message: RevokeTokenResponse {}, index: committed.index })
 }
 
-/// Lists all tokens, sorted by name and without their secret hashes.
+/// Lists all tokens and open sessions, sorted by name and without their secret hashes.
 pub(crate) async fn list_tokens(
     call: Call,
     _: ListTokensRequest,
 ) -> Result<Answer<ListTokensResponse>, Status> {
     let view = call.view().await?;
-    let mut tokens: Vec<_> = view.fleet.tokens().map(|token| info(token)).collect();
+    let sessions = view.fleet.user_sessions().filter(|one| !one.is_expired(call.now()));
+    let mut tokens: Vec<_> = view.fleet.tokens().chain(sessions).map(|token| info(token)).collect();
     tokens.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(Answer { message: ListTokensResponse { tokens }, index: view.index })
 }
@@ -128,7 +130,7 @@ fn names(scope: &Scope) -> Vec<String> {
     scope.pools().iter().map(ToString::to_string).collect()
 }
 
-fn info(token: &Token) -> TokenInfo {
+pub(super) fn info(token: &Token) -> TokenInfo {
     TokenInfo {
         pools: names(&token.scope),
         nodes: token.join.as_ref().map(|join| join.nodes.to_string()).unwrap_or_default(),

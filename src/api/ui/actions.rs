@@ -38,8 +38,8 @@ use crate::{
     errors::from_read,
 };
 
-const ISSUE_COMMAND: &str = "/navarch.ControlPlaneService/IssueCommand";
-const OPERATOR: &str = "/navarch.OperatorService";
+pub(super) const ISSUE_COMMAND: &str = "/navarch.ControlPlaneService/IssueCommand";
+pub(super) const OPERATOR: &str = "/navarch.OperatorService";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -81,6 +81,11 @@ pub(super) async fn of_node(
                 NodeCommandType::Uncordon
             }
             "drain" => NodeCommandType::Drain,
+            what if let Some(check) = what.strip_prefix("check:") => {
+                return run_check(&ui, &principal, &named.id, check, &form.request)
+                    .await
+                    .map(|()| None);
+            }
             "cancel" | "retry" => return of_operation(&ui, &principal, &form).await.map(|()| None),
             "replace" if form.sure == "yes" => {
                 let request = RepairNodeRequest {
@@ -109,6 +114,30 @@ pub(super) async fn of_node(
         Ok(Some(confirmation)) => (StatusCode::CONFLICT, confirmation).into_response(),
         done => answer(&ui, done.map(drop), &format::node_url(&named.id)).await,
     }
+}
+
+async fn run_check(
+    ui: &Ui,
+    principal: &Principal,
+    node_id: &str,
+    check: &str,
+    request_id: &str,
+) -> Result<(), Status> {
+    let fleet = PageContext::new(&ui.api, principal.clone()).fleet;
+    let pool = fleet
+        .node(node_id)
+        .and_then(|node| node.pool.as_ref())
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let request = api::StartSweepRequest {
+        pool,
+        check: check.to_owned(),
+        node_ids: vec![node_id.to_owned()],
+        duration_ms: 0,
+    };
+    call(ui, principal, &format!("{OPERATOR}/StartSweep"), request_id, &request)
+        .await
+        .map(drop::<api::StartSweepResponse>)
 }
 
 /// Cancels or retries the operation that the page showed.
@@ -224,7 +253,7 @@ fn unclear(form: &ActionForm) -> Status {
     })
 }
 
-async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Response {
+pub(super) async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Response {
     if let Err(status) = done {
         return failed(&status);
     }
@@ -236,8 +265,8 @@ async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Response {
 
 fn admit(ui: &Ui, headers: &HeaderMap, uri: &Uri, form: &ActionForm) -> Result<Principal, Status> {
     check_origin(headers, uri)?;
-    // A retry has no reason to record.
-    if form.reason.trim().is_empty() && form.what != "retry" {
+    // A retry or a check has no reason to record.
+    if form.reason.trim().is_empty() && form.what != "retry" && !form.what.starts_with("check:") {
         return Err(Status::invalid_argument("enter a reason; it is recorded in the event log"));
     }
     super::session::admit(&ui.gate, headers)
@@ -260,7 +289,7 @@ pub(super) fn check_origin(headers: &HeaderMap, uri: &Uri) -> Result<String, Sta
     }
 }
 
-fn check_role(principal: &Principal, path: &str) -> Result<(), Status> {
+pub(super) fn check_role(principal: &Principal, path: &str) -> Result<(), Status> {
     if routes::find(path).is_some_and(|route| route.admits(principal)) {
         return Ok(());
     }
@@ -288,7 +317,9 @@ pub(super) async fn call<Q: Message, R: Message + Default>(
         principal: principal.clone(),
         origin: None,
         request_id: id.into(),
-        deadline: ui.api.clock().now() + CALL_TIMEOUT,
+        // A sign-in also waits for the identity provider.
+        deadline: ui.api.clock().now()
+            + CALL_TIMEOUT * if *principal == Principal::Anonymous { 4 } else { 1 },
         consistency: Consistency::Linearizable,
         may_be_retry: !request_id.is_empty(),
         knows_one_replica: false,

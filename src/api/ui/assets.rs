@@ -9,7 +9,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 
-const STYLE: &str = concat!(include_str!("assets/style.css"), include_str!("assets/media.css"));
+const STYLE: &str = concat!(
+    include_str!("assets/style.css"),
+    include_str!("assets/tables.css"),
+    include_str!("assets/media.css")
+);
 const SCRIPT: &str = include_str!("assets/page.js");
 
 static STYLE_URL: LazyLock<String> = LazyLock::new(|| url("style", "css", STYLE));

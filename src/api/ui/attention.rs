@@ -1,21 +1,24 @@
 //! The list of problems that need attention, most severe first.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use maud::{Markup, html};
 use navarch_fleet::{Alert, Liveness, LogTime, Node, OperationState, SchedulingState};
 use navarch_proto::api::ListReplicasResponse;
 
 use super::{
-    format::{node_url, number, pool_url, since, untrusted},
+    format::{in_query, money, node_url, number, pool_url, since, untrusted},
     page::PageContext,
     replicas::redundancy_line,
+    sentences::sentence,
     square::Square,
 };
 use crate::redundancy::Redundancy;
 
-/// The maximum number of nodes listed. The rest appear only as status squares.
-const MAX_LISTED: usize = 30;
+/// The maximum number of entries for nodes. The node table has the rest.
+const MAX_LISTED: usize = 10;
+/// More problems of one kind than this are listed as one entry.
+const MAX_UNGROUPED: usize = 3;
 
 /// One problem in the "Needs attention" list.
 pub(super) struct Problem {
@@ -26,29 +29,24 @@ pub(super) struct Problem {
     why: Markup,
 }
 
-/// Returns the problems that need attention, most severe first, and the number of nodes left out.
+/// Returns the problems that need attention, most severe first, and the number of those left out.
 pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Problem>, usize) {
     let mut nodes: Vec<(Square, &Arc<Node>)> = ctx
         .fleet
         .nodes()
         .filter(|node| !node.is_gone())
         .map(|node| (ctx.square(node), node))
-        .filter(|(square, _)| square.is_trouble() && *square != Square::Draining)
+        .filter(|(square, node)| {
+            square.is_trouble()
+                && (*square != Square::Draining
+                    || node.operator_hold().is_some()
+                    || square.word_for(node) == "drained" && node.operation().is_none())
+        })
         .collect();
     nodes.sort_by_key(|(square, _)| *square);
     let incidents = super::topology::incidents(ctx, &mut nodes);
-    let of_node = |(square, node): (Square, &Arc<Node>)| Problem {
-        square: Some(square),
-        name: html! { a href=(node_url(node.id.as_str())) { (untrusted(node.id.as_str())) } },
-        is: square.word(),
-        since: match square {
-            Square::Unhealthy => node.health.latched_at,
-            Square::Silent => Some(ctx.last_heartbeat(node)),
-            _ => None,
-        },
-        why: why(node, ctx),
-    };
-    let more = nodes.len().saturating_sub(MAX_LISTED);
+    let of_nodes = of_nodes(ctx, &nodes);
+    let more = of_nodes.len().saturating_sub(MAX_LISTED);
     let mut problems: Vec<Problem> = of_group(group).into_iter().collect();
     problems.extend(incidents.into_iter().map(|incident| Problem {
         square: Some(Square::Unhealthy),
@@ -57,7 +55,7 @@ pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<
         since: incident.since,
         why: incident.why,
     }));
-    problems.extend(nodes.into_iter().take(MAX_LISTED).map(of_node));
+    problems.extend(of_nodes.into_iter().take(MAX_LISTED));
     for pool in ctx.fleet.pools().filter(|pool| !pool.held_reason.is_empty()) {
         let name = pool.name.as_str();
         if ctx.fleet.pool_counts(name).size() < ctx.fleet.wanted_size(pool) {
@@ -66,23 +64,89 @@ pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<
                 name: html! { a href=(pool_url(name)) { (untrusted(name)) } },
                 is: "cannot scale up",
                 since: None,
-                why: untrusted(&pool.held_reason),
+                why: untrusted(&sentence(&pool.held_reason)),
             });
         }
     }
+    problems.extend(of_alerts(ctx));
+    (problems, more)
+}
+
+/// Returns an entry for each node, or one for all nodes of a pool that are in the same state.
+fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
+    let mut groups = BTreeMap::<_, Vec<&Node>>::new();
+    for (square, node) in nodes {
+        groups
+            .entry((
+                *square,
+                square.word_for(node),
+                node.pool.as_ref().map_or("", |pool| pool.as_str()),
+            ))
+            .or_default()
+            .push(node);
+    }
+    let mut problems = Vec::new();
+    for ((square, is, pool), nodes) in groups {
+        let since = |node: &Node| match square {
+            Square::Unhealthy => node.health.latched_at,
+            Square::Silent => Some(ctx.last_heartbeat(node)),
+            _ => node.maintenance_since(),
+        };
+        let link = |node: &Node| html! { a href=(node_url(node.id.as_str())) { (untrusted(node.id.as_str())) } };
+        let cost = |nodes: &[&Node]| {
+            let prices = nodes.iter().map(|node| {
+                Some(ctx.fleet.instance_of(node)?.price_per_hour).filter(|price| *price > 0.0)
+            });
+            let sum = prices.sum::<Option<f64>>().filter(|_| square >= Square::Draining);
+            html! { @if let Some(sum) = sum { " This costs " (money(sum)) " per hour." } }
+        };
+        if nodes.len() <= MAX_UNGROUPED {
+            problems.extend(nodes.iter().map(|node| Problem {
+                square: Some(square),
+                name: link(node),
+                is,
+                since: since(node),
+                why: html! { (why(node, ctx)) (cost(&[node])) },
+            }));
+            continue;
+        }
+        let url = format!("/ui/nodes?state={is}&pool={}", in_query(pool));
+        let name = html! {
+            a href=(url) { (number(nodes.len() as u64)) " nodes" }
+            @if !pool.is_empty() { " of " (untrusted(pool)) } " are " (is)
+        };
+        let why =
+            html! { (cost(&nodes)) " For example, " (link(nodes[0])) ": " (why(nodes[0], ctx)) };
+        problems.push(Problem {
+            square: Some(square),
+            name,
+            is: "",
+            since: nodes.iter().filter_map(|node| since(node)).min(),
+            why,
+        });
+    }
+    problems
+}
+
+fn of_alerts(ctx: &PageContext) -> Vec<Problem> {
     // Short pools and the incidents of domains are listed already.
     let is_listed =
         |one: &Alert| one.key.starts_with("pool-short") || one.subject.starts_with("domain/");
+    let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for alert in ctx.fleet.alerts().filter(|one| one.over.is_none() && !is_listed(one)) {
-        problems.push(Problem {
-            square: None,
-            name: super::events::about(&alert.subject),
-            is: "",
-            since: Some(alert.since),
-            why: untrusted(&alert.text),
-        });
+        kinds.entry(alert.key.split('/').next()).or_default().push(alert);
     }
-    (problems, more)
+    let mut problems = Vec::new();
+    for alerts in kinds.values() {
+        let shown = if alerts.len() > MAX_UNGROUPED { 1 } else { alerts.len() };
+        problems.extend(alerts[..shown].iter().map(|alert| {
+let name = html! {
+                (super::events::about(&alert.subject))
+                @if shown < alerts.len() { " and " a href="/ui/journal?kind=alert-firing" { (alerts.len() - shown) " more" } }
+            };
+Problem { square: None, name, is: "", since: Some(alert.since), why: untrusted(&sentence(&alert.text)) } }));
+    }
+    problems
 }
 
 /// Returns a redundancy problem unless all voters are known to be live.
@@ -109,7 +173,7 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
     };
     let reason = if reason.is_empty() { "no reason was given" } else { &reason };
     html! {
-        (untrusted(reason.trim_end_matches('.'))) "."
+        (untrusted(&sentence(reason)))
         @if let SchedulingState::Draining(drain) = node.administrative {
             @if drain.drained { " The node is drained." } @else { " The node is draining." }
         }
@@ -117,6 +181,7 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
         @if let Some(operation) = node.operation().filter(|one| one.state == OperationState::Blocked) {
             " Operation " (operation.id) " is blocked: " (untrusted(operation.message.trim_end_matches('.'))) "."
         }
+        @else if let Some(step) = node.operation().and_then(|one| one.step()) { " Its operation is at the step " (step) "." }
         @if successor.is_some() { " A replacement has been requested." }
     }
 }
@@ -143,7 +208,7 @@ pub(super) fn list(problems: &[Problem], more: usize, now: LogTime) -> Markup {
                     }
                 }
             }
-            @if more > 0 { p class="more" { a href="/ui/?only=trouble" { (number(more as u64)) " more nodes" } } }
+            @if more > 0 { p class="more" { a href="/ui/nodes?state=problem" { (number(more as u64)) " more" } } }
         }
     }
 }

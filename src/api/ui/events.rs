@@ -7,6 +7,7 @@ use serde::Deserialize;
 use super::{
     format::{clean, date_and_time, in_query, node_url, pool_url, untrusted},
     page::{PageContext, page},
+    sentences,
 };
 
 /// The number of events per page.
@@ -137,36 +138,16 @@ pub(super) fn table(events: &[&FleetEvent]) -> Markup {
 
 fn row(event: &FleetEvent) -> Markup {
     let (_, time, whole) = date_and_time(&event.time.unwrap_or_default());
-    let changes = event.changes.iter().take(4).map(|one| {
-        let before =
-            if one.before.is_empty() { String::new() } else { format!("{} → ", one.before) };
-        format!("{} {before}{}", field_label(&one.field), one.after)
-    });
-    let changes: Vec<_> = changes.collect();
+    let details = sentences::details(event);
     html! {
         tr {
             td { time datetime=(whole) { (time) } }
             td { (about(&event.subject)) }
-            td { b { (what(event)) } @if !reason(event).is_empty() { ": " (untrusted(reason(event))) }
-                @if !changes.is_empty() { span class="soft" { " " (untrusted(&changes.join(", "))) } } }
+            td { b { (untrusted(&sentences::capitalized(&sentences::what(event)))) "." } " " (untrusted(&details))
+            }
             td { (untrusted(&event.actor)) }
         }
     }
-}
-
-/// Returns the label of a changed field. `health` is the result of the latest report only: a node
-/// stays unhealthy for as long as `latched` is true.
-fn field_label(field: &str) -> &str {
-    match field {
-        "health" => "latest health report",
-        "latched" => "marked unhealthy",
-        other => other,
-    }
-}
-
-/// Returns the event's reason, or an empty string if the reason only repeats the event kind.
-pub(super) fn reason(event: &FleetEvent) -> &str {
-    if event.reason == what(event) { "" } else { event.reason.as_str() }
 }
 
 fn date(event: &FleetEvent) -> String {
@@ -189,30 +170,4 @@ pub(super) fn about(subject: &str) -> Markup {
         }
         None => html! { (untrusted(subject)) },
     }
-}
-
-/// Formats an event kind for display after its subject, such as `node-health-changed` as
-/// `health changed`.
-pub(super) fn what(event: &FleetEvent) -> String {
-    if let Some(text) = of_operation(event) {
-        return text;
-    }
-    let subject = event.subject.split_once('/').map_or("fleet", |(kind, _)| kind);
-    let kind = event.kind.strip_prefix(subject).unwrap_or(&event.kind);
-    kind.trim_start_matches('-').replace('-', " ")
-}
-
-/// Describes an operation's event, such as `op-3: reboot failed`. Returns `None` for other events.
-fn of_operation(event: &FleetEvent) -> Option<String> {
-    let kind = event.kind.strip_prefix("operation-")?;
-    let value = |field: &str| {
-        event.changes.iter().find(|one| one.field == field).map_or("", |one| one.after.as_str())
-    };
-    let text = match kind {
-        "step-started" => format!("{} started", value("step")),
-        "step-finished" => format!("{} {}", value("step"), value("result").replace('-', " ")),
-        "finished" => value("state").to_owned(),
-        other => other.to_owned(),
-    };
-    Some(format!("operation {}: {text}", value("operation")))
 }

@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use maud::{Markup, html};
-use navarch_fleet::{Node, Pool, dollars};
+use navarch_fleet::{LogTime, Node, Pool, dollars};
 use navarch_proto::api::ListReplicasResponse;
 use serde::Deserialize;
 
@@ -83,6 +83,8 @@ fn key_metrics(ctx: &PageContext) -> Markup {
     let hourly_cost: f64 = ctx.fleet.billed_instances().map(|one| one.price_per_hour).sum();
     let unpriced = crate::unpriced::count(ctx.fleet.billed_instances());
     let month = (ctx.now.first_day_of_month(), ctx.now.day());
+    let next_month = LogTime::of_day(LogTime::of_day(month.0 + 31).first_day_of_month());
+    let hours_left = (next_month.as_ms().saturating_sub(ctx.now.as_ms())) as f64 / 3.6e6;
     let spent = dollars(ctx.fleet.spending(month, ctx.now).values().sum());
     html! {
         dl class="stats" {
@@ -93,7 +95,7 @@ fn key_metrics(ctx: &PageContext) -> Markup {
             } } } }
             div { dt { "Cost per hour" } dd { b { (money(hourly_cost)) }
                 @if unpriced > 0 { " " span class="faint" { (crate::unpriced::left_out(unpriced)) } } } }
-            div { dt { "Cost this month" } dd { b { (money(spent)) } } }
+            div { dt { "Cost this month" } dd { b { (money(spent)) } " " span title="If the current cost per hour continues" { "heading for " (money(spent + hourly_cost * hours_left)) } } }
         }
     }
 }
@@ -220,7 +222,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
             }
             div class="day" {
                 p { "last 24 hours" }
-                (chart(&ctx.api.pool_history(name), false))
+                (chart(&ctx.api.pool_history(name)))
                 p class="sums" {
                     span { @match ctx.api.pool_utilization(name) {
                         Some(busy) => { b { (busy) " %" } " utilization" },
@@ -241,7 +243,7 @@ pub(super) fn state_of(pool: &Pool, short: u32) -> Markup {
             b class="warn" { (short) " below target. " } (untrusted(&pool.held_reason))
         } @else if let Some(demand) = &pool.demand {
             (untrusted(&demand.summary))
-        } @else { (untrusted(&pool.reason)) }
+        } @else { (untrusted(&super::sentences::sentence(match &*pool.reason { "its minimum" => "the target is the pool's minimum", reason => reason }))) }
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn action_form(ctx: &PageContext, id: &str, url: &str, fields: &Marku
     }
 }
 
-/// Wraps `fields` in a fieldset that is disabled while no leader is known.
+/// Wraps `fields` in a fieldset that is disabled for viewers, and while no leader is known.
 pub(super) fn fieldset(ctx: &PageContext, fields: &Markup) -> Markup {
-    html! { fieldset disabled[!ctx.has_leader()] { (fields) } }
+    html! { fieldset disabled[!ctx.has_leader() || !ctx.can_change()] { (fields) } }
 }

@@ -80,6 +80,11 @@ pub(super) fn date_and_time(at: &prost_types::Timestamp) -> (String, String, Str
     (date.to_owned(), time.get(..8).unwrap_or(time).to_owned(), text.clone())
 }
 
+/// Formats a time relative to `now`, such as `5 min ago`.
+pub(super) fn ago(at: &prost_types::Timestamp, now: LogTime) -> String {
+    format!("{} ago", since(LogTime::from_ms(navarch_proto::timestamp::to_unix_ms(at)), now))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

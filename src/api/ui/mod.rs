@@ -2,7 +2,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `fleet`, `pool`, `node`, `events`, `replicas`, `sign_in` | one page each |
+//! | `fleet`, `pool`, `nodes`, `node`, `operations`, `events`, `config`, `replicas`, `sign_in` | one page each |
+//! | `node_filter`, `bulk` | the search of the node table, and actions on many nodes |
+//! | `gpus` | the table of a node's GPUs |
+//! | `sentences` | faults and events in words |
+//! | `sso` | signing in through an identity provider |
 //! | `attention` | the list of problems that need attention |
 //! | `lifecycle` | a node's conditions, holds and operation |
 //! | `topology` | nodes' locations, and the incidents of domains |
@@ -18,22 +22,30 @@
 mod actions;
 mod assets;
 mod attention;
+mod bulk;
 mod chart;
+mod config;
 mod events;
 mod faults;
 mod fleet;
 mod form;
 mod format;
+mod gpus;
 mod lifecycle;
 mod node;
+mod node_filter;
+mod nodes;
+mod operations;
 mod page;
 mod pool;
 mod replicas;
 mod rollouts;
+mod sentences;
 mod session;
 mod shared;
 mod sign_in;
 mod square;
+mod sso;
 mod topology;
 
 use std::sync::Arc;
@@ -83,6 +95,11 @@ pub fn ui(api: Arc<Api>, gate: Arc<TokenAuthorizer>, dispatcher: Dispatcher) -> 
         .route("/ui/pool", get(show_pool).post(actions::of_pool))
         .route("/ui/node", get(show_node).post(actions::of_node))
         .route("/ui/rollout", axum::routing::post(actions::of_rollout))
+        .route("/ui/nodes", get(nodes::show).post(bulk::submit))
+        .route("/ui/operations", get(operations::show))
+        .route("/ui/config", get(config::show))
+        .route("/ui/sso", get(sso::begin))
+        .route("/ui/sso/callback", get(sso::finish))
         .route("/ui/journal", get(show_journal))
         .route("/ui/replicas", get(show_replicas))
         .route("/ui/sign-in", get(sign_in::show).post(sign_in::enter))
@@ -96,13 +113,15 @@ pub fn ui(api: Arc<Api>, gate: Arc<TokenAuthorizer>, dispatcher: Dispatcher) -> 
         .merge(pages)
 }
 
-/// Redirects browsers from `/` to the web UI. Other clients get the usual not-found response.
-async fn redirect_browsers(uri: Uri, headers: HeaderMap) -> Response {
+/// Redirects browsers from `/` to the web UI. Other clients get a hint.
+async fn redirect_browsers(headers: HeaderMap) -> Response {
     let accepts = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/html")) {
         return Redirect::to("/ui/").into_response();
     }
-    navarch_connect::nothing_at(&uri).into_response()
+    navarch_connect::refusal(Status::not_found(
+        "nothing is served at /; the web UI is at /ui/, and /openapi.json describes the API",
+    ))
 }
 
 async fn with_policy(request: Request, next: Next) -> Response {
@@ -176,16 +195,12 @@ async fn show_fleet(
         let page = ui.shared.get(&ui, path, &headers, ctx, params).await;
         return page.map(|page| page.into_response()).map_err(|status| failed(&status));
     }
-    let has_gpu = |node: &&Arc<navarch_fleet::Node>| {
-        node.inventory().gpus.iter().any(|gpu| gpu.uuid == wanted)
+    let target = match (ctx.fleet.pool(&wanted), ctx.fleet.node(&wanted)) {
+        (Some(_), _) => format::pool_url(&wanted),
+        (None, Some(_)) => format::node_url(&wanted),
+        (None, None) => format!("/ui/nodes?q={}", in_query(&wanted)),
     };
-    let node = ctx.fleet.node(&wanted).or_else(|| ctx.fleet.nodes().find(has_gpu));
-    let part = || ctx.fleet.nodes().find(|node| node.id.as_str().contains(&wanted));
-    match (ctx.fleet.pool(&wanted), node.or_else(part)) {
-        (Some(pool), _) => Ok(Redirect::to(&format::pool_url(pool.name.as_str())).into_response()),
-        (None, Some(node)) => Ok(Redirect::to(&format::node_url(node.id.as_str())).into_response()),
-        (None, None) => Err(not_found_page("node, pool or GPU", &wanted)),
-    }
+    Ok(Redirect::to(&target).into_response())
 }
 
 async fn show_pool(

@@ -8,18 +8,20 @@ use std::{
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use navarch_fleet::{FleetState, LogTime, Node, NodeNumber};
-use navarch_store::{View, liveness::timeout_ms};
+use navarch_store::View;
 
 use super::{
     assets,
     format::{number, since, untrusted},
+    sentences,
     square::Square,
 };
-use crate::{auth::principal::Principal, call::Api};
+use crate::{
+    auth::principal::Principal,
+    call::{Api, is_silent},
+};
 
 const LOGO: &str = r#"<svg viewBox="0 0 17 15" aria-hidden="true"><path d="M1 15V0h3.8l7.4 10V0H16v15h-3.8L4.8 5v10z"/></svg>"#;
-/// The maximum delay before a follower learns of a heartbeat through a liveness digest.
-const DIGEST_MS: u64 = 10_000;
 
 /// A snapshot of the fleet, limited to the caller's scope, from which a page is rendered.
 pub(super) struct PageContext {
@@ -60,11 +62,11 @@ impl PageContext {
 
     /// Returns whether a node's heartbeat is overdue, even if it is not marked as lost yet.
     pub(super) fn is_silent(&self, node: &Node) -> bool {
-        let settings = self.fleet.settings();
-        let interval_ms =
-            navarch_store::liveness::interval_hint_ms(settings, self.fleet.node_count());
-        let limit_ms = timeout_ms(settings, interval_ms) + DIGEST_MS;
-        !node.is_gone() && self.last_heartbeat(node).plus_ms(limit_ms) < self.now
+        !node.is_gone() && is_silent(&self.fleet, node, self.last_heartbeat(node), self.now)
+    }
+
+    pub(super) fn can_change(&self) -> bool {
+        self.principal.role() >= Some(navarch_proto::api::TokenRole::Operator)
     }
 
     /// Returns whether a leader is known, which is required to make changes.
@@ -110,7 +112,7 @@ pub(super) fn page(ctx: &PageContext, title: &str, current: &str, main: &Markup)
     };
     let can_sign_out = !matches!(ctx.principal, Principal::Operator) || !ctx.api.auth.is_open();
     let (_, time, whole) = super::format::date_and_time(&ctx.now.to_timestamp());
-    let cluster = status.cluster_id.unwrap_or_default();
+    let cluster = crate::operator::cluster_id(&ctx.api, &ctx.fleet);
     html! {
         (head(title))
         body {
@@ -119,7 +121,9 @@ pub(super) fn page(ctx: &PageContext, title: &str, current: &str, main: &Markup)
                 div {
                     a class="brand" href="/ui/" { (PreEscaped(LOGO)) "Navarch" }
                     nav aria-label="Main navigation" {
-                        (link("/ui/", "Fleet")) (link("/ui/journal", "Events")) (link("/ui/replicas", "Replicas"))
+                        (link("/ui/", "Fleet")) (link("/ui/nodes", "Nodes")) (link("/ui/operations", "Operations"))
+                    (link("/ui/journal", "Events")) (link("/ui/replicas", "Replicas"))
+                    @if ctx.can_change() { (link("/ui/config", "Configuration")) }
                     }
                     form class="find" role="search" action="/ui/" method="get" {
                         input type="search" id="find" name="find" aria-label="Find a node, pool or GPU"
@@ -180,9 +184,12 @@ pub(super) fn recent_events(ctx: &PageContext, subject: &str, most: usize) -> Ma
         ["session-opened", "node-registered", "node-joined", "pool-decided"];
     let events: Vec<_> = ctx.fleet.events_since(0, usize::MAX).collect();
     let scope = ctx.principal.scope();
+    let (today, ..) = super::format::date_and_time(&ctx.now.to_timestamp());
     let wanted = events.iter().rev().filter(|event| {
         scope.has(&event.pool)
             && !ROUTINE_KINDS.contains(&event.kind.as_str())
+            && !event.kind.starts_with("command-")
+            && event.kind != "node-located"
             && match subject {
                 // Instance events are skipped, because the corresponding node events report the
                 // same change.
@@ -195,8 +202,13 @@ pub(super) fn recent_events(ctx: &PageContext, subject: &str, most: usize) -> Ma
             @for event in wanted.take(most) {
                 @let (date, time, whole) = super::format::date_and_time(&event.time.unwrap_or_default());
                 li {
-                    time datetime=(whole) title=(date) { (time.get(..5).unwrap_or(&time)) }
-                    div { (super::events::about(&event.subject)) " " (super::events::what(event)) p { (untrusted(super::events::reason(event))) } }
+                    time datetime=(whole) title=(date) { (if date == today { time.get(..5) } else { date.get(5..) }.unwrap_or_default()) }
+                    div { @if subject.is_empty() { (super::events::about(&event.subject)) " " (untrusted(&sentences::what(event))) }
+                        @else {
+                            span class="actor" { (untrusted(&event.actor)) }
+                            b { (untrusted(&sentences::capitalized(&sentences::what(event)))) }
+                        }
+                        p { (untrusted(&sentences::details(event))) } }
                 }
             }
         }

@@ -2,7 +2,7 @@ use maud::{Markup, html};
 use navarch_fleet::Pool;
 
 use super::{
-    chart::{bar, chart},
+    chart::{bar, with_axes},
     fleet::{bands, state_of, zones},
     form::action_form,
     format::{money, number, pool_url, untrusted},
@@ -34,6 +34,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup 
             dl class="stats" {
                 div { dt { "Nodes" } dd { b { (number(info.size.into())) } " of " (number(ctx.fleet.wanted_size(pool).into())) } }
                 div { dt { "Size limits" } dd { b { (info.min_nodes) " to " (info.max_nodes) } } }
+                @if let Some(busy) = ctx.api.pool_utilization(name) { div { dt { "Utilization" } dd { b { (busy) " %" } } } }
                 div { dt { "Healthy" } dd { b { (number(info.healthy_nodes.into())) } } }
             }
         }
@@ -46,13 +47,15 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup 
                         nav class="views" aria-label="View" {
                             a href=(pool_url(name)) aria-current=[(!by_topology).then_some("true")] { "By zone" }
                             a href={ (pool_url(name)) "&by=topology" } aria-current=[by_topology.then_some("true")] { "By topology" }
+                            a href={ "/ui/nodes?pool=" (super::format::in_query(name)) } { "Table" }
                         }
                     }
                     div class="large" { (bands(groups, unit(info.nodes as usize), short)) }
                 }
                 section class="card" id="day" data-live {
-                    header { h2 { "Last 24 hours" } span { "size and target" } }
-                    div class="pair" { figure { (chart(&ctx.api.pool_history(name), true)) } figure { (utilization(ctx, name)) } }
+                    header { h2 { "Last 24 hours" } span { "times in UTC" } }
+                    div class="pair" { (with_axes(&ctx.api.pool_history(name), ctx.now))
+                    }
                 }
                 section class="card" id="news" data-live {
                     header { h2 { "Recent events" } span { "for this pool" } }
@@ -64,16 +67,6 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup 
         }
     };
     page(ctx, name, "/ui/", &main)
-}
-
-fn utilization(ctx: &PageContext, name: &str) -> Markup {
-    html! {
-        figcaption { span { "GPU utilization" } b { @match ctx.api.pool_utilization(name) {
-            Some(busy) => { (busy) " %" },
-            None => "not reported",
-        } } }
-        (bar(ctx.api.pool_utilization(name).map_or(0, u32::from)))
-    }
 }
 
 fn actions(ctx: &PageContext, info: &navarch_proto::api::PoolInfo) -> Markup {

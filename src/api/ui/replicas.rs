@@ -68,7 +68,7 @@ pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Marku
                 div { dt { "Log index" } dd { b { (number(status.applied)) } } }
                 div { dt { "Last backup" } dd { b { @match backup {
                     Some(at) => { (since(at, ctx.now)) " ago" },
-                    None => span class="faint" { "none" },
+                    None => span class="faint" { (if ctx.principal.scope().is_all() { "none" } else { "not visible to you" }) },
                 } } } }
             }
         }

@@ -28,7 +28,7 @@ const CONTEXT: &str = "navarch 2026-12-24 session of a browser";
 /// disabled.
 pub(super) fn admit(gate: &TokenAuthorizer, headers: &HeaderMap) -> Result<Principal, Status> {
     let now = LogTime::from_ms(gate.api.store.log_time_ms());
-    if let Some(session) = cookie(headers)
+    if let Some(session) = cookie(headers, SECURE, PLAIN)
         && let Some(principal) = principal(gate, session, now)
     {
         return Ok(principal);
@@ -88,7 +88,8 @@ pub(super) fn closed() -> [HeaderValue; 2] {
     [HeaderValue::from_static(GONE), HeaderValue::from_static(GONE_PLAIN)]
 }
 
-fn cookie(headers: &HeaderMap) -> Option<&str> {
+/// Returns the cookie that is named `secure` with HTTPS, and `plain` without.
+pub(super) fn cookie<'a>(headers: &'a HeaderMap, secure: &str, plain: &str) -> Option<&'a str> {
     let cookies = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let pairs =
         cookies.flat_map(|value| value.split(';')).filter_map(|one| one.trim().split_once('='));
@@ -98,7 +99,7 @@ fn cookie(headers: &HeaderMap) -> Option<&str> {
     // The plain cookie is accepted only on loopback, because another host in the same domain could
     // set it.
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    named(SECURE).or_else(|| named(PLAIN).filter(|_| is_loopback_origin(&format!("http://{host}"))))
+    named(secure).or_else(|| named(plain).filter(|_| is_loopback_origin(&format!("http://{host}"))))
 }
 
 /// Returns whether `origin` is `localhost` or a loopback address.

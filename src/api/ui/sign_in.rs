@@ -8,9 +8,16 @@ use axum::{
 };
 use maud::{Markup, html};
 use navarch_connect::listener::ClientAddress;
+use navarch_proto::api::{SignOutRequest, SignOutResponse};
 use serde::Deserialize;
 
-use super::{Ui, actions::check_origin, format::untrusted, page::bare, session};
+use super::{
+    Ui,
+    actions::{OPERATOR, call, check_origin},
+    format::{in_query, untrusted},
+    page::bare,
+    session,
+};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -20,22 +27,36 @@ pub(super) struct Entry {
     to: String,
 }
 
-pub(super) async fn show(Query(entry): Query<Entry>) -> Markup {
-    form(&entry.to, "")
+pub(super) async fn show(State(ui): State<Arc<Ui>>, Query(entry): Query<Entry>) -> Markup {
+    form(&ui, &entry.to, "")
 }
 
-fn form(to: &str, wrong: &str) -> Markup {
+/// Only UI paths are allowed, to prevent an open redirect such as `//other.example`.
+pub(super) fn destination(to: &str) -> &str {
+    if to.starts_with("/ui/") && to.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\') {
+        to
+    } else {
+        "/ui/"
+    }
+}
+
+pub(super) fn form(ui: &Ui, to: &str, wrong: &str) -> Markup {
+    let fleet = ui.api.store.view().fleet;
+    let issuers = &fleet.settings().issuers;
     let main = html! {
         section class="card enter" {
             form class="stack" action="/ui/sign-in" method="post" {
                 h1 { "Sign in" }
+                @if !wrong.is_empty() { p class="wrong" role="alert" { (untrusted(wrong)) } }
+                @for issuer in issuers {
+                    a class="provider" href={ "/ui/sso?issuer=" (in_query(&issuer.name)) "&to=" (in_query(to)) } { "Continue with " (issuer.name) }
+                }
                 input type="hidden" name="to" value=(to);
                 // Password managers expect a username field next to the password.
                 input type="text" name="username" autocomplete="username" value="navarch" hidden;
-                label { "Token" input type="password" name="token" required autofocus autocomplete="current-password" spellcheck="false" aria-describedby="hint"; }
-                @if !wrong.is_empty() { p class="wrong" role="alert" { (untrusted(wrong)) } }
-                p id="hint" { "An admin can create a token with " code { "navarch token create" } ". You stay signed in for 12 hours." }
-                button class="main" { "Sign in" }
+                label { (if issuers.is_empty() { "Token" } else { "Or use a token" }) input type="password" name="token" required autofocus[issuers.is_empty()] autocomplete="current-password" spellcheck="false" aria-describedby="hint"; }
+                p id="hint" { "An admin can create a token with " code { "navarch token create" } ". It keeps you signed in for 12 hours." }
+                button class=[issuers.is_empty().then_some("main")] { "Sign in" }
             }
         }
     };
@@ -61,28 +82,38 @@ pub(super) async fn enter(
     });
     match opened {
         Ok(cookie) => {
-            // Only UI paths are allowed, to prevent an open redirect such as `//other.example`.
-            let is_ours = entry.to.starts_with("/ui/") && !entry.to.contains(['\\', '\r', '\n']);
-            let to = if is_ours { entry.to.as_str() } else { "/ui/" };
-            ([(header::SET_COOKIE, cookie)], Redirect::to(to)).into_response()
+            ([(header::SET_COOKIE, cookie)], Redirect::to(destination(&entry.to))).into_response()
         }
         Err(status) => {
             let from = from.map(|Extension(ClientAddress(address))| address);
-            ui.api.auth.failures.note(from);
-            if let Some(from) = from {
-                let clock = ui.api.clock();
-                clock.sleep(ui.api.auth.failure_delay.delay(from, clock.now())).await;
-            }
-            (StatusCode::FORBIDDEN, form(&entry.to, status.message())).into_response()
+            ui.api.auth.penalize(from, ui.api.clock()).await;
+            (StatusCode::FORBIDDEN, form(&ui, &entry.to, status.message())).into_response()
         }
     }
 }
 
-pub(super) async fn leave(uri: Uri, headers: HeaderMap) -> Response {
+pub(super) async fn leave(State(ui): State<Arc<Ui>>, uri: Uri, headers: HeaderMap) -> Response {
     if let Err(status) = check_origin(&headers, &uri) {
         return super::failed(&status);
     }
     let mut response = Redirect::to("/ui/sign-in").into_response();
+    if let Ok(principal) = session::admit(&ui.gate, &headers)
+        && principal.is_session()
+    {
+        let ended: Result<SignOutResponse, _> =
+            call(&ui, &principal, &format!("{OPERATOR}/SignOut"), "", &SignOutRequest {}).await;
+        if let Err(status) = ended {
+            response = form(
+                &ui,
+                "",
+                &format!(
+                    "This browser is signed out, but the group could not end the session: {}",
+                    status.message()
+                ),
+            )
+            .into_response();
+        }
+    }
     for cookie in session::closed() {
         response.headers_mut().append(header::SET_COOKIE, cookie);
     }

@@ -77,7 +77,16 @@ impl Square {
             Self::Cordoned => "cordoned",
             Self::Booting => "booting",
             Self::Spare => "spare",
-            Self::Serving(_) => "serving",
+            Self::Serving(_) => "active",
+        }
+    }
+
+    /// Returns the name of a node's state, which distinguishes more than its square does.
+    pub(super) fn word_for(self, node: &Node) -> &'static str {
+        match (self, node.administrative) {
+            (Self::Silent, _) if node.is_lost() => "lost",
+            (Self::Draining, SchedulingState::Draining(drain)) if drain.drained => "drained",
+            _ => self.word(),
         }
     }
 

@@ -121,11 +121,7 @@ async fn wait(
                 progress_text(&sweep)
             }
             // A sweep can outlast an election, or an outage of the group.
-            Err(error)
-                if matches!(error.kind(), FailureKind::Unreachable | FailureKind::TimedOut) =>
-            {
-                one_line_of(&format!("{error}; retrying"))
-            }
+            Err(error) if error.is_transient() => one_line_of(&format!("{error}; retrying")),
             Err(error) => return Err(error),
         };
         if text != shown && sweep.state() == SweepState::Running {

@@ -6,6 +6,7 @@
 //! | `ports` | the check that all ports are free |
 //! | `child` | supervision of one child process |
 //! | `group` | all processes of the group |
+//! | `inject` | faults in a running group |
 //! | `view` | the terminal output |
 //! | `temporary_group` | a temporary group without a fleet or a fake cloud |
 //!
@@ -20,6 +21,7 @@
 
 mod child;
 mod group;
+mod inject;
 mod plan;
 #[cfg(test)]
 mod plan_test;
@@ -48,22 +50,26 @@ const DEFAULT_DIRECTORY: &str = "navarch-dev";
 /// `navarch dev`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DevArguments {
-    /// Configuration file; files written for the Go implementation work unchanged [default: one
-    /// pool on the fake cloud]
+    #[command(subcommand)]
+    command: Option<DevCommand>,
+
+    /// Configuration file; files written for the Go implementation work unchanged [default: three
+    /// pools on the fake cloud]
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Number of control plane replicas
     #[arg(long, default_value_t = 3)]
     replicas: u16,
-    /// Number of nodes in the default configuration's pool
-    #[arg(long, default_value_t = 16, conflicts_with = "config")]
-    nodes: u32,
+    /// Number of nodes in the pool `training`; if you set it, there are no other pools and no
+    /// spares [default: 16]
+    #[arg(long, conflicts_with = "config")]
+    nodes: Option<u32>,
     /// Port of the first replica; the others use the following ports, the fake cloud uses PORT+50,
-    /// and peer ports are in a separate range
+    /// and peer ports start at PORT+100, or at PORT-30000 if PORT is above 32659
     #[arg(long, default_value_t = 50_051)]
     port: u16,
     /// Directory for all data, configuration and logs; a later run resumes from it
-    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
+    #[arg(long, global = true, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     data_dir: PathBuf,
     /// Stop the group after this duration
     #[arg(long, value_parser = duration::parse_positive, value_name = "DURATION")]
@@ -73,8 +79,17 @@ pub(crate) struct DevArguments {
     restart_after: Duration,
 }
 
+#[derive(Clone, Debug, clap::Subcommand)]
+enum DevCommand {
+    /// Cause a fault in the group that `navarch dev` is running
+    Inject(inject::InjectArguments),
+}
+
 impl DevArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        if let Some(DevCommand::Inject(arguments)) = self.command {
+            return arguments.run(&Plan::recorded(&self.data_dir)?, invocation).await;
+        }
         let started = invocation.clock.now();
         let stop = signals::stop_on_signal(&invocation.spawner)?;
         self.stop_later(started, &stop, invocation);
@@ -110,7 +125,10 @@ impl DevArguments {
     /// against.
     fn base(&self) -> Result<(Yaml, PathBuf), Failure> {
         let Some(path) = &self.config else {
-            let yaml = Yaml::read(&dev_file(self.nodes), "the default configuration");
+            let text = self
+                .nodes
+                .map_or(include_str!("../../../deploy/examples/dev.yaml").to_owned(), dev_file);
+            let yaml = Yaml::read(&text, "the default configuration");
             return Ok((yaml.map_err(Failure::invalid_file)?, PathBuf::new()));
         };
         // The user's file is validated first, so that errors point to it instead of a generated
@@ -153,6 +171,7 @@ fn header(plan: &Plan, is_resumed: bool) -> String {
                 .to_owned(),
         );
     }
+    lines.extend(plan.replicas.first().map(|one| format!("web UI      http://{}/", one.address())));
     lines.push(format!("try         navarch -s {} status", plan.servers()));
     lines.join("\n")
 }

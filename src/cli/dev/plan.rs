@@ -114,6 +114,15 @@ impl Plan {
         })
     }
 
+    /// Returns the plan of the group that was started in `directory`.
+    pub(super) fn recorded(directory: &Path) -> Result<Self, Failure> {
+        let layout = fs::read(directory.join(LAYOUT_FILE))
+            .ok()
+            .and_then(|bytes| serde_json::from_slice::<Layout>(&bytes).ok());
+        let layout = layout.ok_or_else(|| Failure::usage(format!("{} has no group of `navarch dev`", directory.display())).help("run this in the directory in which you started `navarch dev`, or pass its --data-dir"))?;
+        Self::new(directory, layout.replicas, layout.port)
+    }
+
     /// Returns every port that the group needs, with a description of its purpose.
     pub(super) fn ports(&self) -> Vec<(u16, String)> {
         let mut ports: Vec<_> = self

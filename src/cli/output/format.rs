@@ -1,12 +1,22 @@
 use clap::ValueEnum;
 use serde::Deserialize;
 
-/// The format of command output on stdout.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize)]
+/// A format of command output on stdout that every command has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Format {
-    /// A table that fits the terminal width.
     #[default]
+    Table,
+    Wide,
+    Json,
+    Yaml,
+    Name,
+}
+
+/// The value of `--output`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum FormatChoice {
+    /// A table that fits the terminal width.
     Table,
     /// A table with all columns.
     Wide,
@@ -16,4 +26,19 @@ pub(crate) enum Format {
     Yaml,
     /// Names only, one per line.
     Name,
+    /// All columns of a list, separated by commas.
+    Csv,
+}
+
+impl From<FormatChoice> for Format {
+    fn from(choice: FormatChoice) -> Self {
+        match choice {
+            FormatChoice::Table => Self::Table,
+            FormatChoice::Wide => Self::Wide,
+            FormatChoice::Json => Self::Json,
+            FormatChoice::Yaml => Self::Yaml,
+            // With either, a command prints one line per record, and no totals or summaries.
+            FormatChoice::Name | FormatChoice::Csv => Self::Name,
+        }
+    }
 }

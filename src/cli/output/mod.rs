@@ -7,11 +7,13 @@
 //! | `progress` | progress messages on stderr |
 //! | `record` | the trait for messages that can be shown as table rows |
 //! | `table` | tables that fit the terminal width |
+//! | `csv` | tables for spreadsheets |
 //! | `topic` | labels for the topics of findings and provider checks |
 //! | `json` | conversion of protobuf messages to JSON |
 //! | `age` | human-readable times and durations |
 
 pub(crate) mod age;
+mod csv;
 mod format;
 mod json;
 mod printer;
@@ -23,7 +25,7 @@ mod topic;
 /// ANSI sequence that clears the terminal and moves the cursor to the top left.
 pub(crate) const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
-pub(crate) use format::Format;
+pub(crate) use format::{Format, FormatChoice};
 pub(crate) use json::{message_value, read_message};
 pub(crate) use printer::{Printer, ResultLine, message};
 pub(crate) use progress::Progress;

@@ -5,6 +5,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
+    csv,
     format::Format,
     json::message_value,
     record::Record,
@@ -20,12 +21,22 @@ pub(crate) struct ResultLine {
     pub(crate) value: Value,
 }
 
+/// Output that was kept instead of printed.
+#[derive(Default, PartialEq, Eq)]
+pub(crate) struct Captured {
+    pub(crate) output: String,
+    /// The lines for stderr.
+    pub(crate) notes: Vec<String>,
+}
+
 /// Writes command output to stdout in the selected format.
 pub(crate) struct Printer {
     format: Format,
     screen: Screen,
     clock: Clock,
     out: Box<dyn Write + Send>,
+    is_csv: bool,
+    captured: Option<Captured>,
 }
 
 impl Printer {
@@ -46,7 +57,34 @@ impl Printer {
         clock: Clock,
         out: Box<dyn Write + Send>,
     ) -> Self {
-        Self { format, screen, clock, out }
+        Self { format, screen, clock, out, is_csv: false, captured: None }
+    }
+
+    /// Prints records as CSV instead of their names.
+    pub(crate) fn use_csv(&mut self) {
+        self.is_csv = true;
+    }
+
+    /// Measures the terminal again.
+    pub(crate) fn resize(&mut self) {
+        self.screen.width = self.screen.width.map(|before| terminal_width().unwrap_or(before));
+    }
+
+    /// Keeps all output for [`Printer::take_captured`].
+    pub(crate) fn capture(&mut self) {
+        self.captured = Some(Captured::default());
+    }
+
+    pub(crate) fn take_captured(&mut self) -> Captured {
+        self.captured.take().unwrap_or_default()
+    }
+
+    /// Prints a remark about a list to stderr.
+    pub(crate) fn note(&mut self, text: &str) {
+        match &mut self.captured {
+            Some(captured) => captured.notes.push(text.to_owned()),
+            None => message(text),
+        }
     }
 
     /// Returns the selected output format.
@@ -63,7 +101,7 @@ impl Printer {
     pub(crate) fn list<R: Record>(&mut self, records: &[R], empty: &str) -> Result<(), Failure> {
         match self.format {
             Format::Table | Format::Wide if records.is_empty() => {
-                message(empty);
+                self.note(empty);
                 Ok(())
             }
             Format::Table | Format::Wide => {
@@ -71,6 +109,12 @@ impl Printer {
                 let rows: Vec<_> = records.iter().map(|record| record.cells(now_ms)).collect();
                 let wide = self.format == Format::Wide;
                 self.line(&table::render(R::COLUMNS, &rows, wide, self.screen))
+            }
+            Format::Name if self.is_csv => {
+                let now_ms = self.clock.wall_ms();
+                self.line(&csv::line(R::COLUMNS.iter().map(|column| column.header)))?;
+                let mut rows = records.iter().map(|record| record.cells(now_ms));
+                rows.try_for_each(|row| self.line(&csv::line(row.iter().map(table::Cell::text))))
             }
             Format::Name => records.iter().try_for_each(|record| self.line(&record.name())),
             Format::Json | Format::Yaml => {
@@ -88,7 +132,7 @@ impl Printer {
                 let pairs = record.details(self.clock.wall_ms());
                 self.line(&table::render_pairs(&pairs, self.screen))
             }
-            Format::Name => self.line(&record.name()),
+            Format::Name => self.list(std::slice::from_ref(record), ""),
             Format::Json | Format::Yaml => self.value(&message_value(R::MESSAGE, record)?),
         }
     }
@@ -138,14 +182,17 @@ impl Printer {
 
     /// Prints `text` without a trailing newline.
     pub(crate) fn text(&mut self, text: &str) -> Result<(), Failure> {
+        if let Some(captured) = &mut self.captured {
+            captured.output.push_str(text);
+            return Ok(());
+        }
         self.out.write_all(text.as_bytes())?;
         Ok(self.out.flush()?)
     }
 
     /// Prints `text` followed by a newline.
     pub(crate) fn line(&mut self, text: &str) -> Result<(), Failure> {
-        writeln!(self.out, "{text}")?;
-        Ok(self.out.flush()?)
+        self.text(&format!("{text}\n"))
     }
 }
 

@@ -40,12 +40,19 @@ pub(super) fn read(arguments: &[String]) -> Result<Vec<PolicyInput>, Failure> {
             Some(file) => (file.to_owned(), read_file(file)?),
             None => ("--event".to_owned(), argument.clone()),
         };
-        let value: Value = serde_json::from_str(&text).map_err(|error| wrong(&source, &error))?;
+        let value: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+            .map_err(|error| wrong(&source, &error))?;
         let values = match value {
             Value::Array(values) => values,
             value => vec![value],
         };
-        for (position, value) in values.into_iter().enumerate() {
+        for (position, mut value) in values.into_iter().enumerate() {
+            // Protobuf would read null as GPU 0.
+            for key in ["gpuIndex", "gpu_index"] {
+                if let Some(index) = value.get_mut(key).filter(|index| index.is_null()) {
+                    *index = Value::from(-1);
+                }
+            }
             let event = read_message("navarch.HealthEvent", value);
             let event =
                 event.map_err(|error| wrong(&format!("{source}, event {position}"), &error))?;
@@ -139,6 +146,12 @@ mod tests {
         let input = read(events).unwrap();
         let outcomes = input.into_iter().map(|one| node.report(&policy, one, &Clock::system()));
         outcomes.map(|outcome| outcome.unwrap().rule().to_owned()).collect()
+    }
+
+    #[test]
+    fn null_gpu_index_names_no_gpu() {
+        let input = read(&[XID.replace(": 3", ": null") + "}"]).unwrap();
+        assert_eq!(input[0].event.gpu_index, -1);
     }
 
     #[test]

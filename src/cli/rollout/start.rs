@@ -3,11 +3,12 @@ use std::time::Duration;
 use clap::Args;
 use navarch_client::rpc::StartRollout;
 use navarch_fleet::RepairAction;
-use navarch_proto::api::{PlannedNode, RolloutInfo, RolloutPlan, StartRolloutRequest};
+use navarch_proto::api::{
+    ListNodesRequest, NodeStatus, PlannedNode, RolloutInfo, RolloutPlan, StartRolloutRequest,
+};
 
 use super::{parse_unavailable, present, status};
 use crate::{
-    choices::parse_pair,
     confirm::{Confirmation, confirm},
     duration,
     failure::Failure,
@@ -17,6 +18,7 @@ use crate::{
         message_value, render, render_pairs,
     },
     rows::dollars,
+    selector::Selectors,
 };
 
 /// The number of nodes that a plan lists before a confirmation.
@@ -38,9 +40,8 @@ pub(crate) struct StartArguments {
     /// Select the nodes in this pool
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
-    /// Select the nodes with this label; may be repeated
-    #[arg(short = 'l', long = "label", visible_alias = "selector", value_name = "K=V", value_parser = parse_pair)]
-    labels: Vec<(String, String)>,
+    #[command(flatten)]
+    selectors: Selectors,
     /// Select the nodes in this zone
     #[arg(long)]
     zone: Option<String>,
@@ -101,7 +102,9 @@ fn parse_window(text: &str) -> Result<String, String> {
 impl StartArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (Confirmation { dry_run, yes }, watch) = (self.confirmation, self.watch);
+        let selectors = self.selectors.clone();
         let mut request = self.request();
+        select(&mut request, &selectors, invocation).await?;
         let (screen, format) = (invocation.printer.screen(), invocation.printer.format());
         if dry_run {
             let plan = request_plan(&request, invocation).await?;
@@ -145,7 +148,7 @@ impl StartArguments {
         StartRolloutRequest {
             node_ids: self.node_ids,
             pool: self.pool.unwrap_or_default(),
-            labels: self.labels.into_iter().collect(),
+            labels: Default::default(),
             zone: self.zone.unwrap_or_default(),
             drifted: self.drifted,
             action: self.action,
@@ -161,6 +164,36 @@ impl StartArguments {
             exclude_unsuitable: false,
         }
     }
+}
+
+/// Adds the selectors to the request: as labels if the API can evaluate them, or else as node IDs.
+async fn select(
+    request: &mut StartRolloutRequest,
+    selectors: &Selectors,
+    invocation: &Invocation,
+) -> Result<(), Failure> {
+    if let Some(labels) = selectors.plain() {
+        request.labels = labels;
+        return Ok(());
+    }
+    if !request.node_ids.is_empty() {
+        return Err(Failure::usage(
+            "node IDs can be combined only with selectors of the form key=value",
+        )
+        .help("remove the node IDs or the selector"));
+    }
+    let pool = ListNodesRequest { pool: request.pool.clone(), ..Default::default() };
+    let nodes = selectors.targets(pool, invocation).await?.into_iter();
+    request.node_ids = nodes
+        .filter(|node| node.status() != NodeStatus::Terminated)
+        .map(|node| node.node_id)
+        .collect();
+    // A request without IDs would select the whole pool.
+    if request.node_ids.is_empty() {
+        return Err(Failure::refused("no nodes match the selection")
+            .help("`navarch get NODE` shows a node's labels"));
+    }
+    Ok(())
 }
 
 /// Returns the plan of a request, without starting anything.

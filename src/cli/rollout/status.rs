@@ -91,9 +91,7 @@ pub(super) async fn watch(id: &str, invocation: &mut Invocation) -> Result<(), F
         match fetch(id, &client, invocation).await {
             Ok(current) => rollout = current,
             // A rollout can outlast an outage of the group.
-            Err(error)
-                if matches!(error.kind(), FailureKind::Unreachable | FailureKind::TimedOut) =>
-            {
+            Err(error) if error.is_transient() => {
                 rollout.message = format!("the last known state, because of this error: {error}");
             }
             Err(error) => return Err(error),

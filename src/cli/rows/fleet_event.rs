@@ -33,7 +33,12 @@ impl Record for FleetEvent {
             self.request_id.as_str().into(),
             self.origin.as_str().into(),
             self.log_index.to_string().into(),
-            self.reason.as_str().into(),
+            // Without a reason, the changes are all that describes an event.
+            if self.reason.is_empty() {
+                changes.join(", ").into()
+            } else {
+                self.reason.as_str().into()
+            },
         ]
     }
 }
@@ -41,4 +46,20 @@ impl Record for FleetEvent {
 /// Formats a field change, such as `target: 4 -> 5`.
 fn change(change: &FieldChange) -> String {
     format!("{}: {} -> {}", change.field, change.before, change.after)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn event_without_a_reason_shows_its_changes() {
+        let mut event = FleetEvent::default();
+        event.changes.resize_with(1, Default::default);
+        let change = &mut event.changes[0];
+        [change.field, change.before, change.after] =
+            ["health", "unknown", "degraded"].map(str::to_owned);
+        let shown = format!("{:?}", event.cells(0).last());
+        assert!(shown.contains("unknown") && shown.contains("degraded"), "{shown}");
+    }
 }

@@ -2,6 +2,7 @@
 
 mod breaker;
 pub(crate) mod check;
+mod config_revision;
 mod cost;
 mod fleet_event;
 mod gpu;

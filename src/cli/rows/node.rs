@@ -37,7 +37,7 @@ impl Record for NodeInfo {
         vec![
             self.node_id.as_str().into(),
             status(self),
-            health(self.health_status()),
+            health(self),
             self.pool.as_str().into(),
             self.provider.as_str().into(),
             self.region.as_str().into(),
@@ -114,13 +114,19 @@ fn status(node: &NodeInfo) -> Cell {
     if node.lost {
         return Cell::styled(format!("{name} (lost)"), style);
     }
+    if node.silent && node.status() == NodeStatus::Active {
+        return Cell::styled(format!("{name} (silent)"), CellStyle::Warning);
+    }
     if node.status() == NodeStatus::Active && !node.cordoned_in_scheduler.is_empty() {
         return Cell::styled(format!("{name} (cordoned in scheduler)"), CellStyle::Warning);
     }
     Cell::styled(name, style)
 }
 
-fn health(status: HealthStatus) -> Cell {
+/// A fault such as an XID outlasts the report that contained it.
+fn health(node: &NodeInfo) -> Cell {
+    let has_fault = !node.unhealthy_reasons.is_empty();
+    let status = if has_fault { HealthStatus::Unhealthy } else { node.health_status() };
     let style = match status {
         HealthStatus::Healthy => CellStyle::Good,
         HealthStatus::Degraded => CellStyle::Warning,
@@ -177,4 +183,18 @@ fn gpu_line(gpu: &GpuInfo) -> String {
         "{} {} {memory} {} {} driver {}",
         gpu.index, gpu.name, gpu.uuid, gpu.pci_bus_id, gpu.driver_version
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_with_an_uncleared_fault_is_unhealthy_although_its_last_report_passed() {
+        let mut node =
+            NodeInfo { health_status: HealthStatus::Healthy.into(), ..NodeInfo::default() };
+        assert_eq!(health(&node).text(), "healthy");
+        node.unhealthy_reasons.push("XID 79".to_owned());
+        assert_eq!(health(&node).text(), "unhealthy");
+    }
 }

@@ -1,14 +1,17 @@
-use std::{fs, path::PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, value_parser};
 use navarch_fleet::HIGHEST_LEVEL;
 use navarch_swarm::{Coverage, Scenario, Swarm, SwarmError, Violation};
 use serde_json::{Map, json};
 
-use crate::{failure::Failure, invocation::Invocation, output::message};
+use crate::{
+    failure::Failure, file_argument::read_limited, invocation::Invocation, output::message,
+};
 
 /// The number of seeds from which a run must reach every cell of the gate's table.
 const SEEDS_FOR_COVERAGE: u32 = 2_000;
+const MAX_SCENARIO_MIB: u64 = 4;
 
 /// `navarch sim swarm`
 #[derive(Clone, Debug, Args)]
@@ -43,9 +46,9 @@ struct Summary {
 impl SwarmArguments {
     pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         if let Some(file) = &self.replay {
-            let named = |error: String| Failure::usage(format!("{}: {error}", file.display()));
-            let text = fs::read_to_string(file).map_err(|error| named(error.to_string()))?;
-            let scenario = Scenario::from_yaml(&text).map_err(|error| named(error.to_string()))?;
+            let (name, bytes) = read_limited(file, MAX_SCENARIO_MIB, "remove some of its events")?;
+            let scenario = Scenario::from_yaml(&String::from_utf8_lossy(&bytes))
+                .map_err(|error| Failure::usage(format!("{name}: {error}")))?;
             return replay(scenario, invocation).await;
         }
         let (seeds, has_gate) = (self.seeds, self.level > 1);
@@ -116,4 +119,17 @@ async fn compute<T: Send + 'static>(
         started.map_err(|error| Failure::refused(format!("cannot start a thread: {error}")))?;
     let result = result.await.map_err(|_| Failure::refused("the simulation panicked"))?;
     result.map_err(|error| Failure::refused(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fuzz_swarm_scenario_is_parsed_without_panic() {
+        let target = navarch_fuzz::Target::document("swarm-scenario", &["&a", "*a"]).cases(100);
+        target.seed(Scenario::generate(1, HIGHEST_LEVEL).to_yaml()).check(|input| {
+            let _ = Scenario::from_yaml(&String::from_utf8_lossy(input)).map(|one| one.to_yaml());
+        });
+    }
 }

@@ -2,6 +2,7 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use clap::Args;
 use navarch_cluster::{ReplicaConfig, RestoreError, SnapshotInfo, probe_peers, restore};
+use navarch_fleet::FleetState;
 use navarch_server::{Options, cluster_config};
 use navarch_store::{RestoredFleet, read_saved};
 use serde_json::json;
@@ -51,6 +52,7 @@ impl RestoreArguments {
         message(&format!("{}: {}", self.file.display(), summary.line()));
         self.check_no_running_replicas(&config, &info, invocation).await?;
         let cluster_id = fleet.cluster_id(&info.group_id).to_owned();
+        let tokens = warn_of_tokens(&fleet, invocation.clock.wall_ms());
         if !self.yes_take_over {
             let question = format!(
                 "the snapshot's original replica group must be permanently shut down, because the \
@@ -75,6 +77,7 @@ impl RestoreArguments {
             "replica": name,
             "data_dir": directory,
             "last_index": info.last_index,
+            "tokens": tokens,
         });
         invocation.printer.result(&text, &group_id, &value)?;
         message(&format!(
@@ -127,6 +130,25 @@ impl RestoreArguments {
              but two groups would then manage the same machines",
         ))
     }
+}
+
+/// Prints and returns the names of the tokens that the restored group accepts.
+fn warn_of_tokens(fleet: &FleetState, now_ms: u64) -> Vec<String> {
+    let valid = fleet
+        .tokens()
+        .chain(fleet.user_sessions())
+        .filter(|token| token.expires_at.is_none_or(|at| at.as_ms() > now_ms));
+    let mut names: Vec<_> = valid.map(|token| token.name.to_string()).collect();
+    names.sort();
+    if !names.is_empty() {
+        message(&format!(
+            "warning: the restored group accepts these tokens with the secrets that they had in the \
+             snapshot: {}. If you have revoked or rotated one since, do that again with `navarch \
+             token revoke NAME` or `navarch token rotate NAME --keep-old 0`",
+            names.join(", ")
+        ));
+    }
+    names
 }
 
 fn restore_failure(error: &RestoreError) -> Failure {

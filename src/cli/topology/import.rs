@@ -1,8 +1,4 @@
-use std::{
-    fs,
-    io::{self, Read as _},
-    path::PathBuf,
-};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use navarch_client::rpc::ImportTopology;
@@ -13,11 +9,13 @@ use serde::Serialize;
 
 use crate::{
     failure::Failure,
+    file_argument::read_limited,
     invocation::Invocation,
     output::{Cell, CellStyle, Column, Format, Printer, counted, render},
     snapshot::blocking,
 };
 
+const MAX_LISTING_MIB: u64 = 256;
 const NODE_COLUMNS: [Column; 5] = [
     Column::always("Node"),
     Column::always("Path"),
@@ -73,7 +71,7 @@ struct AdapterRow<'a> {
 impl ImportArguments {
     pub(super) async fn run(self, pool: &str, invocation: &mut Invocation) -> Result<(), Failure> {
         let Self { file, dry_run } = self;
-        let listing = blocking(move || read(file)).await?;
+        let listing = blocking(move || read(&file)).await?;
         let nodes = super::nodes(pool, invocation).await?;
         let import = listing.locate(&nodes.iter().map(Member::from).collect::<Vec<_>>());
         let rows: Vec<_> = nodes.iter().zip(import.nodes).map(NodeRow::new).collect();
@@ -106,14 +104,8 @@ impl ImportArguments {
     }
 }
 
-fn read(file: PathBuf) -> Result<Listing, Failure> {
-    let (name, bytes) = if file.as_os_str() == "-" {
-        let mut bytes = Vec::new();
-        ("stdin".to_owned(), io::stdin().read_to_end(&mut bytes).map(|_| bytes))
-    } else {
-        (file.display().to_string(), fs::read(file))
-    };
-    let bytes = bytes.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+fn read(file: &Path) -> Result<Listing, Failure> {
+    let (name, bytes) = read_limited(file, MAX_LISTING_MIB, "import one fabric at a time")?;
     // A node description may contain any bytes.
     Listing::parse(&String::from_utf8_lossy(&bytes))
         .map_err(|error| Failure::usage(format!("cannot import {name}: {error}")))

@@ -28,7 +28,7 @@ const MINUTE_MS: u64 = 60_000;
 const TINY_FLEET_TIMEOUTS: u64 = 10;
 
 /// The controller that declares silent nodes lost. It does nothing during mass silence, which more
-/// likely indicates a network or control plane problem.
+/// likely indicates a network or control plane problem, or while the leader refuses connections.
 pub(crate) struct LostNodes {
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
@@ -77,7 +77,9 @@ impl LostNodes {
 
     /// Returns the nodes to declare lost in this run of the controller.
     fn plan(&mut self, fleet: &FleetState, now_ms: u64) -> Vec<DeclareLost> {
-        if self.next_check.is_pending(fleet, now_ms) {
+        if self.liveness.refused_connections().any_recent(fleet, now_ms)
+            || self.next_check.is_pending(fleet, now_ms)
+        {
             return Vec::new();
         }
         let liveness = Arc::clone(&self.liveness);

@@ -1,3 +1,5 @@
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
 use navarch_proto::fleet::{ClearLost, Settings, TerminateInstance};
 
 use super::*;
@@ -64,6 +66,19 @@ async fn silent_node_is_declared_lost_at_heartbeat_timeout() {
     let lost = live(&world, &mut controller(&world), 60, |id| id != "n1").await;
     assert_eq!(lost, [("n1".to_owned(), 30)]);
     assert!(world.node("n1").status() == navarch_proto::api::NodeStatus::Unhealthy);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn silent_node_is_lost_only_one_timeout_after_the_last_refused_connection() {
+    static REFUSED: AtomicU64 = AtomicU64::new(0);
+    let world = nodes(4, one_zone);
+    world.liveness.refused_connections().count_with(|| REFUSED.load(Relaxed));
+    let mut controller = controller(&world);
+    for _ in 0..5 {
+        REFUSED.fetch_add(1, Relaxed);
+        assert_eq!(live(&world, &mut controller, 19, |id| id != "n1").await, []);
+    }
+    assert_eq!(seconds(&live(&world, &mut controller, 30, |id| id != "n1").await), [10]);
 }
 
 #[tokio::test(flavor = "current_thread")]

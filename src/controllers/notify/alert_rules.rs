@@ -81,7 +81,7 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
         if let Some(pool) = fleet.pool(&spec.name) {
             all.extend(short(fleet, pool));
-            all.extend(budget_mark(fleet, spec, now));
+            all.extend(budget_marks(fleet, spec, now));
         }
     }
     all
@@ -166,6 +166,17 @@ fn short(fleet: &FleetState, pool: &Pool) -> Option<Condition> {
         text: format!("pool {name} has {size} of {} machines: {}", pool.target, pool.held_reason),
         lasting: SHORT_FOR,
     })
+}
+
+/// Keeps the alerts of lower thresholds firing, because "resolved" would be untrue.
+fn budget_marks(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec<Condition> {
+    let Some(highest) = budget_mark(fleet, spec, now) else { return Vec::new() };
+    let prefix = highest.key.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    let mark = |one: &Condition| one.key[prefix.len()..].parse::<u32>().ok();
+    let mut all = Condition::still_firing(fleet, prefix);
+    all.retain(|one| mark(one) < mark(&highest));
+    all.push(highest);
+    all
 }
 
 /// Returns a condition for the highest cost budget threshold that the pool has crossed this month.

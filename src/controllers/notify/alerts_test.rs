@@ -53,7 +53,7 @@ async fn each_cost_budget_threshold_fires_one_alert() {
         world.reconcile(&mut controller);
         alert_counts.push(keys(&world).len());
     }
-    assert_eq!(alert_counts, [0, 1, 1, 1]);
+    assert_eq!(alert_counts, [0, 1, 1, 2], "passing 100 % must not resolve the alert for 50 %");
     let events = world.events("alert");
     assert_eq!(events.iter().filter(|kind| *kind == "alert-firing").count(), 2, "{events:?}");
 }

@@ -16,11 +16,14 @@ enum Match<'a> {
 
 /// Matches the nodes in a scheduler snapshot to fleet nodes, first by machine ID and then by
 /// unambiguous host name or address.
+///
+/// A machine that reuses an address can take over the earlier machine's Kubernetes Node, which keeps
+/// the earlier ID. Source: aws/karpenter-provider-aws#2734.
 pub(super) fn view(
     fleet: &FleetState,
     spec: &NotifierSpec,
     name: &'static str,
-    snapshot: Snapshot,
+    mut snapshot: Snapshot,
 ) -> SchedulerView {
     let mut view = SchedulerView { name, ..SchedulerView::default() };
     let mut unknown = Vec::new();
@@ -33,22 +36,29 @@ pub(super) fn view(
             Match::Unknown => unknown.push(index),
         }
     }
-    if !unknown.is_empty() {
-        let hosts = hosts(fleet, spec, &view);
-        for index in unknown {
-            let seen = &snapshot.nodes[index];
-            let names = seen.hosts.iter().chain([&seen.name]);
-            let found = names.filter_map(|name| hosts.get(&host_name(name))?.as_deref()).next();
-            if let Some(node_id) = found {
-                view.indexes.entry(node_id.to_owned()).or_insert(index);
-            }
+    let hosts = hosts(fleet, spec, &view);
+    let by_host = |seen: &SchedulerNode| {
+        let mut names = seen.hosts.iter().chain([&seen.name]);
+        names.find_map(|name| hosts.get(&host_name(name))?.as_deref())
+    };
+    unknown.extend(view.gone.iter().filter(|index| snapshot.nodes[**index].is_responding));
+    for index in unknown {
+        if let Some(node_id) = by_host(&snapshot.nodes[index]) {
+            view.indexes.entry(node_id.to_owned()).or_insert(index);
         }
     }
     let known: BTreeSet<usize> = view.indexes.values().copied().collect();
-    let at_work = |seen: &SchedulerNode| seen.is_there && !seen.work.is_empty();
-    let nodes = snapshot.nodes.iter().enumerate();
-    let unmatched_busy = nodes.filter(|(index, seen)| at_work(seen) && !known.contains(index));
-    view.unmatched_busy = unmatched_busy.map(|(index, _)| index).collect();
+    view.gone.retain(|index| !known.contains(index));
+    let nodes = snapshot.nodes.iter_mut().enumerate();
+    for (index, seen) in nodes.filter(|(_, seen)| seen.is_there && !seen.work.is_empty()) {
+        // Until the earlier machine is known to be gone, the work may be on either machine.
+        let is_contested =
+            seen.is_responding && by_host(seen).is_some_and(|id| !view.indexes.contains_key(id));
+        if is_contested || !known.contains(&index) {
+            seen.joined_ms.take_if(|_| is_contested);
+            view.unmatched_busy.push(index);
+        }
+    }
     view.snapshot = snapshot;
     view
 }

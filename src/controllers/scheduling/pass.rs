@@ -156,7 +156,10 @@ impl Pass {
                             .map(|node| accept(node)),
                     );
                     if record.waits_for.is_empty() {
-                        record.waits_for = why.to_string();
+                        record.waits_for = match call {
+                            Some(Call::Evict(_)) => format!("an eviction ({why})"),
+                            _ => why.to_string(),
+                        };
                     }
                 }
             }

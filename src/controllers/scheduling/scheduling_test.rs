@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
 use navarch_proto::fleet::{
-    Autoscaling, CordonNode, Demand, DrainNode, NotifierSpec, RecordTermination, ScalePool,
-    SlurmSpec, TerminateInstance, UncordonNode, Workload, autoscaling::Strategy, proposal::Kind,
+    Autoscaling, CordonNode, Demand, DrainNode, NotifierSpec, RecordTermination, RegisterNode,
+    ScalePool, SlurmSpec, TerminateInstance, UncordonNode, Workload, autoscaling::Strategy,
+    proposal::Kind,
 };
 use navarch_scaling::Autoscalers;
 use navarch_store::leader::Report;
@@ -349,4 +351,32 @@ async fn unhealthy_node_is_cordoned_in_scheduler_immediately() {
         calls.len() == 1 && calls[0].starts_with("hold n1"),
         "the cordon must not wait for the poll interval: {calls:?}"
     );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_that_takes_over_an_earlier_machines_scheduler_node_keeps_its_job() {
+    let (mut world, address) = (world(1, 0), || "10.0.0.7".to_owned());
+    world.fleet.running("i2", "a");
+    let metadata = Some(NodeMetadata { internal_ip: address(), ..NodeMetadata::default() });
+    let (node_id, provider) = ("m-i2".to_owned(), "cloud".to_owned());
+    let request = Some(RegisterNodeRequest { node_id, provider, metadata, ..Default::default() });
+    world.fleet.accept(Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() }));
+    world.slurm.change("n1", |node| (node.hosts, node.joined_ms) = (vec![address()], Some(0)));
+    world.slurm.run("n1", &["job 1"]);
+    let drain = DrainNode { node_id: "m-i2".to_owned(), ..DrainNode::default() };
+    world.fleet.accept(Kind::DrainNode(drain));
+    for _ in 0..9 {
+        world.poll().await;
+    }
+    assert_eq!(world.state("m-i2"), "draining", "the job may be on either machine");
+    let instance_id = "i1".to_owned();
+    let end = TerminateInstance { instance_id: instance_id.clone(), ..Default::default() };
+    world.fleet.accept(Kind::TerminateInstance(end));
+    world.fleet.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
+    world.poll().await;
+    assert_eq!(world.scheduler_status("m-i2").1, "job 1");
+    assert!(!world.slurm.take_calls().contains(&"remove n1".to_owned()));
+    world.slurm.change("n1", |node| node.is_responding = false);
+    world.poll().await;
+    assert_eq!(world.slurm.take_calls(), ["remove n1"]);
 }

@@ -6,7 +6,7 @@ use navarch_provider::{Machine, labels};
 use tokio::sync::Notify;
 use tonic::Code;
 
-use super::{command_executor::CommandExecutor, readings, shared::Shared};
+use super::{DEAD_PORT, command_executor::CommandExecutor, readings, shared::Shared};
 
 /// Timeout for calls other than command polls.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -124,7 +124,12 @@ async fn send_heartbeats(
     for number in 0_u64.. {
         let sent_ms = shared.clock.wall_ms();
         let is_idle = machine.labels.contains_key(IDLE_LABEL);
-        let busy = if is_idle { 0.0 } else { shared.options.loads.of(pool, sent_ms) };
+        let fixed = readings::setting(machine, "utilization").map(f64::from);
+        let busy = if is_idle {
+            0.0
+        } else {
+            fixed.unwrap_or_else(|| shared.options.loads.of(pool, sent_ms))
+        };
         let request = readings::heartbeat(machine, number, busy);
         match call::<rpc::Heartbeat>(shared, request).await {
             Ok(answer) => {
@@ -155,10 +160,16 @@ async fn report(
 ) -> NotRegistered {
     let period = interval(config.health_check_interval_seconds);
     let ailments = &shared.options.ailments;
+    let mut checks = config.enabled_health_checks.clone();
     for number in 0_u64.. {
         let mut fault = ailments.of(&machine.id);
-        let checks = &config.enabled_health_checks;
-        let request = readings::health_report(&machine.id, checks, &fault);
+        // A check that has failed keeps being reported, so that its recovery is seen.
+        if fault.failing_check.as_deref() == Some(DEAD_PORT)
+            && !checks.iter().any(|name| name == DEAD_PORT)
+        {
+            checks.push(DEAD_PORT.to_owned());
+        }
+        let request = readings::health_report(&machine.id, &checks, &fault);
         match call::<rpc::ReportHealth>(shared, request).await {
             Ok(_) => {
                 if let Some(xid) = fault.xid.take() {
@@ -253,11 +264,27 @@ async fn acknowledge(
         receipt.deliveries += 1;
         receipt.executions += u32::from(executed);
     });
+    if executed && command.parameters.contains_key("boot_id") {
+        repair(shared, machine, command).await;
+    }
     call::<rpc::AckCommand>(shared, request).await?;
     shared.receipts.note(&machine.id, &command.command_id, kind.as_str_name(), at_ms, |receipt| {
         receipt.acknowledgements += 1;
     });
     Ok(())
+}
+
+/// Takes as long as the machine's repairs do, and clears the fault that the command repairs.
+async fn repair(shared: &Shared, machine: &Machine, command: &api::NodeCommand) {
+    if let Some(seconds) = readings::setting(machine, "repair-seconds") {
+        shared.clock.sleep(Duration::from_secs(seconds.into())).await;
+    }
+    let faults = &shared.options.ailments;
+    if command.parameters.values().any(|value| value == "reboot")
+        && faults.of(&machine.id).failing_check.as_deref() == Some(DEAD_PORT)
+    {
+        faults.set(&machine.id, Default::default());
+    }
 }
 
 async fn call<R: Rpc>(

@@ -40,3 +40,6 @@ pub use options::AgentOptions;
 #[doc(hidden)]
 pub use readings::health_report;
 pub use receipts::{Receipt, Receipts};
+
+/// The failing check that asks for a reboot, and that a reboot repairs.
+pub(super) const DEAD_PORT: &str = "port-down";

@@ -1,8 +1,9 @@
 use navarch_fleet::{AGENT_LABEL, REPAIR_LABEL};
 use navarch_proto::api;
 use navarch_provider::{Machine, labels};
+use navarch_reports::machine_checks::{Action, problem};
 
-use super::node_faults::NodeFault;
+use super::{DEAD_PORT, node_faults::NodeFault};
 
 /// Memory of a simulated GPU: 80 GiB.
 const GPU_MEMORY: i64 = 80 << 30;
@@ -24,6 +25,7 @@ pub(super) fn registration(
     if let Some(repairs) = repairs {
         node_labels.insert(REPAIR_LABEL.to_owned(), repairs.clone());
     }
+    node_labels.extend(rack(machine).map(|path| (navarch_fleet::TOPOLOGY_LABEL.to_owned(), path)));
     let provider = machine.labels.get(labels::PROVIDER).map_or(provider, String::as_str);
     let ip = machine.ip.clone().unwrap_or_default();
     let gpus = (0..machine.gpu_count)
@@ -56,6 +58,20 @@ pub(super) fn registration(
         }),
         ..api::RegisterNodeRequest::default()
     }
+}
+
+/// Returns the number in the machine's label `fake-cloud.NAME`.
+pub(super) fn setting(machine: &Machine, name: &str) -> Option<u16> {
+    machine.labels.get(&format!("fake-cloud.{name}"))?.parse().ok()
+}
+
+/// Spreads machines over their pool's racks by address.
+fn rack(machine: &Machine) -> Option<String> {
+    let address: std::net::Ipv4Addr = machine.ip.as_ref()?.parse().ok()?;
+    Some(format!(
+        "spine-1/rack-{}",
+        address.to_bits().checked_rem(setting(machine, "racks")?.into())? + 1
+    ))
 }
 
 fn gpu_uuid(machine: &Machine, index: u32) -> String {
@@ -109,6 +125,14 @@ pub fn health_report(
     let unasked = failing.filter(|name| !checks.contains(name));
     let result = |name: &String| {
         let healthy = failing != Some(name);
+        if !healthy && name == DEAD_PORT {
+            return problem(
+                (DEAD_PORT, ""),
+                "port mlx5_3/1 is down (simulated)",
+                Action::Reboot,
+                false,
+            );
+        }
         let status =
             if healthy { api::HealthStatus::Healthy } else { api::HealthStatus::Unhealthy };
         api::HealthCheckResult {

@@ -10,7 +10,12 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 
 use super::{reply, router::Service};
-use crate::{cloud_state::Kill, faults::FaultPlan, inner::RequestInfo};
+use crate::{
+    agents::{DEAD_PORT, NodeFault},
+    cloud_state::Kill,
+    faults::FaultPlan,
+    inner::RequestInfo,
+};
 
 /// Handles `PUT /v1/faults`.
 pub(super) async fn set_faults(
@@ -108,6 +113,33 @@ pub(super) async fn restart(
         Ok(None) => reply::no_such_machine(&id),
         Err(closed) => closed.into_response(),
     }
+}
+
+/// Handles `POST /v1/admin/instances/{id}/dead-port`.
+pub(super) async fn dead_port(State(service): State<Service>, Path(id): Path<String>) -> Response {
+    if service.cloud_state.is_on(&id).is_none() {
+        return reply::no_such_machine(&id);
+    }
+    service
+        .node_faults
+        .set(&id, NodeFault { failing_check: Some(DEAD_PORT.to_owned()), xid: None });
+    Json(json!({})).into_response()
+}
+
+/// Handles `POST /v1/admin/power-on`, which revives all broken machines and lists their IDs.
+pub(super) async fn power_on(service: State<Service>, request_info: RequestInfo) -> Response {
+    let broken = service.cloud_state.lock().broken.clone();
+    let mut revived = Vec::new();
+    for id in broken {
+        if revive(service.clone(), request_info.clone(), Path(id.clone()))
+            .await
+            .status()
+            .is_success()
+        {
+            revived.push(id);
+        }
+    }
+    Json(revived).into_response()
 }
 
 /// Handles `GET /v1/admin/receipts`.

@@ -27,6 +27,7 @@ pub(crate) struct Service {
     pub(crate) cloud_state: Arc<CloudState>,
     pub(crate) receipts: Arc<Receipts>,
     pub(crate) heartbeats: Arc<HeartbeatLog>,
+    pub(crate) node_faults: Arc<crate::agents::NodeFaults>,
     pub(crate) token: Option<SecretString>,
     pub(crate) dialect: Dialect,
 }
@@ -44,6 +45,8 @@ pub(crate) fn router(service: Service) -> Router {
         .route("/v1/admin/cloud-fault", put(control::set_cloud_fault))
         .route("/v1/admin/instances/{id}/kill", post(control::kill))
         .route("/v1/admin/instances/{id}/revive", post(control::revive))
+        .route("/v1/admin/instances/{id}/dead-port", post(control::dead_port))
+        .route("/v1/admin/power-on", post(control::power_on))
         .route("/v1/admin/receipts", get(control::receipts))
         .route("/v1/admin/beats", get(control::heartbeats))
         .fallback(no_such_path)

@@ -117,6 +117,7 @@ impl FleetState {
             Item::Operation(record) => self.restore_operation(&record)?,
             Item::Rollout(record) => self.restore_rollout(record)?,
             Item::Sweep(sweep) => self.restore_sweep(sweep)?,
+            Item::SpecRevision(one) => self.restore_revision(one),
             Item::Request(record) => self.restore_request(record)?,
             Item::Audited(event) => self.restore_audited(event)?,
             Item::Event(event) => self.restore_event(event)?,
@@ -129,6 +130,10 @@ impl FleetState {
             self.settings = Arc::new(effective(settings));
         }
         self.spec = Some(Arc::new(spec));
+    }
+
+    fn restore_revision(&mut self, one: navarch_proto::fleet::SpecRevision) {
+        self.spec_history.insert(one.info.as_ref().map_or(0, |info| info.revision), Arc::new(one));
     }
 
     fn restore_operation(&mut self, record: &OperationRecord) -> Result<(), RecordError> {
@@ -358,7 +363,7 @@ fn rank_of(item: &Item) -> u8 {
         Item::Alert(_) => 16,
         Item::Operation(_) => 17,
         Item::Rollout(_) => 18,
-        Item::Sweep(_) => 19,
+        Item::Sweep(_) | Item::SpecRevision(_) => 19,
         Item::Request(_) => 20,
         Item::Audited(_) => 21,
         Item::Event(_) => 22,

@@ -98,6 +98,9 @@ impl FleetState {
         for sweep in self.sweeps() {
             items.write(Item::Sweep((**sweep).clone()))?;
         }
+        for (_, revision) in self.spec_history() {
+            items.write(Item::SpecRevision(revision.clone()))?;
+        }
         Ok(())
     }
 

@@ -1,15 +1,20 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{Accepted, ApplyFleetSpec, FleetSpec, PoolSpec};
+use navarch_proto::{
+    api::ConfigRevision,
+    fleet::{Accepted, ApplyFleetSpec, FleetSpec, PoolSpec},
+};
 
 use super::{launch_failures, retirement, shared, spec_check};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{PoolName, Revision},
+    limits::MAX_REASON_BYTES,
     model::{Cooldown, Pool},
     outcome::Refusal,
     settings::{default_settings, effective},
     state::FleetState,
+    text::stored,
     wording::wording,
 };
 
@@ -29,6 +34,10 @@ pub(super) fn apply(
             "the fleet is configured already; change it with `navarch apply`",
         ));
     }
+    let compared = proposal.compared_revision == state.spec_revision;
+    if proposal.if_unchanged && !compared {
+        return Err(Refusal::stale("the configuration was changed at the same time; try again"));
+    }
     spec.providers.sort_by(|left, right| left.name.cmp(&right.name));
     spec.pools.sort_by(|left, right| left.name.cmp(&right.name));
     spec_check::check(&spec, state.level())?;
@@ -43,9 +52,15 @@ pub(super) fn apply(
     if before.as_deref() != Some(&spec) {
         let before = before.unwrap_or_default();
         // The change summary is outdated if another configuration was applied after the comparison.
-        let compared = proposal.compared_revision == state.spec_revision;
+
         let changes = if compared { proposal.changes.as_str() } else { "" };
-        emit_events(state, context, &before, &spec, changes);
+        let reason = stored(&proposal.reason, MAX_REASON_BYTES).to_string();
+        let separator = if reason.is_empty() { "" } else { ": " };
+        emit_events(state, context, &before, &spec, &format!("{reason}{separator}{changes}"));
+        if state.spec_history.is_empty() {
+            state.remember_spec(ConfigRevision::default(), "");
+        }
+        super::user_sessions::end_outdated(state, context, &spec);
         cancel_replacements(state, context, &before, &spec);
         state.remember_machine_settings(&spec);
         if before.policy_yaml != spec.policy_yaml {
@@ -60,6 +75,10 @@ pub(super) fn apply(
         let metrics = std::mem::take(&mut state.pool_metrics).into_iter();
         state.pool_metrics = metrics.filter(|(name, _)| state.pools.contains_key(name)).collect();
         state.spec = Some(Arc::new(spec));
+        let changes = changes.split_terminator("; ").map(str::to_owned).collect();
+        let (applied_at, actor) = (Some(context.now.to_timestamp()), context.actor.to_owned());
+        let info = ConfigRevision { applied_at, actor, reason, changes, revision: 0 };
+        state.remember_spec(info, context.request_id);
         super::record_scheduler_nodes::forget_unchecked(state, context);
     }
     Ok(Accepted { revision: state.spec_revision, ..Accepted::default() })

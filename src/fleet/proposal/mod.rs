@@ -90,6 +90,7 @@ mod stand_down;
 mod terminate_instance;
 mod tokens;
 mod uncordon_node;
+mod user_sessions;
 
 use navarch_proto::fleet::{Accepted, proposal::Kind};
 

@@ -10,6 +10,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{NodeId, NodeNumber, PoolName, Revision, check_text},
     limits::{MAX_GPUS, MAX_ID_BYTES, MAX_LABEL_BYTES, MAX_LABELS},
+    location::{NVLINK_LABEL, TOPOLOGY_LABEL},
     model::{
         Health, INSTANCE_LABEL, Instance, Liveness, Node, POOL_LABEL, RecentRequestIds,
         SchedulingState, inventory,
@@ -49,6 +50,7 @@ pub(super) fn apply(
     check_instance(&id, instance.as_deref(), known.as_deref(), state.level())?;
     let registration = Registration {
         gpu_count: u32::try_from(request.gpus.len()).unwrap_or(u32::MAX),
+        has_location: label(&request, TOPOLOGY_LABEL).or(label(&request, NVLINK_LABEL)).is_some(),
         inventory: take_inventory(&mut request),
         request,
         request_id: proposal.request_id,
@@ -110,6 +112,8 @@ struct Registration {
     /// The packed inventory.
     inventory: Vec<u8>,
     gpu_count: u32,
+    /// Whether the agent states a switch path or an NVLink domain.
+    has_location: bool,
     request_id: String,
     /// Whether to clear the node's secrets, because its agent has none.
     drops_secret: bool,
@@ -158,10 +162,13 @@ fn create(
         .change("pool", "", node.pool.as_ref().map_or("", PoolName::as_str))
         .change("status", "", "active");
     context.emit(event);
-    let id = node.id.clone();
+    let (id, accepted) = (node.id.clone(), shared::accepted_of(&node));
     state.nodes.insert(node);
     join_token::use_once(state, context);
     gpu_records::record_moves(state, context, &id);
+    if !registration.has_location && registration.instance.is_none() {
+        return Ok(accepted);
+    }
     record_locations::follow_agent(state, context, id.as_str());
     if let Some(instance) = registration.instance {
         matching::join(state, context, &id, &instance);

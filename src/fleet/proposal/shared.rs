@@ -70,7 +70,7 @@ pub(super) fn accepted_node(state: &FleetState, id: &str) -> Accepted {
 }
 
 /// Builds the accepted outcome from a node record.
-fn accepted_of(node: &Node) -> Accepted {
+pub(super) fn accepted_of(node: &Node) -> Accepted {
     Accepted { revision: node.revision.0, node_status: node.status().into(), ..Accepted::default() }
 }
 

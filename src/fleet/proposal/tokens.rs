@@ -7,6 +7,7 @@ use navarch_proto::{
     fleet::{Accepted, CreateToken, RevokeToken, RotateToken},
 };
 
+use super::user_sessions;
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{PoolName, check_text},
@@ -25,7 +26,11 @@ pub(super) fn create(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    let name = checked_name(&proposal.name, state.level())?;
+    let (name, proof) = (proposal.name.as_str(), proposal.sign_in.as_ref());
+    match proof {
+        Some(proof) => user_sessions::check(proposal, proof, state)?,
+        None => check_name(name, state.level())?,
+    }
     let role = role(proposal.role, state.level())?;
     let scope = scope(&proposal.pools, role, state.level())?;
     check_text("token id", &proposal.id)?;
@@ -38,7 +43,7 @@ pub(super) fn create(
     if state.tokens.contains_key(proposal.id.as_str()) {
         return Err(Refusal::already_exists(wording!(state.level(), duplicate_token_id())));
     }
-    if state.tokens.len() >= MAX_TOKENS {
+    if proof.is_none() && state.tokens().count() >= MAX_TOKENS {
         return Err(Refusal::exhausted(wording!(state.level(), token_limit_reached())));
     }
     let expires_at = expiry(proposal.expires_ms, context.now, state.level())?;
@@ -50,6 +55,7 @@ pub(super) fn create(
         join: join_terms(proposal, role, state.level())?,
         hash: hash(&proposal.secret_hash)?,
         old: None,
+        proof_until: proof.map(|proof| LogTime::from_ms(proof.valid_until_ms.max(1))),
         expires_at,
         created_at: context.now,
         secret_at: context.now,
@@ -58,8 +64,11 @@ pub(super) fn create(
     let event = Event::new(EventKind::TokenCreated, Subject::Token(name))
         .change("role", "", role_word(role))
         .change("pools", "", proposal.pools.join(", "))
+        .change("subject", "", proof.map_or("", |proof| &proof.subject))
         .change("expires_ms", "", proposal.expires_ms);
     context.emit(event);
+    let kept = std::mem::take(&mut state.tokens).into_iter();
+    state.tokens = kept.filter(|(_, one)| !user_sessions::is_obsolete(one, context.now)).collect();
     state.tokens.insert(Arc::clone(&token.id), Arc::new(token));
     Ok(Accepted::default())
 }
@@ -92,12 +101,17 @@ pub(super) fn rotate(
     Ok(Accepted::default())
 }
 
-/// Revokes a token.
+/// Revokes a token, all sessions of a user, or the session that is named `/ID`.
 pub(super) fn revoke(
     proposal: &RevokeToken,
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
+    let name = proposal.name.as_str();
+    let is_named = |one: &Token| *one.name == *name || name.strip_prefix('/') == Some(&one.id);
+    if user_sessions::end(state, context, &proposal.reason, is_named) {
+        return Ok(Accepted::default());
+    }
     let token = named(state, &proposal.name)?;
     let event = Event::new(EventKind::TokenRevoked, Subject::Token(&token.name))
         .reason(&proposal.reason)
@@ -108,12 +122,12 @@ pub(super) fn revoke(
 }
 
 /// Validates a token name, which appears as `token:<name>` in events and commands.
-fn checked_name(name: &str, level: u32) -> Result<&str, Refusal> {
+fn check_name(name: &str, level: u32) -> Result<(), Refusal> {
     let is_plain = |sign: char| sign.is_alphanumeric() || "-_.@".contains(sign);
     if name.is_empty() || name.len() > MAX_TOKEN_NAME_BYTES || !name.chars().all(is_plain) {
         return Err(Refusal::invalid(wording!(level, invalid_token_name(name))));
     }
-    Ok(name)
+    Ok(())
 }
 
 fn role(value: i32, level: u32) -> Result<TokenRole, Refusal> {
@@ -169,7 +183,7 @@ fn expiry(expires_ms: u64, now: LogTime, level: u32) -> Result<Option<LogTime>, 
 }
 
 fn by_name<'a>(state: &'a FleetState, name: &str) -> Option<&'a Arc<Token>> {
-    state.tokens.values().find(|token| *token.name == *name)
+    state.tokens().find(|token| *token.name == *name)
 }
 
 fn named(state: &FleetState, name: &str) -> Result<Arc<Token>, Refusal> {

@@ -1,7 +1,7 @@
 //! Finds AWS credentials in the order of the AWS CLI (`create_credential_resolver` in botocore), but
 //! asks the instance metadata service only with `credentials: instance`.
 
-use std::{fs, io, path::PathBuf};
+use std::{io, path::PathBuf};
 
 use aws_config::{
     ecs::EcsCredentialsProvider,
@@ -21,6 +21,7 @@ use super::{instance_role, sdk_http::sdk_config};
 use crate::{
     ProviderError,
     cloud::{CloudOptions, Services},
+    credentials_file,
     registry::Environment,
 };
 
@@ -197,8 +198,8 @@ impl Chain {
     fn files(&self) -> Result<Files, ProviderError> {
         let [config, credentials] = self.paths().map(|path| {
             let Some(path) = path else { return Ok(String::new()) };
-            match fs::read(&path) {
-                Ok(bytes) => Ok(unindented(&String::from_utf8_lossy(&bytes))),
+            match credentials_file::read(&path) {
+                Ok(text) => Ok(unindented(&text)),
                 // A service often has a home directory that it may not enter.
                 Err(error) if error.kind() == io::ErrorKind::NotFound || !path.exists() => {
                     Ok(String::new())
@@ -277,7 +278,7 @@ fn no_credentials(profile: &str) -> ProviderError {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use std::{fs, sync::Arc};
 
     use navarch_host::{Clock, FakeClock};
     use navarch_proto::fleet::ProviderSpec;
@@ -314,5 +315,27 @@ mod tests {
             "[default]\nrole_arn = arn:aws:iam::1:role/r\ncredential_source = Ec2InstanceMetadata";
         let error = load("", text).await.unwrap_err().to_string();
         assert!(error.contains("set `credentials: instance` and `profile`"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn oversized_credentials_file_is_refused() {
+        let error = load("", &"#".repeat((16 << 20) + 1)).await.unwrap_err().to_string();
+        assert!(error.contains("larger than 16 MiB"), "{error}");
+    }
+
+    #[test]
+    fn fuzz_aws_profiles_are_parsed_or_yield_a_short_error() {
+        const WORDS: [&str; 6] = ["[profile ", "[sso-session ", "\n  ", "=", " #", "\u{a0}"];
+        let seed =
+            "[default]\n aws_access_key_id = A\n aws_secret_access_key = s\n s3 =\n  a = b\n";
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        navarch_fuzz::Target::text("aws-profiles", &WORDS).seed(seed).check(|input| {
+            let config = unindented(&String::from_utf8_lossy(input));
+            let files = Files { credentials: config.clone(), config };
+            match runtime.block_on(files.profile("default")) {
+                Ok(profile) => drop(profile.as_ref().map(key_of)),
+                Err(error) => assert!(error.to_string().len() < 2_000),
+            }
+        });
     }
 }

@@ -4,6 +4,8 @@
 use super::{template::Card, wire::Network};
 use crate::ProviderError;
 
+const MAX_CARDS: u32 = 256;
+
 /// Returns the interfaces for an instance type, without their subnet and security groups.
 pub(super) fn cards(instance_type: &str, network: &Network) -> Result<Vec<Card>, ProviderError> {
     let card = |network_card_index, device_index, kind: &str| Card {
@@ -14,6 +16,12 @@ pub(super) fn cards(instance_type: &str, network: &Network) -> Result<Vec<Card>,
     };
     let (cards, adapters) =
         (network.maximum_network_cards, network.efa_info.maximum_efa_interfaces);
+    if cards > MAX_CARDS {
+        return Err(ProviderError::Invalid(format!(
+            "EC2 reports {cards} network cards for {instance_type}, and the limit is {MAX_CARDS}; \
+             use a `launch_template` instead of `efa`"
+        )));
+    }
     let indexes: Vec<u32> = match adapters {
         0 => {
             return Err(ProviderError::Invalid(format!(
@@ -52,6 +60,7 @@ mod tests {
             ["0.0", "1.0", "5.0", "9.0", "13.0"]
         );
         assert_eq!(layout("g5.48xlarge", 1, 1).unwrap(), ["0.0"]);
+        assert!(layout("p5", 257, 257).unwrap_err().to_string().contains("257 network cards"));
         assert!(layout("g5.xlarge", 1, 0).unwrap_err().to_string().contains("no EFA support"));
     }
 }

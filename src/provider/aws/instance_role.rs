@@ -52,12 +52,17 @@ pub(super) async fn load(
     let role = send(get(ROLES)).await?;
     let role = role.lines().next().unwrap_or_default();
     let key = send(get(&format!("{ROLES}{role}"))).await?;
-    let key: RoleKey = serde_json::from_str(&key).map_err(|error| {
+    parse(&key, &quote(role.as_bytes()), api.clock.wall_ms())
+}
+
+fn parse(text: &str, role: &str, now_ms: u64) -> Result<Credentials, ProviderError> {
+    let key: RoleKey = serde_json::from_str(text).map_err(|error| {
+        let error = quote(error.to_string().as_bytes());
         ProviderError::Unauthorized(format!(
             "cannot parse the metadata service's credentials for role {role}: {error}"
         ))
     })?;
-    if key.expiration.is_some_and(|at| at <= api.clock.wall_ms()) {
+    if key.expiration.is_some_and(|at| at <= now_ms) {
         return Err(ProviderError::Unauthorized(format!(
             "the credentials for role {role} have expired"
         )));
@@ -70,4 +75,21 @@ pub(super) async fn load(
         None,
         "instance",
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fuzz_role_credentials_are_parsed_or_yield_a_short_error() {
+        const WORDS: [&str; 2] = ["9999-12-30T00:00:00Z", "-009999-01-03T00:00:00Z"];
+        let seed = r#"{"AccessKeyId": "A", "SecretAccessKey": "s", "Token": "t",
+            "Expiration": "2027-01-01T00:00:00Z"}"#;
+        navarch_fuzz::Target::document("aws-role", &WORDS).cases(500).seed(seed).check(|input| {
+            if let Err(error) = parse(&String::from_utf8_lossy(input), "r", 1) {
+                assert!(error.to_string().len() < 2_000);
+            }
+        });
+    }
 }

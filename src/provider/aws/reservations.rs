@@ -117,4 +117,24 @@ mod tests {
             assert_eq!(reclaimed_at_ms.map(|at| (ends_at_ms.unwrap() - at) / 60_000), minutes);
         }
     }
+
+    #[test]
+    fn fuzz_reservations_templates_and_cards_of_ec2_are_read_without_panic() {
+        const WORDS: [&str; 4] = ["1970-01-01T00:00:00Z", "9999-12-30T00:00:00Z", "p6e-", "&#0;"];
+        let seed = "<R><reservationType>capacity-block</reservationType><instanceType>p</instanceType>\
+            <endDate>2027-01-01T11:30:00Z</endDate><maximumNetworkCards>4</maximumNetworkCards>\
+            <efaInfo><maximumEfaInterfaces>4</maximumEfaInterfaces></efaInfo>\
+            <networkInterfaceSet><item><deviceIndex>0</deviceIndex></item></networkInterfaceSet></R>";
+        navarch_fuzz::Target::document("ec2-launch", &WORDS).cases(500).seed(seed).check(|input| {
+            use quick_xml::de::from_str;
+
+            use crate::aws::{efa, template::Template};
+            let text = String::from_utf8_lossy(input);
+            if let Ok(one) = from_str(&text).map(ReservationResource::into_reservation) {
+                assert!(one.reclaimed_at_ms <= one.ends_at_ms);
+            }
+            let _ = from_str::<Template>(&text).map(|one| one.sets_subnet());
+            let _ = from_str(&text).map(|network| efa::cards("p5", &network));
+        });
+    }
 }

@@ -1,4 +1,4 @@
-use std::{fs, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use navarch_host::Instant;
@@ -16,6 +16,7 @@ use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::{CloudOptions, Services, of_metadata},
+    credentials_file,
     registry::Environment,
 };
 
@@ -198,9 +199,14 @@ fn default_file(environment: &Environment) -> Option<String> {
 }
 
 fn read(path: &str) -> Result<Source, String> {
-    let text = fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
-    let wrong =
-        |error: String| format!("{path} is not a credentials file of Google Cloud: {error}");
+    let text = credentials_file::read(path.as_ref()).map_err(|error| format!("{path}: {error}"))?;
+    parse(&text, path)
+}
+
+fn parse(text: &str, path: &str) -> Result<Source, String> {
+    let wrong = |error: String| {
+        format!("{path} is not a credentials file of Google Cloud: {}", quote(error.as_bytes()))
+    };
     let file: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
         .map_err(|error| wrong(error.to_string()))?;
     match Federation::of(&file) {
@@ -259,4 +265,31 @@ fn assertion(
     pair.sign(&signature::RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut bytes)
         .map_err(|error| wrong(error.to_string()))?;
     Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(&bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fuzz_google_credentials_are_parsed_or_yield_a_short_error() {
+        const WORDS: [&str; 4] =
+            ["service_account", "authorized_user", "impersonated_service_account", "http://["];
+        let seed = r#"{"type": "external_account", "client_email": "e", "private_key": "k",
+            "credential_source": {"url": "http://localhost"}, "access_token": "t", "expires_in": 9,
+            "service_account_impersonation_url": "/serviceAccounts/a:generateAccessToken"}"#;
+        navarch_fuzz::Target::document("gcp-credentials", &WORDS).cases(500).seed(seed).check(
+            |input| {
+                let _ = serde_json::from_slice::<Token>(input);
+                match parse(&String::from_utf8_lossy(input), "file") {
+                    Ok(Source::Federated(one)) => drop((one.needs_metadata(), one.identity())),
+                    Ok(Source::ServiceAccount { private_key, .. }) => {
+                        drop(assertion("e", &private_key, "", 0))
+                    }
+                    Ok(source) => assert!(matches!(source, Source::AuthorizedUser { .. })),
+                    Err(error) => assert!(error.len() < 2_000),
+                }
+            },
+        );
+    }
 }

@@ -46,6 +46,12 @@ pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {
         (_, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
             ProviderError::Unauthorized(error_text)
         }
+        (_, status)
+            if status.is_client_error()
+                && is_full_reservation(&String::from_utf8_lossy(&reply.body)) =>
+        {
+            ProviderError::Capacity(error_text)
+        }
         // A resource that the request refers to is missing or invalid.
         (_, StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND | StatusCode::PRECONDITION_FAILED)
             if kind == Kind::Change =>
@@ -56,7 +62,13 @@ pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {
     }
 }
 
-/// Converts the error code of a failed operation to a provider error.
+/// Google reports a full reservation under general codes, such as `CONDITION_NOT_MET`.
+fn is_full_reservation(message: &str) -> bool {
+    message.contains("does not have available resources for the request")
+}
+
+/// Converts the error code of a failed operation to a provider error. Source: `GetErrorInfo` in the
+/// GCE provider of cluster-autoscaler.
 pub(super) fn failed(code: &str, message: &str) -> ProviderError {
     let error_text = quote(format!("{code}: {message}").as_bytes());
     match code {
@@ -64,9 +76,16 @@ pub(super) fn failed(code: &str, message: &str) -> ProviderError {
         | "ZONE_RESOURCE_POOL_EXHAUSTED_WITH_DETAILS"
         | "RESOURCE_POOL_EXHAUSTED"
         | "STOCKOUT"
+        | "INSUFFICIENT_CAPACITY"
         | "RESERVATION_CAPACITY_EXCEEDED"
         | "UNSUPPORTED_OPERATION" => ProviderError::Capacity(error_text),
-        "QUOTA_EXCEEDED" | "LIMIT_EXCEEDED" => ProviderError::Quota(error_text),
+        _ if code.contains("IP_SPACE_EXHAUSTED") || is_full_reservation(message) => {
+            ProviderError::Capacity(error_text)
+        }
+        // A retry with the same request ID would return this operation again, so even a rate limit
+        // is final.
+        "LIMIT_EXCEEDED" | "RESOURCE_OPERATION_RATE_EXCEEDED" => ProviderError::Quota(error_text),
+        _ if code.contains("QUOTA") => ProviderError::Quota(error_text),
         "PERMISSIONS_ERROR" => ProviderError::Unauthorized(error_text),
         "INTERNAL_ERROR" | "RESOURCE_ALREADY_EXISTS" => ProviderError::Ambiguous(error_text),
         _ => ProviderError::Invalid(error_text),
@@ -103,5 +122,24 @@ mod tests {
             assert!(error_text.starts_with(expected), "{status} {reason}: {error_text}");
         }
         assert!(matches!(failed("ZONE_RESOURCE_POOL_EXHAUSTED", ""), ProviderError::Capacity(_)));
+    }
+
+    #[test]
+    fn shortage_is_not_an_invalid_request() {
+        let full = "Specified reservation 'r' does not have available resources for the request.";
+        for (code, message, expected) in [
+            ("CONDITION_NOT_MET", full, "no capacity"),
+            ("CONDITION_NOT_MET", "a constraint is violated", "invalid request"),
+            ("INSUFFICIENT_CAPACITY", "", "no capacity"),
+            ("IP_SPACE_EXHAUSTED_WITH_DETAILS", "", "no capacity"),
+            ("QUOTA_EXCEEDED", "", "quota exceeded"),
+            ("RESOURCE_OPERATION_RATE_EXCEEDED", "", "quota exceeded"),
+        ] {
+            assert!(failed(code, message).to_string().starts_with(expected), "{code} {message}");
+        }
+        let body = format!(r#"{{"error":{{"message":"{full}"}}}}"#).into_bytes();
+        let status = StatusCode::PRECONDITION_FAILED;
+        let reply = Reply { status, retry_after: None, location: None, date_ms: None, body };
+        assert!(matches!(refused(Kind::Change, &reply), ProviderError::Capacity(_)));
     }
 }

@@ -75,8 +75,9 @@ impl Template {
 
     /// Returns the template's metadata items together with `own`. SSH keys of both are kept.
     pub(super) fn with_metadata(&self, mut own: Vec<Value>) -> Vec<Value> {
+        let count = own.len();
         for item in self.list("/metadata/items") {
-            match own.iter_mut().find(|one| one["key"] == item["key"]) {
+            match own[..count].iter_mut().find(|one| one["key"] == item["key"]) {
                 None => own.push(item),
                 Some(keys) if item["key"] == "ssh-keys" => {
                     let both =
@@ -146,5 +147,20 @@ mod tests {
         let boot = json!({"sourceImage": "new", "diskType": "zones/z/diskTypes/pd-ssd"});
         assert_eq!(body["disks"][0]["initializeParams"], boot);
         assert_eq!(body["disks"][1]["initializeParams"]["diskType"], "zones/z/diskTypes/local-ssd");
+    }
+
+    #[test]
+    fn fuzz_instance_template_is_merged_without_panic() {
+        const WORDS: [&str; 2] = ["ssh-keys", "user-data"];
+        let seed = r#"{"disks": [{"boot": true, "initializeParams": {"diskType": "d"}}, 1],
+            "tags": 2, "metadata": {"items": [{"key": "k", "value": "v"}, {"key": "l"}, 3]}}"#;
+        let options = InsertOptions::new(CloudOptions(&ProviderSpec::default()));
+        let terms = OrderTerms { image: "new".into(), ..OrderTerms::default() };
+        navarch_fuzz::Target::document("gcp-template", &WORDS).cases(500).seed(seed).check(
+            |input| {
+                let template = Template::Read(serde_json::from_slice(input).unwrap_or_default());
+                let _ = options.body(&terms, "z", &template);
+            },
+        );
     }
 }

@@ -3,7 +3,8 @@ use reqwest::StatusCode;
 use serde_json::json;
 
 use super::{
-    api::{Api, Status, refused},
+    api::{Api, Status, decode, refused},
+    node::Node,
     pod::{NOT_TERMINATED, Pod, Role},
 };
 use crate::{Eviction, SchedulerError};
@@ -25,8 +26,10 @@ enum Outcome {
 /// the last snapshot may predate the eviction. This call therefore fails while such a Pod is
 /// terminating.
 pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
+    let now_ms = api.transport().clock.wall_ms();
     let has_to_leave = |pod: Pod| {
         let leaves = match (eviction, pod.role()) {
+            (Eviction::Graceful, _) if pod.is_still_protected(now_ms) => false,
             (_, Role::NodeBound) | (Eviction::Graceful, Role::RunToCompletion) => false,
             (_, Role::Reschedulable) | (Eviction::Everything, Role::RunToCompletion) => true,
         };
@@ -50,13 +53,20 @@ pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(
             Outcome::Terminating if pod.is_always_work() => {}
             // A Pod that is stuck terminating must not block a drain whose deadline has passed.
             Outcome::Terminating if was_terminating && eviction == Eviction::Everything => {}
-            Outcome::Terminating => terminating.push(pod.id()),
+            Outcome::Terminating => terminating.push(pod),
         }
     }
     if !refusals.is_empty() {
         return Err(SchedulerError::Failed(first_of(&refusals, "; ")));
     }
+    // Only the kubelet can confirm the end of a Pod. Source: aws/karpenter-provider-aws#1166.
+    if terminating.iter().any(|pod| pod.is_overdue(now_ms)) {
+        let node: Node = decode(&api.get(&["api", "v1", "nodes", node]).await?)?;
+        let is_responding = node.describe(None).is_responding;
+        terminating.retain(|pod| is_responding || !pod.is_overdue(now_ms));
+    }
     if !terminating.is_empty() {
+        let terminating: Vec<String> = terminating.into_iter().map(Pod::id).collect();
         return Err(SchedulerError::Failed(format!(
             "these Pods are still terminating: {}",
             first_of(&terminating, ", ")

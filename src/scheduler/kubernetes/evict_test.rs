@@ -13,7 +13,7 @@ fn pods(gpus: u32, is_terminating: bool) -> (u16, Value) {
     let mut metadata =
         json!({ "namespace": "web", "name": "a", "uid": "u", "ownerReferences": [owner] });
     if is_terminating {
-        metadata["deletionTimestamp"] = json!("2026-11-27T10:00:00Z");
+        metadata["deletionTimestamp"] = json!("2999-01-01T00:00:00Z");
     }
     let spec = json!({ "nodeName": "n", "containers": [{ "resources": { "limits": limits } }] });
     (200, json!({ "items": [{ "metadata": metadata, "spec": spec }] }))
@@ -69,4 +69,16 @@ async fn pod_disruption_budget_blocks_eviction_until_the_deadline() {
         error_text.contains("budget b") && error_text.contains("scheduler.yaml"),
         "{error_text}"
     );
+}
+
+#[tokio::test]
+async fn eviction_waits_for_an_overdue_pod_only_while_the_kubelet_reports() {
+    let mut overdue = pods(0, true);
+    overdue.1["items"][0]["metadata"]["deletionTimestamp"] = json!("2001-01-01T00:00:00Z");
+    for (ready, is_done) in [("True", false), ("False", false), ("Unknown", true)] {
+        let status = json!({ "conditions": [{ "type": "Ready", "status": ready }] });
+        let node = json!({ "metadata": { "name": "n" }, "status": status });
+        let (error_text, _) = evict(Graceful, &[overdue.clone(), (200, node)]).await;
+        assert_eq!(error_text.is_empty(), is_done, "{ready}: {error_text}");
+    }
 }

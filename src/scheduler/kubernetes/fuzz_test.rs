@@ -1,9 +1,12 @@
+use std::sync::Arc;
+
 use navarch_fuzz::Target;
 use navarch_outbound::Reply;
 use reqwest::StatusCode;
 
 use super::{
     api::{Status, decode, refused},
+    devices::Devices,
     node::Node,
     pod::Pod,
     waiting,
@@ -62,4 +65,33 @@ fn fuzz_kubernetes_responses_decode_or_yield_short_printable_errors() {
             }
         }
     });
+}
+
+#[test]
+fn fuzz_quantities_and_resource_claims_are_evaluated_without_panic() {
+    const VALUES: [&str; 6] =
+        ["9e2147483647", "1e-2147483648", "99Ei", ".", "All", "device.driver =="];
+    let seed = r#"[{"metadata":{"namespace":"n","name":"p","uid":"u"},"spec":{"overhead":{"cpu":"1"},
+        "resourceClaims":[{"name":"c","resourceClaimName":"c"}],
+        "containers":[{"resources":{"requests":{"cpu":"500m","memory":"1.5Gi","nvidia.com/gpu":"8"}}}]},
+        "status":{"phase":"Pending","conditions":[{"type":"PodScheduled","status":"False","reason":"Unschedulable"}]}},
+        {"metadata":{"name":"a"},"status":{"allocatable":{"cpu":"64","nvidia.com/gpu":"8"}}},
+        {"metadata":{"namespace":"n","name":"c"},"spec":{"devices":{"requests":[
+        {"exactly":{"deviceClassName":"g","count":1}},{"exactly":{"deviceClassName":"g","allocationMode":"x","count":2}}]}}},
+        {"spec":{"driver":"d","nodeName":"a","devices":[{}]}},
+        {"metadata":{"name":"g"},"spec":{"extendedResourceName":"nvidia.com/gpu",
+        "selectors":[{"cel":{"expression":"device.driver == 'd'"}}]}}]"#;
+    let evaluate = |input: &[u8]| {
+        let (pod, node, claim, slice, class): (Pod, Node, _, _, _) =
+            serde_json::from_slice(input).ok()?;
+        let (claims, slices, classes) = ([Arc::new(claim)], [Arc::new(slice)], [Arc::new(class)]);
+        let devices = Devices::new(&claims, &slices, &classes);
+        node.describe(Some(&devices));
+        waiting::work(&pod, Some(&devices))
+    };
+    assert!(evaluate(seed.as_bytes()).is_some());
+    Target::document("kubernetes-claims", &VALUES)
+        .cases(1_000)
+        .seed(seed)
+        .check(|input| drop(evaluate(input)));
 }

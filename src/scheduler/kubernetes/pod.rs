@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 
 use super::{gang::GangKeys, node::our_taint, quantity};
@@ -61,7 +61,7 @@ pub(super) struct Annotations {
     #[serde(rename = "cluster-autoscaler.kubernetes.io/daemonset-pod")]
     daemon: String,
     /// If `false`, the Pod must not be evicted. If `true`, it may be evicted whatever its owner is.
-    /// Source: the cluster-autoscaler FAQ.
+    /// Source: the cluster-autoscaler FAQ. Its release 1.36 adds `on-completion`.
     #[serde(rename = "cluster-autoscaler.kubernetes.io/safe-to-evict")]
     safe_to_evict: String,
     /// If `true`, the Pod must not be evicted. Source: "Disruption", Karpenter documentation.
@@ -216,7 +216,8 @@ impl Pod {
         if self.is_daemon() {
             return Role::NodeBound;
         }
-        let fixed = annotations.safe_to_evict == "false" || annotations.do_not_disrupt == "true";
+        let fixed = matches!(&*annotations.safe_to_evict, "false" | "on-completion")
+            || annotations.do_not_disrupt == "true";
         let is_disposable = annotations.safe_to_evict == "true" && !self.has_devices();
         if fixed || !(is_disposable || RESCHEDULING_OWNERS.contains(&owner)) {
             return Role::RunToCompletion;
@@ -226,6 +227,18 @@ impl Pod {
         let returns =
             !owner.is_empty() && self.spec.tolerations.iter().any(|one| one.covers(&our_taint()));
         if returns && !self.has_devices() { Role::NodeBound } else { Role::Reschedulable }
+    }
+
+    /// Returns whether `do-not-disrupt` is a duration that has not passed since the Pod started.
+    /// Source: `IsDoNotDisruptActive` in Karpenter.
+    pub(super) fn is_still_protected(&self, now_ms: u64) -> bool {
+        let text = &self.metadata.annotations.do_not_disrupt;
+        if text.is_empty() || self.role() == Role::NodeBound {
+            return false;
+        }
+        let started_ms = self.status.start_time.as_deref().and_then(milliseconds);
+        let age_ms = started_ms.map_or(0, |at| now_ms.saturating_sub(at));
+        text.parse::<SignedDuration>().is_ok_and(|time| i128::from(age_ms) < time.as_millis())
     }
 
     /// Returns whether the Pod was deleted or evicted. Its containers may still be running.
@@ -262,7 +275,7 @@ impl Pod {
         };
         // An end time in the past is dropped, because the Pod is overdue.
         let ends_by_ms = deleted_by_ms.or_else(deadline_ms).filter(|at| *at > now_ms);
-        let is_work = is_leaving || self.is_always_work();
+        let is_work = is_leaving || self.is_always_work() || self.is_still_protected(now_ms);
         is_work.then(|| Work { id: self.id(), ends_by_ms, ..Work::default() })
     }
 

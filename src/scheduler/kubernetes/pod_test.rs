@@ -43,6 +43,7 @@ fn only_gpu_pods_and_non_reschedulable_pods_make_a_node_busy() {
         ("ReplicaSet", json!({}), everywhere(small()), Role::NodeBound, false),
         ("ReplicaSet", json!({}), everywhere(with_gpus()), Role::Reschedulable, true),
         ("ReplicaSet", fixed(safe, "false"), small(), Role::RunToCompletion, true),
+        ("ReplicaSet", fixed(safe, "on-completion"), small(), Role::RunToCompletion, true),
         ("ReplicaSet", fixed(safe, "true"), small(), Role::Reschedulable, false),
         (
             "StatefulSet",
@@ -143,4 +144,35 @@ fn pod_gpu_request_is_peak_of_init_and_main_containers() {
             "{init} {main}"
         );
     }
+}
+
+#[test]
+fn do_not_disrupt_with_a_duration_protects_a_pod_for_that_long() {
+    for (owner, value, minutes, expected) in [
+        ("ReplicaSet", "1h30m", 89, true),
+        ("ReplicaSet", "1.5h", 89, true),
+        ("ReplicaSet", "1h30m", 90, false),
+        ("ReplicaSet", "-5m", 0, false),
+        ("ReplicaSet", "false", 0, false),
+        ("DaemonSet", "1h", 0, false),
+    ] {
+        let annotations = json!({ "karpenter.sh/do-not-disrupt": value });
+        let status = json!({ "startTime": "1970-01-01T00:00:00Z" });
+        let pod = pod(owner, annotations, json!({}), status);
+        assert_eq!(pod.work(false, minutes * 60_000).is_some(), expected, "{value} {minutes}");
+    }
+}
+
+#[tokio::test]
+async fn graceful_drain_does_not_evict_a_pod_that_is_still_protected() {
+    use crate::{Eviction, Scheduler as _};
+    let metadata = json!({
+        "namespace": "web", "name": "one", "annotations": { "karpenter.sh/do-not-disrupt": "1h" },
+        "ownerReferences": [{ "kind": "ReplicaSet", "controller": true }],
+    });
+    let list = json!({ "metadata": {}, "items": [{ "metadata": metadata, "spec": {} }] });
+    let answers = vec![(200, list), (201, json!({}))];
+    let (cluster, script, _folder) = crate::kubernetes::mock_server::client(answers).await;
+    cluster.evict("n1", Eviction::Graceful).await.unwrap();
+    assert_eq!(script.lock().unwrap().requests.len(), 1);
 }

@@ -26,6 +26,11 @@ pub(super) fn build(
     for pod in pods {
         if pod.spec.node_name.is_empty() {
             let Some(mut work) = waiting::work(pod, devices) else { continue };
+            // A nomination can outlast its node. Source: kubernetes/autoscaler#3846.
+            let nominated = names.get(&pod.status.nominated_node_name);
+            if nominated.is_some_and(|index| nodes[*index].is_responding) {
+                work.not_for_machines = Some("preemption of lower-priority Pods".to_owned());
+            }
             let reason = std::mem::take(&mut work.reason);
             pending.entry(work).or_insert((0, reason)).0 += 1;
         } else if let Some(index) = names.get(&pod.spec.node_name) {

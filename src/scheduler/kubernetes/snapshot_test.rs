@@ -44,11 +44,9 @@ fn only_device_pods_that_lack_nodes_count_as_demand() {
     let [work] = &waiting[..] else { panic!("{waiting:?}") };
     assert_eq!((&*work.id, work.count, work.per_node["nvidia.com/gpu"]), ("Job web/owner", 2, 8));
     assert_eq!((&*work.reason, &work.not_for_machines), ("0/3 nodes are available.", &None));
-    let mut preempts = full();
-    preempts["status"]["nominatedNodeName"] = json!("a");
     let volume =
         pending("Job", "Unschedulable", "pod has unbound immediate PersistentVolumeClaims.");
-    for other in [preempts, volume, pending("Job", "SchedulingGated", "")] {
+    for other in [volume, pending("Job", "SchedulingGated", "")] {
         assert!(snapshot(&[], &[other]).waiting[0].not_for_machines.is_some());
     }
     let mut small = full();
@@ -142,4 +140,15 @@ fn claims_and_slices_count_devices_by_driver() {
     assert_eq!(found.nodes[0].shape.as_ref().unwrap().resources[name], 3);
     let unreadable = build(&nodes, &pods, None, NOW_MS).waiting.remove(0).not_for_machines;
     assert!(unreadable.unwrap().contains("cannot read"));
+}
+
+#[test]
+fn nominated_pod_counts_as_demand_once_its_node_is_gone_or_dead() {
+    let mut pod = pending("Job", "Unschedulable", "");
+    pod["status"]["nominatedNodeName"] = json!("a");
+    let pods = [pod];
+    let counts = |nodes: &[Value]| snapshot(nodes, &pods).waiting[0].not_for_machines.is_none();
+    assert!(!counts(&[node("True", json!({}))]));
+    assert!(counts(&[node("Unknown", json!({}))]));
+    assert!(counts(&[]));
 }

@@ -90,7 +90,11 @@ impl Transport {
         let status = response.status();
         let body = Limited::new(response.into_body(), ANSWER_LIMIT).collect();
         let body = self.clock.timeout_at(deadline, body).await.map_err(|_| self.timed_out())?;
-        let body = body.map_err(|error| self.lost(&root_cause(&*error)))?.to_bytes().into();
+        let body = body.map_err(|error| match error.is::<http_body_util::LengthLimitError>() {
+            true => self.lost(&format!("it is larger than {} MiB", ANSWER_LIMIT >> 20)),
+            false => self.lost(&root_cause(&*error)),
+        });
+        let body = body?.to_bytes().into();
         Ok(Reply { status, retry_after: None, location: None, date_ms: None, body })
     }
 

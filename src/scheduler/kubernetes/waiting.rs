@@ -22,8 +22,7 @@ pub(super) fn work(pod: &Pod, devices: Option<&Devices<'_>>) -> Option<WaitingWo
     };
     let other_cause = match pending.reason.as_str() {
         "SchedulingGated" => Some("the removal of its scheduling gates"),
-        "Unschedulable" if pod.status.nominated_node_name.is_empty() => volume(&pending.message),
-        "Unschedulable" => Some("preemption of lower-priority Pods"),
+        "Unschedulable" => volume(&pending.message),
         _ => return None,
     };
     let (namespace, gang) = (&pod.metadata.namespace, gang::of(pod, &pending.message));

@@ -15,7 +15,7 @@ use kube::{
     runtime::watcher::{self, Event, watcher},
 };
 use navarch_host::Instant;
-use navarch_outbound::quote;
+use navarch_outbound::{ANSWER_LIMIT, quote};
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 use thiserror::Error;
@@ -185,20 +185,39 @@ fn frames(
     body: Body,
     started: Instant,
 ) -> impl Stream<Item = Result<Frame<Bytes>, Failure>> + Send {
-    let next = move |(transport, mut body, is_empty): (Arc<Transport>, Body, bool)| async move {
+    // `unfinished` is the size of the incomplete event, or `None` before the first frame.
+    let next = move |(transport, mut body, unfinished): (Arc<Transport>, Body, Option<usize>)| async move {
         let clock = &transport.clock;
         let why = match clock.timeout_at(started + WATCH_LIMIT, body.frame()).await {
-            Ok(None) if is_empty && clock.now() < started + SHORTEST_WATCH => {
+            Ok(None) if unfinished.is_none() && clock.now() < started + SHORTEST_WATCH => {
                 "a watch ended immediately".to_owned()
             }
             Ok(None) => return Ok(None),
-            Ok(Some(Ok(frame))) => return Ok(Some((frame, (transport, body, false)))),
+            Ok(Some(Ok(frame))) => {
+                let data = frame.data_ref().map_or(&[][..], |data| data);
+                match unfinished_after(unfinished.unwrap_or(0), data) {
+                    None => format!("a watch event is larger than {} MiB", ANSWER_LIMIT >> 20),
+                    size => return Ok(Some((frame, (transport, body, size)))),
+                }
+            }
             Ok(Some(Err(error))) => format!("a watch was interrupted: {}", root_cause(&error)),
             Err(_) => "a watch stopped responding".to_owned(),
         };
         Err(Failure::from(transport.lost(&why)))
     };
-    stream::try_unfold((transport, body, true), next).boxed()
+    stream::try_unfold((transport, body, None), next).boxed()
+}
+
+/// Returns the size of the incomplete event after `data`, or `None` if an event is too large. Each
+/// event is a line, which `kube` buffers without a limit.
+fn unfinished_after(mut size: usize, data: &[u8]) -> Option<usize> {
+    for (index, line) in data.split(|byte| *byte == b'\n').enumerate() {
+        size = line.len() + if index == 0 { size } else { 0 };
+        if size > ANSWER_LIMIT {
+            return None;
+        }
+    }
+    Some(size)
 }
 
 fn failure(transport: &Transport, collection: Collection, error: &watcher::Error) -> Failure {
@@ -217,5 +236,19 @@ fn failure(transport: &Transport, collection: Collection, error: &watcher::Error
             Failure { status: StatusCode::from_u16(status.code).ok(), ..error.into() }
         }
         other => undecodable(&root_cause(other)).into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn size_limit_applies_to_each_watch_event_across_frames() {
+        let after = |data: &str| unfinished_after(ANSWER_LIMIT - 1, data.as_bytes());
+        assert_eq!(
+            ["a", "a\nbc", "ab", "ab\n"].map(after),
+            [Some(ANSWER_LIMIT), Some(2), None, None]
+        );
     }
 }

@@ -160,13 +160,13 @@ impl Api {
     /// Returns the API version as paths have it, and negotiates it if needed.
     async fn version(&self) -> Result<String, SchedulerError> {
         let version = match self.version.load(Ordering::Relaxed) {
-            0 => self.newest_version().await?,
+            0 => self.negotiate_version().await?,
             known => known,
         };
         Ok(format!("v0.0.{version}"))
     }
 
-    async fn newest_version(&self) -> Result<u32, SchedulerError> {
+    async fn negotiate_version(&self) -> Result<u32, SchedulerError> {
         let reply = self.send(Method::GET, &["openapi", "v3"], None).await?;
         let not_slurmrestd = || {
             let (server, detail) = (&self.server, quote(&reply.body));
@@ -185,8 +185,7 @@ impl Api {
             serde_json::from_slice(&reply.body).map_err(|_| not_slurmrestd())?;
         let found: Vec<u32> =
             specification.paths.keys().filter_map(|path| version_of(path)).collect();
-        let newest = found.iter().copied().filter(|version| VERSIONS.contains(version)).max();
-        let version = newest.ok_or_else(|| {
+        let version = preferred(&found).ok_or_else(|| {
             let (from, to) = (VERSIONS.start(), VERSIONS.end());
             SchedulerError::Refused(format!(
                 "slurmrestd offers API versions {found:?}, but this release of Navarch supports \
@@ -226,6 +225,13 @@ impl Api {
             })
         })
     }
+}
+
+/// Returns the newest supported version. v0.0.45 is the last choice, because its jobs do not show
+/// `--exclusive`. Source: `JOB_INFO` in that version's `parsers.c`, Slurm 26.05.3.
+fn preferred(offered: &[u32]) -> Option<u32> {
+    let supported = offered.iter().copied().filter(|version| VERSIONS.contains(version));
+    supported.max_by_key(|version| (*version != 45, *version))
 }
 
 /// Extracts the API version from a nodes path, such as 42 from `/slurm/v0.0.42/nodes/`.
@@ -296,5 +302,12 @@ mod tests {
         {
             assert_eq!(version_of(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn api_version_that_shows_exclusive_jobs_is_preferred() {
+        assert_eq!(preferred(&[42, 43, 44, 45]), Some(44));
+        assert_eq!(preferred(&[45, 46]), Some(45));
+        assert_eq!(preferred(&[39, 46]), None);
     }
 }

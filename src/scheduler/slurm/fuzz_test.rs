@@ -2,7 +2,7 @@ use std::collections::HashMap;
 
 use navarch_fuzz::Target;
 
-use super::{host_list, job::Job, node::Node};
+use super::{host_list, job::Job, limits::Limits, node::Node};
 
 const WORDS: [&str; 10] = [
     "\"set\":true",
@@ -40,4 +40,31 @@ fn fuzz_slurm_node_and_job_parsing_never_panics() {
         }
         let _ = host_list::count_tasks(&list);
     });
+}
+
+#[test]
+fn fuzz_slurm_limits_are_applied_without_panic() {
+    const VALUES: [&str; 6] = ["RELATIVE", "DOWN", "p,p", "l:99999P,l", "gpu:no_consume(", "a|&"];
+    let seed = r#"[[{"job_id":1,"job_state":["RUNNING"],"nodes":"n","partition":"p","qos":"q",
+        "licenses":"l:1,l:2","tres_alloc_str":"cpu=4"},
+        {"job_id":2,"job_state":["PENDING"],"state_reason":"Resources","partition":"p","qos":"q","licenses":"l:1",
+        "tres_req_str":"cpu=4","tres_per_node":"gres/gpu:h:8","features":"a&b|c","cpus":4,"memory_per_cpu":9}],
+        {"name":"p","maximums":{"nodes":4,"time":9},"partition":{"state":["UP"]}},
+        {"LicenseName":"l","Free":5,"Used":3},
+        {"name":"q","flags":["x"],"limits":{"max":{"tres":{"total":[{"type":"cpu","count":16}]}}}}]"#;
+    let evaluate = |input: &[u8]| {
+        let (jobs, partition, license, qos): ([Job; 2], _, _, _) =
+            serde_json::from_slice(input).ok()?;
+        let (partitions, licenses) = (vec![partition].into(), vec![license].into());
+        let mut limits = Limits { partitions, licenses, ..Limits::default() };
+        limits.count_running(&[qos], &jobs);
+        let mut work = jobs[1].waits(&HashMap::new(), true);
+        limits.apply(&jobs[1], &mut work);
+        Some(work.quotas)
+    };
+    assert_eq!(evaluate(seed.as_bytes()).unwrap().len(), 2);
+    Target::document("slurm-limits", &VALUES)
+        .cases(1_000)
+        .seed(seed)
+        .check(|input| drop(evaluate(input)));
 }

@@ -94,7 +94,8 @@ pub(super) struct Job {
     /// Up to API v0.0.44, `none` means that the job needs exclusive nodes.
     #[serde(default)]
     shared: Value,
-    /// From v0.0.45 on, `NODE` means that. Source: `job_exclusive_display_string` in Slurm 26.05.
+    /// The announced successor of `shared`, which Slurm 26.05.3 does not send yet. Source of the
+    /// values: `job_exclusive_display_string`.
     #[serde(default)]
     exclusive: Value,
     #[serde(default)]

@@ -137,3 +137,24 @@ fn partition_limits_reservations_and_licenses_restrict_demand() {
         Some("license x")
     );
 }
+
+#[test]
+fn partition_is_exclusive_by_the_field_of_its_api_version() {
+    for (jobs, mode, expected) in [
+        (0, None, true),
+        (1, None, false),
+        (0, Some("NO"), false),
+        (0, Some("USER"), false),
+        (0, Some("NODE"), true),
+        (0, Some("TOPO"), true),
+    ] {
+        let partition = json!({
+            "name": "train", "maximums": { "oversubscribe": { "jobs": jobs } },
+            "partition": { "exclusive": mode },
+        });
+        let partitions = [serde_json::from_value(partition).unwrap()].into();
+        let mut work = waits(json!({}));
+        Limits { partitions, ..Limits::default() }.apply(&job(json!({})), &mut work);
+        assert_eq!(work.is_exclusive, expected, "{jobs} {mode:?}");
+    }
+}

@@ -45,7 +45,7 @@ struct Minimums {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Oversubscribe {
-    /// 0 with `OverSubscribe=EXCLUSIVE`.
+    /// 0 with `OverSubscribe=EXCLUSIVE`. From API v0.0.45 on, it is always 0.
     jobs: Number,
 }
 
@@ -53,6 +53,8 @@ struct Oversubscribe {
 #[serde(default)]
 struct State {
     state: Vec<String>,
+    /// Present from API v0.0.45 on. Source: `PARTITION_INFO` in that version's `parsers.c`.
+    exclusive: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -87,6 +89,13 @@ pub(super) struct Limits {
 }
 
 impl Partition {
+    fn is_exclusive(&self) -> bool {
+        match self.partition.exclusive.as_deref() {
+            Some(mode) => matches!(mode, "NODE" | "TOPO"),
+            None => self.maximums.oversubscribe.jobs.0 == Some(0),
+        }
+    }
+
     /// Returns which of the partition's limits the job exceeds, if any. A QOS can lift them, in which
     /// case Slurm gives another reason than the partition.
     fn obstacle(&self, job: &Job, work: &WaitingWork) -> Option<String> {
@@ -163,9 +172,8 @@ impl Limits {
         if let Some(most) = open.iter().map(limit).max().and_then(|most| u32::try_from(most).ok()) {
             work.max_nodes = Some(work.max_nodes.map_or(most, |own| own.min(most)));
         }
-        work.is_exclusive |= open
-            .iter()
-            .all(|name| find(name).is_some_and(|one| one.maximums.oversubscribe.jobs.0 == Some(0)));
+        work.is_exclusive |=
+            open.iter().all(|name| find(name).is_some_and(Partition::is_exclusive));
         work.partitions = open;
         None
     }

@@ -25,6 +25,7 @@ pub(super) fn read(file: &Section<'_>, names: &Names) -> BTreeMap<String, CloudP
             shutdown_delay: delay("shutdown_delay", default.shutdown_delay),
             capacity: capacity(&cloud),
             agents_name: cloud.text("agents_name"),
+            ..default
         })
     };
     let plans = entries.filter_map(|entry| Some((entry.key.clone(), plan(&entry.key)?)));

@@ -104,7 +104,10 @@ fn read_scenario(report: &Report, document: &DocumentNode, folder: &Path) -> Opt
     let (duration_ms, mut config) = (duration_ms?, config?);
     let training = training::read(&file, &mut config.fleet, folder);
     let names = Names::of(report, document, &config.fleet, folder);
-    let clouds = clouds::read(&file, &names);
+    let mut clouds = clouds::read(&file, &names);
+    for ((provider, instance_type), price) in &config.prices {
+        clouds.entry(provider.clone()).or_default().prices.insert(instance_type.clone(), *price);
+    }
     let timeline = timeline::read(&file, &names, duration_ms, folder);
     let assertions = assertions::read(&file, &names, duration_ms);
     Some(Scenario {

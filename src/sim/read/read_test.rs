@@ -124,10 +124,6 @@ fn inline_config_is_validated_and_real_providers_are_rejected() {
         ),
         "{error}"
     );
-    let real = CONFIG.replace("{type: fake}", "{type: http, url: \"http://127.0.0.1:1\"}");
-    let text = format!("name: t\nduration: 1m\n{real}{ASSERTIONS}");
-    let error = parse(&text, "t.yaml").unwrap_err().to_string();
-    assert!(error.contains("provider cloud is of type `http`"), "{error}");
     let error = parse("nme: t\n", "t.yaml").unwrap_err().to_string();
     for expected in
         ["did you mean `name`?", "duration: 10m", "config: fleet.yaml", "name: basic-fleet"]
@@ -152,4 +148,26 @@ assertions:
   - instances: {provider: other, count: {min: 1}}
 ";
     assert_eq!(problems(rest), [""; 0]);
+}
+
+#[test]
+fn real_fleet_file_is_simulated_without_its_connections() {
+    let path = navarch_testing::workspace_path("deploy/examples/reference.yaml");
+    let text = format!("name: t\nduration: 1m\nconfig: {}\n{ASSERTIONS}", path.display());
+    let yaml = parse(&text, "t.yaml").unwrap().config.yaml.write();
+    let fleet = navarch_config::parse_fleet(&yaml, "").unwrap();
+    assert!(fleet.pools.len() == 2 && fleet.providers.iter().all(|one| one.r#type == "fake"));
+    assert!(!yaml.contains(".example") && !yaml.contains("SLACK_URL"), "{yaml}");
+}
+
+#[test]
+fn fake_cloud_charges_the_prices_of_the_real_provider() {
+    for (real, simulated) in [("p5.48xlarge", "h100-8x"), ("new.large", "new.large")] {
+        let provider = format!("{{type: aws, region: us-east-1, prices: {{{real}: 55}}}}");
+        let pool = format!("{{provider: c, instance_type: {real}, image: ami-1, max_nodes: 1}}");
+        let config = format!("config: {{providers: {{c: {provider}}}, pools: {{p: {pool}}}}}");
+        let scenario = parse(&format!("name: t\nduration: 1m\n{config}\n{ASSERTIONS}"), "t.yaml");
+        let types = scenario.unwrap().clouds["c"].options(0).types;
+        assert_eq!(types.iter().find(|one| one.name == simulated).unwrap().price_per_hour, 55.0);
+    }
 }

@@ -197,10 +197,13 @@ impl Outage {
 
 impl Event {
     fn unmatched(&self, number: usize) -> String {
+        let start = |text: &str| text.chars().take(100).collect::<String>();
         format!(
             "event {number} ends the fault {:?} of node {:?} on day {}, but no such fault \
              has started; add its fault_start before it, or remove the event",
-            self.fault_type.desc, self.node_id, self.event_time
+            start(&self.fault_type.desc),
+            start(&self.node_id),
+            self.event_time
         )
     }
 }
@@ -274,5 +277,25 @@ mod tests {
             let error = Trace::parse(text.as_bytes()).unwrap_err();
             assert!(error.contains(expected), "{text}\n{error}");
         }
+    }
+
+    #[test]
+    fn fuzz_trace_is_rejected_or_has_ordered_outages_that_do_not_overlap() {
+        const WORDS: [&str; 5] = ["a", "b", "fault_start", "fault_end", "GPU Lost"];
+        let seed = text(&[
+            ("a", 1.0, "start", "x"),
+            ("a", 2.5, "end", "x"),
+            ("a", 3.0, "start", "GPU Lost"),
+        ]);
+        navarch_fuzz::Target::document("fault-trace", &WORDS).seed(seed).check(|input| {
+            let Ok(trace) = Trace::parse(input) else { return };
+            assert!(trace.outages.is_sorted_by_key(|outage| outage.from_ms));
+            let mut ends = vec![0; trace.machines];
+            for outage in &trace.outages {
+                assert!(ends[outage.machine] <= outage.from_ms);
+                ends[outage.machine] = outage.until_ms.unwrap_or(u64::MAX);
+                outage.kind();
+            }
+        });
     }
 }

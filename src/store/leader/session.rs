@@ -187,7 +187,7 @@ impl Leader {
         let committed = store.propose(Kind::OpenSession(open), &author, deadline).await?;
         let session = committed.accepted.session;
         let opened_ms = committed.accepted.log_time_ms;
-        store.session_clock().open(opened_ms);
+        store.session_clock().open_beside(opened_ms, wall_clock_ms);
         self.parts.liveness.open_session(opened_ms);
         store.set_leadership_state(LeadershipState::Leading { session });
         Ok(LeaderSession::new(session, store.clone(), self.parts.half_lease))

@@ -19,10 +19,10 @@ texts! {
          (max_repurchases_per_hour)";
 
     never_became_ready(machines, place, reason) =>
-        "{machines} never became ready ({place}): {reason}";
+        "{machines} failed soon after launch ({place}): {reason}";
 
     launches_paused(machines, place, reason, until, pool) =>
-        "{machines} never became ready ({place}; last failure: {reason}); launches resume after \
+        "{machines} failed soon after launch ({place}; last failure: {reason}); launches resume after \
          {until}, or immediately with `navarch pool retry {pool}`";
 
     waiting_for_trial_launch(instance, machines, place, reason) =>

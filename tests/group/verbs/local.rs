@@ -24,6 +24,16 @@ async fn files(cli: &Cli<'_>) {
     assert!(read("man/navarch-instance-adopt.1").contains("pool"));
     cli.shows("tls init tls --hosts 127.0.0.1", json!([{"host": "127.0.0.1"}])).await;
     assert!(read("tls/ca.pem").contains("BEGIN CERTIFICATE"));
+    cli.shows("init group --hosts a.example,b.example,[fd00::1]:7000", json!({"replicas": 3}))
+        .await;
+    cli.shows("config validate group/r3/replica.yaml", json!({"valid": true, "warnings": []}))
+        .await;
+    cli.shows("config schema", json!({"$defs": {"pool": {"required": ["max_nodes"]}}})).await;
+    cli.shows(
+        "openapi",
+        json!({"paths": {"/navarch.OperatorService/GetPool": {"post": {"x-role": "viewer"}}}}),
+    )
+    .await;
     cli.shows("context list", json!([{"name": "home", "current": false}])).await;
     cli.causes("context use home", "context list", json!([{"current": true}])).await;
 
@@ -57,5 +67,11 @@ async fn dev(cli: &Cli<'_>) {
     let dev = cli.start(&dev);
     let own = Cli::new(cli.turn, cli.verbs, &format!("127.0.0.1:{port}"));
     own.serves("dev", "pool list", json!([{"running": 2}])).await;
+    own.causes(
+        &format!("dev inject xid --data-dir {data}"),
+        "operation list --all",
+        json!([{"cause": "fault"}]),
+    )
+    .await;
     cli.stop(dev).await;
 }

@@ -4,6 +4,7 @@
 mod bench;
 mod checks;
 mod cli;
+mod config;
 mod fleet;
 mod local;
 mod nodes;
@@ -63,6 +64,7 @@ async fn with_a_fleet(turn: &Turn, verbs: &VerbTree) {
     topology::run(&cli).await;
     checks::run(&cli).await;
     fleet::run(&cli, &group).await;
+    config::run(&cli).await;
     local::run(&cli).await;
     replicas::run(&cli, &mut group).await;
 }

@@ -58,9 +58,10 @@ impl VerbTree {
         missing
     }
 
-    /// Only `agent` and `topology` have subcommands and also run without one.
+    /// Only `agent`, `dev` and `topology` have subcommands and also run without one.
     fn is_runnable(&self, command: &str) -> bool {
-        let is_both = |(word, child)| ["agent", "topology"].contains(&word) && child == command;
+        let is_both =
+            |(word, child)| ["agent", "dev", "topology"].contains(&word) && child == command;
         self.children(command).next().is_none() || self.children(ROOT).any(is_both)
     }
 

@@ -1,6 +1,5 @@
 use std::sync::Arc;
 
-use navarch_host::Clock;
 use tokio::{net::TcpStream, sync::watch};
 
 use super::{
@@ -9,10 +8,11 @@ use super::{
     pump::Pump,
     rule::{ActiveRule, LinkState},
 };
+use crate::host::Host;
 
 /// The state shared by all connections to one proxy port.
 pub(super) struct ProxyPort {
-    pub(super) clock: Clock,
+    pub(super) host: Host,
     pub(super) census: Arc<ConnectionOwners>,
     pub(super) rules: watch::Receiver<Vec<ActiveRule>>,
     /// The endpoint behind this proxy port.
@@ -32,7 +32,11 @@ impl ProxyPort {
     /// Forwards one connection until it closes.
     pub(super) async fn carry(self: Arc<Self>, mut near: TcpStream) {
         let ends = near.peer_addr().and_then(|caller| Ok((caller, near.local_addr()?)));
-        let owner = ends.ok().and_then(|(caller, own)| self.census.owner(caller, own));
+        let (Ok((caller, own)), port) = (ends, Arc::clone(&self)) else { return };
+        // With many sockets the search is slow, and must not delay the other connections.
+        let search = self.host.spawner.on_thread("owner", move || port.census.owner(caller, own));
+        let Ok(search) = search else { return };
+        let owner = search.await.ok().flatten();
         // The caller has already closed the connection, so there is nothing to forward.
         let Some(caller) = owner else { return };
         // New connections are reset while a reset or half-open rule is active.
@@ -74,7 +78,7 @@ impl ProxyPort {
     }
 
     fn pump(&self, from: LinkEndpoint, to: LinkEndpoint) -> Pump {
-        Pump { clock: self.clock.clone(), from, to, rules: self.rules.clone() }
+        Pump { clock: self.host.clock.clone(), from, to, rules: self.rules.clone() }
     }
 
     /// Returns the fault that currently applies to connections from `caller`, if any.

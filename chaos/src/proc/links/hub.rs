@@ -53,7 +53,7 @@ impl Links {
         let listener =
             listen().map_err(ChaosError::system(format!("bind the proxy port for {callee}")))?;
         let port = Arc::new(ProxyPort {
-            clock: self.host.clock.clone(),
+            host: self.host.clone(),
             census: Arc::clone(&self.census),
             rules: self.rules.subscribe(),
             callee,

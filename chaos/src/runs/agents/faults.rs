@@ -19,6 +19,7 @@ use crate::{
         GroupOptions,
         links::{Effect, LinkEndpoint, Rule, between},
     },
+    runs::progress::print_step,
     shim::{FaultSwitch, Shim},
     wait::until,
 };
@@ -87,7 +88,11 @@ async fn read_for(fleet: &Fleet, duration: Duration) -> Result<Metrics, ChaosErr
     for index in (0..fleet.group.len()).cycle().take_while(|_| clock.now() < end) {
         let request = ListNodesRequest { page_size: 1, ..Default::default() };
         let read = fleet.group.client_of(index).call::<ListNodes>(request, &options).await;
-        failed += u32::from(read.is_err());
+        if let Err(error) = read {
+            failed += 1;
+            let left = end.since(clock.now());
+            print_step(failed as usize, 0, &format!("read failed with {left:.0?} left: {error}"));
+        }
         clock.sleep(Duration::from_millis(100)).await;
     }
     let after = Sample::take(fleet).await?;

@@ -104,6 +104,25 @@ async fn checks_are_reported_immediately_after_a_repair_is_acknowledged() {
     assert!(last("AckCommand") < last("ReportHealth"));
 }
 
+#[tokio::test]
+async fn repair_waits_while_the_agent_cannot_learn_whether_it_was_canceled() {
+    let (directory, script) = (tempfile::tempdir().unwrap(), Script::new());
+    script.lock().commands = vec![command("c1", &[("name", "reset-gpu")])];
+    script.lock().polls_until_failure = Some(1);
+    let mock = MockReplica::start(&script);
+    let agent = start(&[&mock], config(&directory), Clock::system());
+    script
+        .until("a repeated check", |state| {
+            state.calls.iter().filter(|call| call.method == "PollCommands").count() >= 3
+        })
+        .await;
+    assert!(!directory.path().join("ran").exists());
+    script.lock().polls_until_failure = None;
+    script.until("the acknowledgment", |state| state.commands.is_empty()).await;
+    assert!(directory.path().join("ran").exists());
+    agent.end().await;
+}
+
 #[test]
 fn repair_script_stops_the_fabric_manager_during_a_reset() {
     // The shell functions replace the programs, and the empty PATH keeps the real ones out of reach.
@@ -119,4 +138,17 @@ fn repair_script_stops_the_fabric_manager_during_a_reset() {
                     stop nvidia-persistenced, reset, start nvidia-persistenced, \
                     start nvidia-fabricmanager, start nvidia-dcgm, start dcgm-exporter, exit 0";
     assert_eq!(output.lines().collect::<Vec<_>>().join(", "), expected);
+}
+
+#[tokio::test]
+async fn agent_with_corrupt_state_files_starts_and_skips_the_command_that_may_have_run() {
+    for byte in [0, 0xff] {
+        let directory = tempfile::tempdir().unwrap();
+        let state = config(&directory).state_dir.unwrap();
+        for name in ["commands.json", "events.queue", "owner.json", "secret", "secret.new"] {
+            fs::write(state.join(name), [byte; 64]).unwrap();
+        }
+        let commands = ["c1", "c2"].map(|id| command(id, &[("name", "burn")])).to_vec();
+        assert_eq!(execute(&directory, commands).await, ("burn\n".into(), vec!["c1".into()]));
+    }
 }

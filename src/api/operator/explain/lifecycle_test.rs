@@ -57,6 +57,14 @@ fn assert_explains(store: &FleetStore, parts: &[&str]) {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn explanation_of_a_silent_node_that_is_not_lost_says_that_it_is_silent() {
+    let store = fleet();
+    let later = LogTime::from_ms(store.log_time_ms() + 3_600_000);
+    let summary = node::explain(&store.view().fleet, "n", later).unwrap().summary;
+    assert!(summary.starts_with("active: silent, but not marked lost"), "{summary}");
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn explanation_follows_a_failed_check_from_its_first_report_to_its_override() {
     let store = fleet();
     fail_check(&store);

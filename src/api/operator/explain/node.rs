@@ -74,7 +74,9 @@ fn why(fleet: &FleetState, node: &Node, now: LogTime) -> String {
             format!("{overridden}{}: {}", one.class, one.message)
         });
         let outage = fleet.is_in_outage(node).then(|| IN_OUTAGE.to_owned());
-        outage.or(operation).or(condition).or(hold)
+        let is_unjudged = fleet.stopped_by(node, now).is_some() || is_overdue(fleet, node, now);
+        let unjudged = is_unjudged.then(|| liveness(fleet, node, now));
+        outage.or(operation).or(condition).or(hold).or(unjudged)
     };
     is_active.then(remark).flatten().unwrap_or_else(|| {
         match node.reason() {
@@ -193,6 +195,11 @@ fn history(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
     ))
 }
 
+fn is_overdue(fleet: &FleetState, node: &Node, now: LogTime) -> bool {
+    let seen = fleet.last_seen(node.number).map_or(node.registered_at, |seen| seen.at);
+    crate::call::is_silent(fleet, node, seen, now)
+}
+
 fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let seen = fleet.last_seen(node.number).map(|seen| when(seen.at, now));
     let seen = seen
@@ -203,6 +210,10 @@ fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
         Liveness::Beating if fleet.stopped_by(node, now).is_some() => {
             format!("not judged while a circuit breaker is open; {seen}")
         }
+        Liveness::Beating if is_overdue(fleet, node, now) => {
+            format!("silent, but not marked lost yet; {seen}")
+        }
+        Liveness::Beating if fleet.last_seen(node.number).is_none() => seen,
         Liveness::Beating => format!("sending heartbeats; {seen}"),
         Liveness::Lost(loss) => format!("lost {}: {}; {seen}", when(loss.at, now), loss.reason),
     }
@@ -239,7 +250,7 @@ fn instance(fleet: &FleetState, node: &Node) -> Vec<Finding> {
             Some(operation) if operation.goal != navarch_fleet::Step::Terminate => {
                 format!("instance {by} is a substitute while this node is repaired")
             }
-            _ => format!("instance {by} will replace this node once that instance is running"),
+            _ => format!("instance {by} will replace this node once that instance can take work"),
         };
         findings.push(finding("replacement", text));
     }

@@ -9,7 +9,7 @@ use navarch_provider::drift::{instance_type, known_types};
 
 use super::{finding, when};
 
-/// Reports locations where instances never became ready, with troubleshooting hints.
+/// Reports locations where instances failed soon after launch, with troubleshooting hints.
 pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
     let settings = fleet.settings();
     let full = fleet.node_count() >= settings.max_registered_nodes as usize;
@@ -34,7 +34,7 @@ pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
             _ => hint,
         };
         let text = format!(
-            "{machines} never became ready ({place}); {next}. The most recent failure was \
+            "{machines} failed soon after launch ({place}); {next}. The most recent failure was \
              {last}: {reason}; {hint}. To retry immediately, run `navarch pool retry {}`",
             pool.name
         );

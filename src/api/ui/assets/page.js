@@ -13,12 +13,12 @@ function showStatus(connected) {
   live.textContent = (paused ? "paused, " : connected ? "live, " : "not live, ") + from;
 }
 
-// Returns whether a page section has a focused or edited field, or an open form. Such a section is not refreshed.
+// Returns whether a page section has a focused or edited field, a selection, or an open form. Such a section is not refreshed.
 function isBusy(part) {
   const used = document.activeElement;
   const isTyped = [...part.querySelectorAll("input")].some((field) => field.type === "text" && field.value !== field.defaultValue);
   const isUsed = part.contains(used) && used.matches("input, select, textarea, button, summary");
-  return isTyped || isUsed || part.querySelector("details[open]");
+  return isTyped || isUsed || part.querySelector("details[open], input:checked, option:checked:not(:first-child)");
 }
 
 function replacePart(part) {
@@ -47,7 +47,7 @@ async function refresh() {
   setTimeout(refresh, REFRESH_MS);
 }
 
-if (document.querySelector("[data-live]")) {
+if (document.querySelector("[data-live]") && !document.querySelector("[data-static]")) {
   showStatus(true);
   setTimeout(refresh, REFRESH_MS);
 }

@@ -148,3 +148,22 @@ async fn invalid_client_options_fail_at_construction() {
     let authority = Client::new(&["a:1".to_owned()], missing).unwrap_err();
     assert!(authority.to_string().contains("/nowhere/ca.pem"), "{authority}");
 }
+
+#[tokio::test]
+async fn new_connections_follow_the_ca_file_unless_it_is_unusable() {
+    let (old, new) = (test_ca(), test_ca());
+    let file = old.directory.path().join("ca.pem");
+    let [old_pem, new_pem] =
+        [&old, &new].map(|ca| std::fs::read(ca.directory.path().join("ca.pem")).unwrap());
+    let mock = MockReplica::start_tls(&Script::new(), new.identity);
+    let options = ClientOptions { ca_file: Some(file.clone()), ..options() };
+    let client = Client::new(std::slice::from_ref(&mock.address), options).unwrap();
+    for (pem, is_trusted) in
+        [(&old_pem[..], false), (&new_pem, true), (&new_pem[..80], true), (&old_pem, false)]
+    {
+        std::fs::write(&file, pem).unwrap();
+        client.reconnect();
+        let listed = client.call::<ListNodes>(Default::default(), &CallOptions::default()).await;
+        assert_eq!(listed.is_ok(), is_trusted);
+    }
+}

@@ -148,9 +148,10 @@ async fn error_warns_when_a_write_may_have_taken_effect() {
         let details = ErrorDetails::with_error_info("NO_LEADER", "navarch", metadata);
         let first = Status::with_error_details(Code::Unavailable, "in time", details);
         let later = Status::unavailable("no leader is known; it had no effect");
-        let replies = std::iter::once(first).chain(std::iter::repeat_n(later, 40));
+        let replies = std::iter::once(first).chain(std::iter::repeat_n(later, 2));
         script.lock().errors = replies.map(|reply| (mock.address.clone(), reply)).collect();
-        let options = CallOptions::within(Duration::from_millis(300));
+        // A deadline could end a try in flight, whose effect would rightly be unknown.
+        let options = CallOptions { tries: 3, ..CallOptions::default() };
         let error = client.call::<RegisterNode>(registration(0), &options).await.unwrap_err();
         let observed = error.to_string();
         assert_eq!(observed.contains("may have taken effect"), unsure, "{observed}");

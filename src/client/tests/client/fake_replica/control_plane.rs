@@ -165,6 +165,10 @@ impl ControlPlaneService for Service {
     ) -> Result<Response<PollCommandsResponse>, Status> {
         self.enter("PollCommands", &request).await?;
         self.known(&request.get_ref().node_id)?;
+        if self.script.lock().polls_until_failure.is_some_and(|left| left == 0) {
+            return Err(Status::unavailable("no leader"));
+        }
+        self.script.lock().polls_until_failure.iter_mut().for_each(|left| *left -= 1);
         let queued = self.script.queued.notified();
         if self.script.lock().commands.is_empty() {
             let _ = Clock::system().timeout(Duration::from_secs(25), queued).await;

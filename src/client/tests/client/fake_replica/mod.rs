@@ -65,6 +65,8 @@ pub struct State {
     pub could_not_run: Vec<String>,
     /// Number of upcoming acknowledgments that fail without taking effect.
     pub lose_acknowledgements: usize,
+    /// If set, polls fail after this many more.
+    pub polls_until_failure: Option<usize>,
     /// The interval returned in heartbeat responses.
     pub next_interval_ms: u32,
     /// The heartbeat interval returned at registration, in seconds.

@@ -1,0 +1,77 @@
+//! Distinguishes a replica that has moved from a copy of it.
+
+use std::sync::Arc;
+
+use openraft::{
+    RaftNetworkFactory as _, RaftNetworkV2 as _,
+    async_runtime::watch::WatchReceiver as _,
+    network::RPCOption,
+    raft::{AppendEntriesRequest, AppendError},
+};
+
+use crate::{
+    context::{Context, Running},
+    replica_error::MembershipError,
+    transport::{NetworkFactory, send_hello},
+    types::ReplicaInfo,
+};
+
+/// Fails if the replica at `new` lacks an entry that member `id` has acknowledged to this leader.
+pub(crate) async fn require_current_log(
+    context: &Arc<Context>,
+    running: &Running,
+    id: u64,
+    new: &ReplicaInfo,
+) -> Result<(), MembershipError> {
+    let (metrics, own_id) =
+        (running.raft.metrics().borrow_watched().clone(), running.identity.replica_id);
+    if id == own_id {
+        return Ok(());
+    }
+    let vote = metrics.vote;
+    let progress =
+        metrics.replication.filter(|_| vote.committed && vote.leader_id.node_id == own_id);
+    let progress = progress.ok_or(MembershipError::NotLeader { leader: None })?;
+    let prev_log_id = progress.get(&id).copied().flatten();
+    let heartbeat =
+        AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
+    let mut peer = NetworkFactory::new(Arc::clone(context)).new_heartbeat_client(id, new).await;
+    let (name, address) = (new.name.clone(), new.address.clone());
+    match peer.append_entries(heartbeat, RPCOption::new(context.lease())).await {
+        Ok(Ok(_) | Err(AppendError::HigherVote(_))) => Ok(()),
+        Ok(Err(AppendError::Conflict { .. })) => {
+            let reason = "its data directory is an outdated copy, which lacks acknowledged writes; \
+                 move the latest directory, or remove the replica and add it with an empty one";
+            Err(MembershipError::Refused { name, address, reason: reason.to_owned() })
+        }
+        Err(error) => {
+            Err(MembershipError::Unreachable { name, address, reason: error.to_string() })
+        }
+    }
+}
+
+/// Fails if another process still serves the replica's store at the `old` address. One process
+/// that is reachable at both addresses advertises the same one at each.
+pub(crate) async fn require_moved(
+    context: &Context,
+    old: &ReplicaInfo,
+    new: &ReplicaInfo,
+) -> Result<(), MembershipError> {
+    let advertised = async |info: &ReplicaInfo| {
+        let hello = send_hello(context, &info.address).await.ok()?;
+        (hello.identity?.store_id == info.store_id).then_some(hello.address)
+    };
+    let at_old = advertised(old).await;
+    if at_old.is_none() || at_old == advertised(new).await {
+        return Ok(());
+    }
+    Err(MembershipError::Refused {
+        name: new.name.clone(),
+        address: new.address.clone(),
+        reason: format!(
+            "the replica is still running at {}, so this is a copy of its data directory; stop \
+             both, and move the original directory to the new address",
+            old.address
+        ),
+    })
+}

@@ -1,0 +1,165 @@
+# Prometheus alerting rules for Navarch. docs/monitoring.md explains how to load them.
+#
+#   severity: critical   page the on-call operator
+#   severity: warning    can wait until working hours
+#
+# A single unhealthy node raises no alert, because Navarch replaces it. Scrape each group of replicas under a separate
+# `job`. `runbook_url` is relative to the root of the repository.
+groups:
+  - name: navarch-critical
+    rules:
+      - alert: NoLeader
+        # The query covers the last day, because a group whose replicas are all down exports no series.
+        expr: >-
+          count by (job) (last_over_time(navarch_leader[1d])) unless sum by (job) (navarch_leader) > 0
+          or absent(last_over_time(navarch_leader[1d]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The group has no leader, so writes, launches and replacements are blocked
+          runbook_url: docs/runbook.md#the-majority-is-lost
+
+      - alert: ManyNodesFail
+        # Overridden breakers are excluded, because an operator already knows about them.
+        expr: >-
+          max by (job, scope, name) (navarch_breaker_open{scope=~"fleet|pool|domain"}) == 1
+          unless max by (job, scope, name) (navarch_breaker_overridden) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Many nodes are failing; replacements are suspended ({{ $labels.scope }}{{ with $labels.name }} {{ . }}{{ end }})
+          runbook_url: docs/runbook.md#many-nodes-fail
+
+      - alert: CertificateEndsNow
+        expr: min by (job, port) (navarch_certificate_expiry_timestamp_seconds) - time() < 2 * 86400
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: A certificate of the {{ $labels.port }} port expires in less than 2 days
+          runbook_url: docs/runbook.md#change-the-certificates
+
+  - name: navarch-warning
+    rules:
+      - alert: CertificateEnds
+        expr: min by (job, port) (navarch_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate of the {{ $labels.port }} port expires in less than 14 days
+          runbook_url: docs/runbook.md#change-the-certificates
+
+      - alert: NoBackup
+        # The second clause matches a group that has existed for two days without any backup.
+        expr: >-
+          time() - max by (job) (navarch_last_backup_timestamp_seconds) > 2 * 86400
+          or count by (job) (navarch_raft_term) and count by (job) (navarch_raft_term offset 2d)
+          unless max by (job) (navarch_last_backup_timestamp_seconds)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The last good backup is older than 2 days, or there is none
+          runbook_url: docs/runbook.md#back-up
+
+      - alert: PoolShort
+        expr: max by (job, pool) (navarch_pool_target) > max by (job, pool) (navarch_pool_size)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Pool {{ $labels.pool }} has fewer machines than its target of {{ $value }}
+          runbook_url: docs/runbook.md#a-pool-cannot-grow
+
+      - alert: ProviderRefuses
+        # Calls with rejected credentials are retried about once a minute. Launch requests over quota are retried after
+        # up to 30 minutes.
+        expr: >-
+          sum by (job, provider, result) (increase(navarch_provider_calls_total{result="unauthorized"}[10m])) > 0
+          or sum by (job, provider, result) (increase(navarch_provider_calls_total{result="quota"}[1h])) >= 2
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Provider {{ $labels.provider }} is rejecting calls ({{ $labels.result }})
+          runbook_url: docs/runbook.md#a-provider-refuses
+
+      - alert: ReplicaMissing
+        expr: count by (job) (navarch_raft_term) < max by (job) (navarch_raft_replicas)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Only {{ $value }} of the group's replicas can be scraped
+          runbook_url: docs/runbook.md#the-leader-is-lost
+
+      - alert: VoterNotLive
+        # A replica that can be scraped may still be cut off from the leader. ReplicaMissing covers those that cannot.
+        expr: >-
+          max by (job) (navarch_raft_voters - navarch_raft_live_voters) > 0
+          unless count by (job) (navarch_raft_term) < max by (job) (navarch_raft_replicas)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Voters that are unreachable from the leader or far behind it: {{ $value }}"
+          runbook_url: docs/pages.md#redundancy
+
+      - alert: DiskFills
+        expr: navarch_disk_free_bytes / navarch_disk_size_bytes < 0.15
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free space
+          runbook_url: docs/runbook.md#a-disk-is-full
+
+      - alert: DiskSlow
+        expr: rate(navarch_log_sync_seconds[5m]) / rate(navarch_log_syncs_total[5m]) > 0.05
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a write
+          runbook_url: docs/runbook.md#a-disk-is-slow
+
+      - alert: ConnectionsRefused
+        expr: rate(navarch_connections_refused_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica {{ $labels.instance }} keeps refusing connections
+          runbook_url: docs/deploy.md#size-the-replicas
+
+      - alert: ManyLeaders
+        # A rolling upgrade causes three leader changes.
+        expr: changes(max by (job) (navarch_session)[15m:15s]) > 4
+        labels: {severity: warning}
+        annotations:
+          summary: The leader changed {{ $value }} times in 15 minutes
+          runbook_url: docs/runbook.md#a-disk-is-slow
+
+      - alert: ControllerFails
+        expr: max by (job, controller) (navarch_controller_failed_steps) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Controller {{ $labels.controller }} has been failing for 30 minutes
+          runbook_url: docs/runbook.md#a-controller-fails
+
+      - alert: OperationBlocked
+        # During a leader change, two replicas may export the same operations.
+        expr: max by (job, pool) (sum by (job, instance, pool) (navarch_operations{state="blocked"})) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Blocked operations{{ with $labels.pool }} in pool {{ . }}{{ end }}: {{ $value }}"
+          runbook_url: docs/monitoring.md#a-blocked-operation
+
+      - alert: NodeHeld
+        expr: max by (job, pool) (navarch_node_conditions{class="hold"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Problems that hold nodes{{ with $labels.pool }} in pool {{ . }}{{ end }}, and that Navarch does not repair: {{ $value }}"
+          runbook_url: docs/checks.md#actions
+
+      - alert: PolicyUnusable
+        expr: min by (job) (navarch_health_policy_usable) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica cannot load the health policy, so GPU events only make nodes degraded
+          runbook_url: docs/health-policy.md#shadow-rules-and-failing-rules

@@ -1,0 +1,47 @@
+{{- /* Names outside the release's namespace include it, so that releases of the same name do not collide. */}}
+{{- $prefix := printf "%s:%s" .Release.Namespace .Release.Name }}
+{{- $subjects := list (dict "kind" "ServiceAccount" "name" .Release.Name "namespace" .Release.Namespace) -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "navarch.metadata" (list . "") | nindent 2 }}
+  annotations: {{ toJson .Values.serviceAccountAnnotations }}
+automountServiceAccountToken: false
+{{- if .Values.rbac.scheduler }}
+---
+# deploy/kubernetes/scheduler.yaml explains each rule.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $prefix }}:scheduler
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch, patch, delete]}
+  - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $prefix }}:scheduler
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "{{ $prefix }}:scheduler"}
+subjects: {{ toJson $subjects }}
+{{- end }}
+{{- range .Values.rbac.providerNamespaces }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $prefix }}:machines
+  namespace: {{ quote . }}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [get, list, create, delete]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $prefix }}:machines
+  namespace: {{ quote . }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "{{ $prefix }}:machines"}
+subjects: {{ toJson $subjects }}
+{{- end }}

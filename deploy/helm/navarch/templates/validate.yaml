@@ -1,0 +1,48 @@
+{{- /* Rules that values.schema.json cannot express, or cannot explain. This file renders no object. */}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" .Release.Name) }}
+  {{- fail "the release name must start with a letter and have at most 52 letters, digits and hyphens" }}
+{{- end }}
+{{- with .Values }}
+{{- if not (and .image.repository .image.tag) }}
+  {{- fail "set image.repository and image.tag: build the image with deploy/image.sh, and push it to your registry" }}
+{{- end }}
+{{- if not .tls.existingSecret }}
+  {{- fail (printf "set tls.existingSecret to a Secret with the files of `navarch tls init certs --hosts %s`, without ca-key.pem" (include "navarch.hosts" $)) }}
+{{- end }}
+{{- if not .tokens.existingSecret }}
+  {{- fail "set tokens.existingSecret to a Secret with the key NAVARCH_AUTH_TOKEN" }}
+{{- end }}
+{{- if lt (int .replicas) (int .initialReplicas) }}
+  {{- fail "replicas must be at least initialReplicas, because the group forms only when all initial replicas run" }}
+{{- end }}
+{{- if and .advertiseAddresses (ne (len .advertiseAddresses) (int .replicas)) }}
+  {{- fail "advertiseAddresses must have one address per replica" }}
+{{- end }}
+{{- if and (or .service.enabled .advertiseAddresses) (not .tls.publicSecret) }}
+  {{- fail "service.enabled and advertiseAddresses require tls.publicSecret, because a replica's own certificate covers only its Pod's name" }}
+{{- end }}
+{{- range $block, $keys := include "navarch.managedConfig" (list $ 0) | fromYaml }}
+  {{- range $key, $_ := $keys }}
+    {{- if hasKey (get $.Values.config $block | default dict) $key }}
+      {{- fail (printf "remove config.%s.%s: the chart sets it" $block $key) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- if has $.Release.Namespace .rbac.providerNamespaces }}
+  {{- fail "rbac.providerNamespaces must not include the release's namespace, whose Pods can mount the replicas' Secrets" }}
+{{- end }}
+{{- if .agent.enabled }}
+  {{- if not .agent.existingSecret }}
+    {{- fail "set agent.existingSecret to a Secret with the keys NAVARCH_AGENT_TOKEN and ca.pem" }}
+  {{- end }}
+  {{- if has .agent.existingSecret (list .tls.existingSecret .tls.publicSecret .tokens.existingSecret) }}
+    {{- fail "agent.existingSecret must differ from the replicas' Secrets, because every GPU node can read all of it" }}
+  {{- end }}
+  {{- if not .agent.nodeSelector }}
+    {{- fail "set agent.nodeSelector to the labels of your GPU nodes" }}
+  {{- end }}
+{{- end }}
+{{- if and .monitoring.podMonitor.enabled (eq (dig "server" "metrics" "" .config) "token") (not .monitoring.podMonitor.tokenSecret) }}
+  {{- fail "set monitoring.podMonitor.tokenSecret, because config.server.metrics is `token`" }}
+{{- end }}
+{{- end }}

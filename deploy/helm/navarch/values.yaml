@@ -1,0 +1,82 @@
+image:
+  repository: ""             # required: where you pushed the image of deploy/image.sh
+  tag: ""                    # required
+  pullPolicy: IfNotPresent
+  pullSecrets: []            # names of Secrets
+
+replicas: 3
+# The number of replicas that form the group. Set it to `replicas` at installation, and do not change it afterward.
+initialReplicas: 3
+
+tls:
+  existingSecret: ""         # required: the files of `navarch tls init`, without ca-key.pem
+  publicSecret: ""           # tls.crt, tls.key and ca.crt for the public port; default each replica's own certificate
+tokens:
+  existingSecret: ""         # required: NAVARCH_AUTH_TOKEN; all other keys also become environment variables
+
+# Merged into each replica's file (docs/configuration.md). It is stored in a ConfigMap, so it must contain no secrets.
+config: {}
+# One HOST:PORT per replica, for launched machines outside the cluster. Requires tls.publicSecret.
+advertiseAddresses: []
+
+# One address for all ready replicas. Requires tls.publicSecret.
+service:
+  enabled: false
+  type: ClusterIP
+  annotations: {}
+networkPolicy:
+  enabled: true
+  publicFrom: []             # NetworkPolicy peers that may reach the public port; default all
+
+# Every write waits for a disk sync, so use a storage class with local disks or provisioned IOPS.
+storage:
+  className: ""
+  size: 10Gi
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 4Gi}
+separateNodes: true          # false lets replicas share a node, whose failure can then stop the group
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+serviceAccountAnnotations: {}
+extraVolumes: []
+extraVolumeMounts: []
+
+rbac:
+  scheduler: false           # lets the replicas taint, drain and delete this cluster's nodes
+  providerNamespaces: []     # existing namespaces in which the `kubernetes` provider may create Pods
+
+agent:
+  enabled: false
+  existingSecret: ""         # required: NAVARCH_AGENT_TOKEN and ca.pem, the CA of the public port
+  image: ""                  # default the replicas' image
+  pool: ""
+  extraArgs: []              # such as --expected-gpus=8
+  runtimeClassName: nvidia   # mounts NVML; set "" if NVIDIA's runtime is the default
+  # Paths on the host.
+  stateDir: /var/lib/navarch-agent
+  kernelLog: /dev/kmsg
+  sysDir: /sys
+  nodeSelector: {}           # required: labels of the GPU nodes
+  # The agent must also run on nodes that Navarch has tainted.
+  tolerations:
+    - {operator: Exists}
+  priorityClassName: system-node-critical
+  resources:
+    requests: {cpu: 20m, memory: 64Mi}
+    limits: {memory: 1Gi}
+  extraVolumes: []
+  extraVolumeMounts: []
+
+# These need the Prometheus Operator.
+monitoring:
+  labels: {}                 # the labels by which your Prometheus selects both objects
+  podMonitor:
+    enabled: false
+    interval: 15s
+    tokenSecret: ""          # a Secret with the key `token`; required if config.server.metrics is `token`
+  prometheusRule:
+    enabled: false
+    runbookBaseUrl: ""       # URL of your copy of the repository

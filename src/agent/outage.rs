@@ -1,0 +1,62 @@
+//! Leaves reconnecting after an outage to the heartbeats, which are spread over a whole interval.
+//! Polls and reports that retried on their own would triple the first rate of TLS handshakes.
+
+use std::time::Duration;
+
+use navarch_host::Clock;
+use tokio::sync::watch;
+
+use super::shared::jittered;
+
+/// One failed heartbeat is normal during an election.
+const LEAST_FAILURES: u32 = 2;
+/// Other calls have longer timeouts, and may succeed although every heartbeat fails.
+const LONGEST_WAIT: Duration = Duration::from_secs(300);
+
+/// Whether the latest heartbeats have failed.
+#[derive(Default)]
+pub(super) struct Outage(watch::Sender<bool>);
+
+impl Outage {
+    /// Records the number of consecutive failed heartbeats.
+    pub(super) fn record(&self, failures: u32) {
+        self.0.send_replace(failures >= LEAST_FAILURES);
+    }
+
+    pub(super) fn is_ongoing(&self) -> bool {
+        *self.0.borrow()
+    }
+
+    /// Waits until a heartbeat succeeds, but only for a few minutes.
+    pub(super) async fn wait(&self, clock: &Clock) {
+        let mut ongoing = self.0.subscribe();
+        let ended = async { drop(ongoing.wait_for(|ongoing| !ongoing).await) };
+        let _ = clock.timeout(jittered(LONGEST_WAIT, 0.5), ended).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures::FutureExt as _;
+    use navarch_host::FakeClock;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn wait_begins_with_the_second_failure_and_ends_with_a_heartbeat_or_in_time() {
+        let (fake, outage) = (FakeClock::new(0), Outage::default());
+        let clock = Clock::fake(Arc::clone(&fake));
+        outage.record(1);
+        assert!(outage.wait(&clock).now_or_never().is_some());
+        for (failures, time) in [(0, Duration::ZERO), (9, LONGEST_WAIT)] {
+            outage.record(2);
+            let mut wait = Box::pin(outage.wait(&clock));
+            assert!(wait.as_mut().now_or_never().is_none());
+            outage.record(failures);
+            fake.advance(time).await;
+            assert!(wait.now_or_never().is_some());
+        }
+    }
+}

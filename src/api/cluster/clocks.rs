@@ -1,0 +1,38 @@
+//! Warnings about clocks that disagree.
+
+use navarch_cluster::GroupStatus;
+use navarch_config::format_millis;
+use navarch_store::LeadershipState;
+
+use crate::call::Api;
+
+/// The smallest difference that is reported. Synchronized clocks differ by far less.
+const LEAST_MS: u64 = 10_000;
+
+/// Compares this replica's wall clock with those of the others and, on the leader, with the fleet's
+/// time.
+pub(super) fn warnings(api: &Api, status: &GroupStatus) -> Vec<String> {
+    let own = &status.name;
+    let of_peers = status.replicas.iter().filter_map(|peer| {
+        let offset = offset(api.replica().peer_report(peer.id)?.clock_ahead_ms)?;
+        Some(format!(
+            "the clock of {} is {offset} that of {own}; synchronize them with NTP",
+            peer.name
+        ))
+    });
+    let is_leading = matches!(api.store.leadership_state(), LeadershipState::Leading { .. });
+    let ahead_ms = || api.store.log_time_ms().wrapping_sub(api.clock().wall_ms()).cast_signed();
+    let of_fleet = is_leading.then(ahead_ms).and_then(offset).map(|offset| {
+        format!(
+            "the fleet's time, which schedules and events use, is {offset} the clock of {own}; \
+             \"Clocks\" in docs/deploy.md explains how it returns"
+        )
+    });
+    of_peers.chain(of_fleet).collect()
+}
+
+fn offset(ahead_ms: i64) -> Option<String> {
+    let rounded = (ahead_ms.unsigned_abs() + 500) / 1_000 * 1_000;
+    let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    (rounded >= LEAST_MS).then(|| format!("{} {direction}", format_millis(rounded)))
+}

@@ -1,0 +1,213 @@
+//! Describes faults and events in sentences. Stored reasons cannot change, so they are reworded here.
+
+use std::time::Duration;
+
+use navarch_proto::{api::FleetEvent, timestamp::from_unix_ms};
+use prost_types::Timestamp;
+
+use super::format::{date_and_time, span};
+
+/// The changed fields that are shown, with their labels. The rest repeat the event's kind or its
+/// reason, or are internal; `navarch events -o json` has all.
+const FIELDS: [(&str, &str); 27] = [
+    ("health", "latest health report"),
+    ("target", "target"),
+    ("min_nodes", "minimum"),
+    ("max_nodes", "maximum"),
+    ("instance_type", "instance type"),
+    ("strategy", "strategy"),
+    ("provider", "provider"),
+    ("provider_ref", "machine"),
+    ("region", "region"),
+    ("zone", "zone"),
+    ("type", "type"),
+    ("action", "action"),
+    ("plan", "plan"),
+    ("selection", "selection"),
+    ("node", "node"),
+    ("gpu", "GPU"),
+    ("check", "check"),
+    ("role", "role"),
+    ("pools", "scope"),
+    ("level", "feature level"),
+    ("replica", "leader"),
+    ("path", "location"),
+    ("spec_revision", "revision"),
+    ("pause_ms", "pause"),
+    ("until_ms", "end"),
+    ("expires_ms", "expiry"),
+    ("hold_until_ms", "end of the hold"),
+];
+
+pub(super) fn capitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
+}
+
+/// Returns a reason with readable times, and with a period. The start is capitalized unless it may
+/// be a name.
+pub(super) fn sentence(reason: &str) -> String {
+    const OPENERS: [&str; 18] = [
+        "spare",
+        "command",
+        "reserved",
+        "waiting",
+        "a",
+        "the",
+        "it",
+        "its",
+        "no",
+        "node",
+        "pool",
+        "operation",
+        "rollout",
+        "target",
+        "scaled",
+        "utilization",
+        "rule",
+        "instance",
+    ];
+    let text = fault(reason).unwrap_or_else(|| reason.to_owned());
+    let word = |word: &str| {
+        let bare = word.trim_end_matches([':', ';', ',', ')', '.']);
+        let at = bare.parse().ok().filter(|_| bare.ends_with('Z'));
+        at.map_or_else(|| word.to_owned(), |at| word.replace(bare, &minute(&at)))
+    };
+    let words: Vec<_> = text.trim_end_matches(['.', ' ']).split(' ').map(word).collect();
+    match words.first().map(String::as_str) {
+        Some("") if words.len() == 1 => String::new(),
+        Some(first) if OPENERS.contains(&first) => capitalized(&words.join(" ")) + ".",
+        _ => words.join(" ") + ".",
+    }
+}
+
+fn minute(at: &Timestamp) -> String {
+    let (date, time, _) = date_and_time(at);
+    format!("{date} {} UTC", time.get(..5).unwrap_or_default())
+}
+
+/// Rewords a health rule's reason: `rule NAME[, GPU N][, KIND]: MESSAGE`.
+fn fault(reason: &str) -> Option<String> {
+    let (before, rest) = reason.split_once("rule ").filter(|(before, _)| {
+        before.is_empty() || before.ends_with(": ") || before.ends_with(", ")
+    })?;
+    let (head, message) = rest.split_once(": ")?;
+    let mut parts = head.split(", ");
+    let rule = parts.next().filter(|rule| !rule.contains(' '))?;
+    let source = parts.find(|part| part.starts_with("GPU ")).unwrap_or("the machine");
+    // Navarch appends its own clauses with a semicolon.
+    let (message, after) = message.split_at(message.find("; ").unwrap_or(message.len()));
+    Some(format!(
+        "{before}{source} reported “{}” (rule {rule}){after}",
+        message.trim_end_matches('.')
+    ))
+}
+
+/// Returns what happened to an event's subject, such as `cordoned`.
+pub(super) fn what(event: &FleetEvent) -> String {
+    let value = |field: &str| {
+        event.changes.iter().find(|one| one.field == field).map_or("", |one| one.after.as_str())
+    };
+    if let Some(kind) = event.kind.strip_prefix("operation-") {
+        let text = match kind {
+            "step-started" => format!("{} started", value("step")),
+            "step-finished" => format!("{} {}", value("step"), value("result").replace('-', " ")),
+            "finished" => value("state").to_owned(),
+            other => other.to_owned(),
+        };
+        return format!("operation {}: {text}", value("operation"));
+    }
+    let subject = event.subject.split_once('/').map_or("fleet", |(kind, _)| kind);
+    let text = match event.kind.as_str() {
+        "node-health-changed" if value("latched") == "true" => "marked unhealthy",
+        "node-health-changed" if value("latched") == "false" => "no longer unhealthy",
+        "node-forgotten" => "deleted",
+        "node-found" => "sends heartbeats again",
+        "node-joined" => "matched to its instance",
+        "node-unjoined" => "detached from its instance",
+        "instance-bought" => "launched",
+        "gpu-forgiven" => "released from quarantine",
+        "pool-held" => "launches paused",
+        "pool-released" => "launches resumed",
+        "pool-decided" => "evaluated by the autoscaler",
+        "session-opened" => "leader elected",
+        "fleet-spec-applied" => "configuration applied",
+        "spare-reserved" => "became a spare",
+        "spare-activated" => "took over as a spare",
+        "token-created" if !value("subject").is_empty() => "signed in",
+        kind => kind.strip_prefix(subject).unwrap_or(kind).trim_start_matches('-'),
+    };
+    let outcome = [value("result"), value("state")]
+        .into_iter()
+        .find(|one| !one.is_empty() && text.ends_with("finished"));
+    text.replace("finished", outcome.unwrap_or("finished")).replace('-', " ")
+}
+
+/// Returns an event's reason and its notable changes.
+pub(super) fn details(event: &FleetEvent) -> String {
+    let changes = event.changes.iter().filter_map(|change| {
+        let (_, label) = FIELDS.iter().find(|(field, _)| *field == change.field)?;
+        let after = readable(&change.field, &change.after)?;
+        Some(match readable(&change.field, &change.before) {
+            Some(before) => format!("The {label} changed from {before} to {after}."),
+            None => format!("The {label} is {after}."),
+        })
+    });
+    let reason = (!event.kind.ends_with(&event.reason)).then(|| sentence(&event.reason));
+    reason.into_iter().chain(changes.take(3)).collect::<Vec<_>>().join(" ")
+}
+
+fn readable(field: &str, value: &str) -> Option<String> {
+    match value.parse().ok().filter(|_| field.ends_with("_ms")) {
+        Some(0) => None,
+        Some(ms) if field == "pause_ms" => Some(span(Duration::from_millis(ms))),
+        Some(ms) => Some(minute(&from_unix_ms(ms))),
+        None => (!value.is_empty()).then(|| value.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_reported_message_is_quoted() {
+        assert_eq!(
+            sentence("rule r, GPU 4: XID 95; no job runs"),
+            "GPU 4 reported “XID 95” (rule r); no job runs."
+        );
+    }
+
+    #[test]
+    fn stored_reasons_read_as_sentences() {
+        for (stored, shown) in [
+            (
+                "rule fatal-xid, GPU 5, xid: XID 79: off the bus.",
+                "GPU 5 reported “XID 79: off the bus” (rule fatal-xid).",
+            ),
+            (
+                "the target is held until 2026-12-26T07:39:24Z; ok",
+                "The target is held until 2026-12-26 07:39 UTC; ok.",
+            ),
+            ("basalt has no capacity", "basalt has no capacity."),
+            ("", ""),
+        ] {
+            assert_eq!(sentence(stored), shown);
+        }
+    }
+
+    #[test]
+    fn events_show_no_raw_fields() {
+        let mut event = FleetEvent {
+            kind: "node-forgotten".to_owned(),
+            reason: "forgotten".to_owned(),
+            changes: vec![Default::default(); 2],
+            ..Default::default()
+        };
+        (event.changes[0].field, event.changes[0].before) =
+            ("status".to_owned(), "active".to_owned());
+        (event.changes[1].field, event.changes[1].after) =
+            ("pause_ms".to_owned(), "480000".to_owned());
+        assert_eq!([what(&event), details(&event)], ["deleted", "The pause is 8 min."]);
+    }
+}

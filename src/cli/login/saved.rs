@@ -1,0 +1,48 @@
+//! Session tokens on disk. There is one file for each replica address, so that a token is never
+//! sent to another group.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    path::PathBuf,
+};
+
+use secrecy::SecretString;
+
+use crate::{context_file, failure::Failure, settings::read_token};
+
+fn path(endpoint: &str) -> Option<PathBuf> {
+    let name = blake3::hash(endpoint.trim_end_matches('/').as_bytes()).to_hex();
+    Some(context_file::default_path()?.with_file_name("sessions").join(&name[..32]))
+}
+
+/// Returns the session that is saved for all of the addresses.
+pub(crate) fn read(endpoints: &[String]) -> Option<SecretString> {
+    let mut tokens = endpoints.iter().map(|endpoint| read_token(&path(endpoint)?).ok());
+    let first = tokens.next()??;
+    tokens.all(|other| other.as_ref() == Some(&first)).then(|| first.into())
+}
+
+pub(super) fn write(endpoints: &[String], token: &str) -> Result<(), Failure> {
+    let write = |endpoint: &String| -> io::Result<()> {
+        let path = path(endpoint).ok_or_else(|| io::Error::other("there is no home directory"))?;
+        let directory = path.with_file_name("");
+        fs::create_dir_all(&directory)?;
+        // Only its owner can read a temporary file.
+        let mut file = tempfile::NamedTempFile::new_in(directory)?;
+        writeln!(file, "{token}")?;
+        file.persist(path)?;
+        Ok(())
+    };
+    endpoints.iter().try_for_each(write).map_err(|error| {
+        Failure::refused(format!("cannot save the session: {error}"))
+            .help("set XDG_CONFIG_HOME to a writable directory")
+    })
+}
+
+/// A file that remains does no harm, because its session has ended.
+pub(super) fn remove(endpoints: &[String]) {
+    for path in endpoints.iter().filter_map(|endpoint| path(endpoint)) {
+        let _ = fs::remove_file(path);
+    }
+}

@@ -1,0 +1,36 @@
+//! CSV, quoted as in RFC 4180.
+
+/// A spreadsheet evaluates a cell that starts with one of these characters:
+/// <https://owasp.org/www-community/attacks/CSV_Injection>.
+const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+
+/// Formats the texts of a table's cells, which have no line breaks, as one line.
+pub(super) fn line<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
+    cells.into_iter().map(field).collect::<Vec<_>>().join(",")
+}
+
+fn field(text: &str) -> String {
+    // Tables show an empty cell as a dash.
+    if text == "-" {
+        return String::new();
+    }
+    // In many locales, a spreadsheet also starts a cell after a semicolon.
+    let text = text.split(';').map(without_formula).collect::<Vec<_>>().join(";");
+    if text.contains([',', '"', ';']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
+}
+
+fn without_formula(text: &str) -> String {
+    let start = text.trim_start_matches(|letter: char| letter.is_whitespace() || letter == '"');
+    if start.starts_with(FORMULA_STARTS) { format!("'{text}") } else { text.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn csv_quotes_separators_and_keeps_formulas_as_text() {
+        let cells = ["n-1", "-", "a, \"b\"", "=1+1", " @SUM(A1)", "x;-2+3"];
+        assert_eq!(line(cells), r#"n-1,,"a, ""b""",'=1+1,' @SUM(A1),"x;'-2+3""#);
+    }
+}

@@ -1,0 +1,187 @@
+//! Merges the YAML files of a directory into one configuration.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use super::{
+    ConfigError, Report, Section, Yaml,
+    document::{self, Entry, Node, Value},
+    load::{self, KEYS, MAX_FILE},
+    pools,
+};
+
+/// The file name of the merged text.
+pub(super) const MERGED: &str = "(merged files)";
+const MAX_FILES: usize = 2_000;
+const MAX_DEPTH: usize = 8;
+/// Files of any type and directories. Links can make a small tree seem endless.
+const MAX_ENTRIES: usize = 100_000;
+
+/// Returns the merged text. Each pool, provider and setting must be in only one file.
+pub(super) fn merge(directory: &Path) -> Result<String, ConfigError> {
+    let failed = |source| ConfigError::Read { path: directory.to_owned(), source };
+    let (mut files, mut referenced, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+    for path in list(directory).map_err(failed)? {
+        let text = load::read(&path, MAX_FILE)?;
+        let report = Report::new("", &text);
+        let node = document::parse(&report, &text);
+        bytes += text.len().max(node.as_ref().map_or(0, expanded_size)) as u64;
+        if bytes > MAX_FILE {
+            return Err(failed(io::Error::other(format!(
+                "its YAML files, with their aliases expanded, exceed the limit of {} MiB at {}; \
+                 remove or shorten some",
+                MAX_FILE >> 20,
+                path.display()
+            ))));
+        }
+        let names = node.and_then(|node| references(&report, &node)).unwrap_or_default();
+        referenced.extend(names.iter().filter_map(|name| directory.join(name).canonicalize().ok()));
+        files.push((path, text));
+    }
+    let (mut merged, mut origins) = (Yaml::map([]), BTreeMap::new());
+    for (path, text) in &files {
+        if !path.canonicalize().is_ok_and(|path| referenced.contains(&path)) {
+            add(&mut merged, &mut origins, path, text)?;
+        }
+    }
+    if origins.is_empty() {
+        return Err(failed(io::Error::other("it has no *.yaml or *.yml file with settings")));
+    }
+    Ok(merged.write())
+}
+
+/// Returns about how many bytes it takes to write a value without aliases.
+fn expanded_size(node: &Node) -> usize {
+    1 + match &node.value {
+        Value::Null => 0,
+        Value::Scalar { text, .. } => text.len(),
+        Value::List(items) => items.iter().map(expanded_size).sum(),
+        Value::Map(entries) => {
+            entries.iter().map(|one| one.key.len() + expanded_size(&one.node)).sum()
+        }
+    }
+}
+
+/// Returns the sorted YAML files. It includes subdirectories, because a pool in a skipped file would
+/// be removed.
+fn list(root: &Path) -> io::Result<Vec<PathBuf>> {
+    let within = |count: usize, limit: usize, what: &str| match count <= limit {
+        true => Ok(()),
+        false => Err(io::Error::other(format!(
+            "it has more than {limit} {what}; name a directory that has only the configuration"
+        ))),
+    };
+    let (mut paths, mut pending, mut entries) = (Vec::new(), vec![(root.to_owned(), 0)], 0);
+    while let Some((directory, depth)) = pending.pop() {
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            entries += 1;
+            within(entries, MAX_ENTRIES, "entries")?;
+            let (path, name) = (entry.path(), entry.file_name().to_string_lossy().to_lowercase());
+            if name.starts_with('.') {
+                continue;
+            }
+            within(depth, MAX_DEPTH, "levels of subdirectories")?;
+            if path.is_dir() {
+                pending.push((path, depth + 1));
+            } else if name.ends_with(".yaml") || name.ends_with(".yml") {
+                paths.push(path);
+                within(paths.len(), MAX_FILES, "YAML files")?;
+            }
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+/// Returns the paths of the health policy and the user data that a file names.
+fn references(report: &Report, node: &Node) -> Option<Vec<String>> {
+    let file = Section::open_free(report, String::new(), 0..0, node)?;
+    let policy = file.free_section("server").and_then(|server| server.text("health_policy"));
+    Some(pools::user_data_files(&file).into_iter().map(|(_, name)| name).chain(policy).collect())
+}
+
+fn add<'a>(
+    merged: &mut Yaml,
+    origins: &mut BTreeMap<(&'static str, String), &'a Path>,
+    path: &'a Path,
+    text: &str,
+) -> Result<(), ConfigError> {
+    let report = Report::new(&path.display().to_string(), text);
+    let node = document::parse(&report, text);
+    let file =
+        node.as_ref().and_then(|node| Section::open(&report, String::new(), 0..0, node, &KEYS));
+    for name in KEYS {
+        let Some(block) = file.as_ref().and_then(|file| file.free_section(name)) else { continue };
+        for entry in block.entries() {
+            if let Some(first) = origins.insert((name, entry.key.clone()), path) {
+                block.problem(&entry.key, format!("is also in {}; keep one", first.display()));
+            }
+            merged.map_mut(name).entries_mut().push((entry.key.clone(), Yaml::from(&entry.node)));
+        }
+    }
+    report.finish()?;
+    Ok(())
+}
+
+/// Returns the problems of the first file that has any, if `error` is about a merged text.
+pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigError> {
+    let problems = error.problems()?;
+    let paths = list(path.parent().filter(|_| path.ends_with(MERGED))?).ok()?;
+    paths.iter().find_map(|path| {
+        let text = load::read(path, MAX_FILE).ok()?;
+        let report = Report::new(&path.display().to_string(), &text);
+        let root = document::parse(&report, &text)?;
+        for problem in problems.iter() {
+            let chain = std::iter::successors(child(&root, &problem.key), |(entry, rest)| {
+                child(&entry.node, rest)
+            });
+            // Several files may have the top-level key.
+            if let Some((entry, _)) = chain.skip(1).last() {
+                report.problem(&problem.key, entry.key_span.clone(), &problem.message);
+            }
+        }
+        Some(report.finish().err()?.into())
+    })
+}
+
+/// Returns the entry with which a dotted key starts, and the rest of the key.
+fn child<'a>(node: &'a Node, key: &'a str) -> Option<(&'a Entry, &'a str)> {
+    let Value::Map(entries) = &node.value else { return None };
+    entries.iter().find_map(|entry| {
+        let rest = key.strip_prefix(&entry.key)?;
+        Some((entry, if rest.is_empty() { rest } else { rest.strip_prefix(['.', '['])? }))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_yaml_files_count_toward_the_limit_of_files() {
+        let root = tempfile::tempdir().unwrap();
+        let create = |name: String| fs::write(root.path().join(name), "").unwrap();
+        (0..MAX_FILES).for_each(|number| create(format!("{number}.yaml")));
+        fs::create_dir(root.path().join("docs")).unwrap();
+        create("docs/README.md".to_owned());
+        assert_eq!(list(root.path()).unwrap().len(), MAX_FILES);
+        create("more.yml".to_owned());
+        assert!(list(root.path()).unwrap_err().to_string().contains("more than 2000 YAML files"));
+    }
+
+    #[test]
+    fn aliases_of_all_files_count_toward_the_size_limit() {
+        let root = tempfile::tempdir().unwrap();
+        for name in ["a", "b"] {
+            let text =
+                format!("pools: {{{name}: [&x {}{}]}}", "x".repeat(30_000), ", *x".repeat(80));
+            fs::write(root.path().join(format!("{name}.yaml")), text).unwrap();
+        }
+        let error = merge(root.path()).map(drop).unwrap_err().to_string();
+        assert!(error.contains("the limit of 4 MiB") && error.contains("b.yaml"), "{error}");
+    }
+}

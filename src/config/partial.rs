@@ -1,0 +1,91 @@
+//! Takes some pools from a file, and everything else from the configuration in effect.
+
+use std::{collections::BTreeMap, path::Path};
+
+use navarch_proto::fleet::FleetSpec;
+
+use super::{
+    ConfigError, Report, Section,
+    defaults::Defaults,
+    document,
+    load::{self, KEYS, MAX_USER_DATA},
+    pools,
+    providers::Providers,
+};
+
+/// What a client needs to know of a file from which it applies some pools.
+#[derive(Debug, Default)]
+pub struct PartialFile {
+    /// The contents of the user data files, by the path as written.
+    pub files: BTreeMap<String, String>,
+    /// The blocks and pools of the file that are not applied.
+    pub ignored: Vec<String>,
+}
+
+fn with_file<T: Default>(
+    text: &str,
+    name: &str,
+    read: impl FnOnce(&Section<'_>) -> T,
+) -> Result<(T, Vec<String>), ConfigError> {
+    let report = Report::new(name, text);
+    let node = load::check_length(&report, text).and_then(|()| document::parse(&report, text));
+    let file =
+        node.as_ref().and_then(|node| Section::open(&report, String::new(), 0..0, node, &KEYS));
+    let value = file.as_ref().map(read).unwrap_or_default();
+    Ok((value, report.finish()?))
+}
+
+/// Reads the files that the pools `names` refer to. Only the group can validate the pools, because
+/// the text need not define their providers.
+pub fn load_pools(text: &str, path: &Path, names: &[String]) -> Result<PartialFile, ConfigError> {
+    let ((referenced, ignored), _) = with_file(text, &path.display().to_string(), |file| {
+        let blocks = file.entries().map(|entry| entry.key.clone());
+        let mut ignored: Vec<_> =
+            blocks.filter(|key| key != "pools" && key != "defaults").collect();
+        if let Some(pools) = file.free_section("pools") {
+            ignored.extend(
+                pools
+                    .entries()
+                    .filter(|one| !names.contains(&one.key))
+                    .map(|one| pools.key(&one.key)),
+            );
+        }
+        (pools::user_data_files(file), ignored)
+    })?;
+    let mut files = BTreeMap::new();
+    for (_, name) in referenced.into_iter().filter(|(pool, _)| names.contains(pool)) {
+        let text = load::read_file_text(&path.with_file_name(&name), MAX_USER_DATA)?;
+        files.insert(name, text);
+    }
+    Ok(PartialFile { files, ignored })
+}
+
+/// Returns `base` with the pools `names` as `text` defines them, and the warnings.
+pub fn with_pools(
+    mut base: FleetSpec,
+    text: &str,
+    files: &BTreeMap<String, String>,
+    names: &[String],
+) -> Result<(FleetSpec, Vec<String>), ConfigError> {
+    let specs = base.providers.clone();
+    let providers = Providers { names: specs.iter().map(|one| one.name.clone()).collect(), specs };
+    with_file(text, "configuration", |file| {
+        let mut read = pools::read(file, &providers, &Defaults::read(file));
+        read.retain(|pool| names.contains(&pool.name));
+        for name in names.iter().filter(|name| !read.iter().any(|pool| pool.name == **name)) {
+            file.problem("pools", format!("there is no pool `{name}`; add it, or correct --pool"));
+        }
+        for (pool, path) in pools::user_data_files(file) {
+            let Some(pool) = read.iter_mut().find(|one| one.name == pool) else { continue };
+            match files.get(&path) {
+                Some(text) => pool.user_data.clone_from(text),
+                None => file.problem("pools", format!("send the content of {path} in `files`")),
+            }
+        }
+        base.pools.retain(|pool| !names.contains(&pool.name));
+        base.pools.extend(read);
+        base.pools.sort_by(|left, right| left.name.cmp(&right.name));
+        super::spares::check(file, &base);
+        base
+    })
+}

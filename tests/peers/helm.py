@@ -1,0 +1,250 @@
+"""Checks the Helm chart: lints it, installs it on a real API server, and runs its command lines. No Pod is started.
+
+Helm is installed from conda-forge on first use. The Prometheus Operator's kinds are defined here without schemas, so the API
+server checks only their metadata.
+
+    NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/helm.py
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import yaml
+from programs import LIMIT, PROGRAM, Programs, free_port, wait_for
+
+from cluster import ADMIN, ETCD, HOME, ROOT, Cluster
+
+Tree = dict[str, Any]
+
+VERSION = "4.2.0"
+CHART = str(ROOT / "deploy/helm/navarch")
+REQUIRED = {"image": {"repository": "navarch", "tag": "dev"}, "tls": {"existingSecret": "tls"}, "tokens": {"existingSecret": "tokens"}}
+AGENT = {"enabled": True, "existingSecret": "agent", "nodeSelector": {"gpu": "true"}, "pool": "training"}
+VOLUMES = {"extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}]}
+# Each name is also a namespace.
+VALID: dict[str, Tree] = {
+    "minimal": {},
+    "single": {
+        "replicas": 1, "initialReplicas": 1, "separateNodes": False, "networkPolicy": {"enabled": False},
+        "agent": {**AGENT, "runtimeClassName": "", "extraArgs": ["--fake-gpus=2"]},
+        "monitoring": {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}},
+    },
+    "full": {
+        **VOLUMES, "replicas": 5, "image": {"pullSecrets": ["pull"]}, "tls": {"publicSecret": "public"},
+        "advertiseAddresses": [f"r{ordinal}.example:443" for ordinal in range(5)],
+        "service": {"enabled": True, "type": "LoadBalancer", "annotations": {"a": "1"}},
+        "networkPolicy": {"publicFrom": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}, "storage": {"className": "fast"},
+        "nodeSelector": {"a": "1"}, "tolerations": [{"operator": "Exists"}], "podAnnotations": {"a": "1"},
+        "serviceAccountAnnotations": {"a": "1"}, "priorityClassName": "system-cluster-critical",
+        "rbac": {"scheduler": True, "providerNamespaces": ["minimal", "single"]}, "agent": {**AGENT, **VOLUMES},
+        "config": {
+            # Helm reads numbers as floats, and must not print this one with an exponent.
+            "cluster": {"snapshot_every": 2000000},
+            "server": {"metrics": "token", "notifier": {"type": "kubernetes"}},
+            "providers": {"pods": {"type": "kubernetes", "namespace": "single", "image": "navarch:dev"}},
+            "pools": {"training": {"provider": "pods", "instance_type": "h100-8x", "max_nodes": 8}},
+        },
+        "monitoring": {
+            "labels": {"release": "prometheus"}, "podMonitor": {"enabled": True, "tokenSecret": "viewer"},
+            "prometheusRule": {"enabled": True, "runbookBaseUrl": "https://git.example/navarch/"},
+        },
+    },
+}
+# A part of the expected message, and the values.
+INVALID: dict[str, Tree] = {
+    "set image.repository": {"image": {"tag": ""}},
+    "--hosts navarch-0.navarch-peers.invalid.svc,": {"tls": {"existingSecret": ""}},
+    "set tokens.existingSecret": {"tokens": {"existingSecret": ""}},
+    "/replicas": {"replicas": 4},
+    "replicaCount": {"replicaCount": 3},
+    "/storage/size": {"storage": {"size": "large"}},
+    "at least initialReplicas": {"replicas": 1},
+    "one address per replica": {"advertiseAddresses": ["r0.example:443"]},
+    "require tls.publicSecret": {"service": {"enabled": True}},
+    "remove config.server.require_token": {"config": {"server": {"require_token": False}}},
+    "the release's namespace": {"rbac": {"providerNamespaces": ["invalid"]}},
+    "set agent.existingSecret": {"agent": {"enabled": True}},
+    "must differ": {"agent": {**AGENT, "existingSecret": "tokens"}},
+    "set agent.nodeSelector": {"agent": {**AGENT, "nodeSelector": {}}},
+    "podMonitor.tokenSecret": {"config": {"server": {"metrics": "token"}}, "monitoring": {"podMonitor": {"enabled": True}}},
+}
+
+
+def install() -> Path | None:
+    """Returns conda-forge's Helm, which is kept in the cache of tests/cache.sh."""
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "navarch"
+    cache.mkdir(parents=True, exist_ok=True)
+    prefix = cache / f"helm-{VERSION}"
+    with (cache / "helm.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (prefix / "installed").exists():
+            shutil.rmtree(prefix, ignore_errors=True)
+            create = ["micromamba", "create", "--yes", "--quiet", "--prefix", str(prefix), "--channel", "conda-forge"]
+            if subprocess.run(["timeout", "300", *create, f"kubernetes-helm=={VERSION}"], stdout=subprocess.DEVNULL, check=False).returncode:
+                return None
+            (prefix / "installed").touch()
+    return prefix / "bin/helm"
+
+
+def run(*command: str, stdin: str = "", env: dict[str, str] | None = None, fails: bool = False) -> str:
+    """Returns a command's output, or its error message if it is expected to fail."""
+    done = subprocess.run(command, input=stdin, env=env, capture_output=True, text=True, timeout=LIMIT, check=False)
+    assert (done.returncode != 0) == fails, f"{' '.join(command)} exited with {done.returncode}:\n{stdin}\n{done.stdout}{done.stderr}"
+    return done.stderr if fails else done.stdout
+
+
+class Helm:
+    """Runs Helm without the user's settings and kubeconfig."""
+
+    def __init__(self, program: Path, folder: Path) -> None:
+        self.program, self.required = program, folder / "required.json"
+        self.environment = {"HOME": str(folder)}
+        self.required.write_text(json.dumps(REQUIRED))
+
+    def run(self, namespace: str, values: Tree, *arguments: str, fails: bool = False) -> str:
+        options = ["--namespace", namespace, "--values", str(self.required), "--values", "-"]
+        return run(str(self.program), *arguments, CHART, *options, stdin=json.dumps(values), env=self.environment, fails=fails)
+
+    def render(self, namespace: str, values: Tree) -> Tree:
+        """Returns the last object of each kind."""
+        return {one["kind"]: one for one in yaml.safe_load_all(self.run(namespace, values, "template", "navarch")) if one}
+
+
+def pod(workload: Tree) -> Tree:
+    return workload["spec"]["template"]["spec"]
+
+
+def check_configuration(objects: Tree) -> None:
+    mounts = {one["mountPath"] for one in pod(objects["StatefulSet"])["containers"][0]["volumeMounts"]}
+    for ordinal in range(objects["StatefulSet"]["spec"]["replicas"]):
+        text = objects["ConfigMap"]["data"][f"navarch-{ordinal}.yaml"]
+        run(PROGRAM, "config", "validate", "-", stdin=text)
+        assert yaml.safe_load(text)["cluster"]["replica"] == f"navarch-{ordinal}", text
+        assert set(re.findall(r": (/\S+)/", text)) <= mounts, f"a path is outside {mounts}:\n{text}"
+
+
+def check_permissions_and_alerts(minimal: Tree, full: Tree) -> None:
+    assert set(minimal) == {"ConfigMap", "NetworkPolicy", "PodDisruptionBudget", "Service", "ServiceAccount", "StatefulSet"}
+    assert [pod(one["StatefulSet"])["automountServiceAccountToken"] for one in (minimal, full)] == [False, True]
+    scheduler = yaml.safe_load_all((ROOT / "deploy/kubernetes/scheduler.yaml").read_text())
+    assert [full["ClusterRole"]["rules"]] == [one["rules"] for one in scheduler if "rules" in one], "the role differs from scheduler.yaml"
+    provider = re.findall(r"```yaml\n(apiVersion: rbac[^`]*)```", (ROOT / "docs/clouds.md").read_text())[0]
+    assert full["Role"]["rules"] == yaml.safe_load(provider)["rules"], "the role differs from docs/clouds.md"
+    alerts = (ROOT / "deploy/monitoring/alerts.yaml").read_text()
+    assert Path(CHART, "files/alerts.yaml").read_text() == alerts, "copy deploy/monitoring/alerts.yaml to deploy/helm/navarch/files"
+    assert full["PrometheusRule"]["spec"] == yaml.safe_load(alerts.replace("url: docs/", "url: https://git.example/navarch/docs/"))
+
+
+def check_command_lines(programs: Programs, objects: Tree) -> None:
+    """Runs the replica, the agent and the CLI as rendered, but on loopback and with all paths in the test's folder."""
+    root = programs.folder
+    public, peers = free_port(), free_port()
+    while peers == public:
+        peers = free_port()
+    ports = {"50051": public, "50052": peers}
+
+    def localize(text: str) -> str:
+        text = text.replace("navarch-0.navarch-peers.single.svc", "127.0.0.1")
+        text = re.sub(r"(?:127\.0\.0\.1)?:(5005[12])", lambda found: f"127.0.0.1:{ports[found[1]]}", text)
+        text = re.sub(r"/(etc|var|host)/", lambda found: f"{root}{found[0]}", text)
+        return text.replace("$(POD_NAME)", "navarch-0").replace("$(NODE_NAME)", "gpu-1")
+
+    for folder in ("etc/navarch", "var/lib/navarch", "var/lib/navarch-agent", "host/sys"):
+        (root / folder).mkdir(parents=True)
+    (root / "host/kmsg").touch()
+    for name, text in objects["ConfigMap"]["data"].items():
+        (root / "etc/navarch" / name).write_text(localize(text))
+    run(PROGRAM, "tls", "init", str(root / "etc/navarch-tls"), "--hosts", "127.0.0.1")
+    admin = {"NAVARCH_AUTH_TOKEN": "a" * 64, "XDG_CONFIG_HOME": str(root / "etc")}
+    started = [
+        programs.start(kind, [PROGRAM, *map(localize, pod(objects[kind])["containers"][0]["args"])], NAVARCH_AGENT_TOKEN="b" * 64, **more)
+        for kind, more in (("StatefulSet", admin), ("DaemonSet", {"XDG_CONFIG_HOME": str(root)}))
+    ]
+
+    def is_registered() -> bool:
+        assert all(one.poll() is None for one in started), "the replica or the agent has exited"
+        return subprocess.run([PROGRAM, "get", "gpu-1"], env=admin, capture_output=True, check=False).returncode == 0
+
+    wait_for("the agent's node", is_registered)
+    assert "token" in run(PROGRAM, "get", "gpu-1", env={"XDG_CONFIG_HOME": admin["XDG_CONFIG_HOME"]}, fails=True)
+
+
+def define_kind(cluster: Cluster, kind: str) -> None:
+    group, plural = "monitoring.coreos.com", f"{kind.lower()}s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+    spec = {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural}, "versions": versions}
+    cluster.send("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {"metadata": {"name": f"{plural}.{group}"}, "spec": spec})
+    wait_for(kind, lambda: kind in json.dumps(cluster.send("GET", f"/apis/{group}/v1")))
+
+
+def check_installation(programs: Programs, helm: Helm, rendered: dict[str, Tree]) -> None:
+    cluster = Cluster(programs)
+    cluster.api_server("--allow-privileged")
+    define_kind(cluster, "PodMonitor")
+    define_kind(cluster, "PrometheusRule")
+    # Server-side apply rejects unknown fields, so the slower validation in the client is not needed.
+    options = ["--kubeconfig", str(cluster.kubeconfig("admin", ADMIN)), "--server-side=true", "--disable-openapi-validation"]
+    for name, values in VALID.items():
+        cluster.send("POST", "/api/v1/namespaces", {"metadata": {"name": name, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
+        helm.run(name, values, "install", "navarch", *options)
+        # The Pod Security Standard is enforced only on Pods.
+        spec = pod(rendered[name]["StatefulSet"])
+        volumes = [*spec["volumes"], {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+        replica = {"metadata": {"name": "navarch-0"}, "spec": {**spec, "volumes": volumes}}
+        assert cluster.send("POST", f"/api/v1/namespaces/{name}/pods?dryRun=All&fieldValidation=Strict", replica)
+    assert "replica add navarch-4" in helm.run("minimal", {"replicas": 5}, "upgrade", "navarch", *options)
+    assert "misspelled" in helm.run("minimal", {"resources": {"misspelled": 1}}, "upgrade", "navarch", *options, fails=True)
+
+
+def check(programs: Programs, helm: Helm) -> None:
+    rendered = {name: helm.render(name, values) for name, values in VALID.items()}
+    for name, values in VALID.items():
+        helm.run(name, values, "lint", "--strict")
+        check_configuration(rendered[name])
+    check_permissions_and_alerts(rendered["minimal"], rendered["full"])
+    templates = [one["StatefulSet"]["spec"]["template"] for one in (rendered["minimal"], helm.render("minimal", {"replicas": 5}))]
+    assert templates[0] == templates[1], "adding replicas restarts the others"
+    print(f"helm: {len(VALID)} sets of values pass the linter and render valid configurations", flush=True)
+    for expected, values in INVALID.items():
+        message = helm.run("invalid", values, "template", "navarch", fails=True)
+        assert expected in message, (expected, message)
+    print(f"helm: {len(INVALID)} sets of invalid values are refused", flush=True)
+    check_command_lines(programs, rendered["single"])
+    print("helm: the rendered agent registers with the rendered replica", flush=True)
+    if (HOME / "bin/kube-apiserver").exists() and ETCD.exists():
+        check_installation(programs, helm, rendered)
+        print("helm: the API server accepts each installation and an upgrade", flush=True)
+    else:
+        print("SKIPPED: installation of the Helm chart: kube-apiserver or etcd is missing; run tests/peers/install.sh")
+
+
+def main() -> None:
+    program = install()
+    if program is None:
+        print(f"SKIPPED: Helm chart: cannot install Helm {VERSION}, which needs micromamba")
+        return
+    with tempfile.TemporaryDirectory(prefix="navarch-helm-") as folder:
+        programs = Programs(Path(folder))
+        try:
+            check(programs, Helm(program, programs.folder))
+        except BaseException:
+            for log in sorted(programs.folder.glob("*.log")):
+                print(f"== {log.name}\n{log.read_text(errors='replace')[-2000:]}", file=sys.stderr)
+            raise
+        finally:
+            programs.end()
+
+
+if __name__ == "__main__":
+    main()
