@@ -3,6 +3,7 @@ use std::time::Duration;
 use navarch_outbound::{Reply, TransportError};
 use reqwest::StatusCode;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::ProviderError;
 pub(crate) use navarch_outbound::quote;
@@ -38,10 +39,34 @@ impl Kind {
 
     /// Decodes a JSON response body.
     pub(crate) fn decode<T: DeserializeOwned>(self, reply: &Reply) -> Result<T, ProviderError> {
-        serde_json::from_slice(&reply.body).map_err(|error| {
-            let body = quote(&reply.body);
-            self.unsettled(format!("{} with an unexpected body ({error}): {body}", reply.status))
-        })
+        serde_json::from_slice(&reply.body).map_err(|error| self.unexpected(reply, &error))
+    }
+
+    /// Decodes a response body in the JSON mapping of Protocol Buffers, in which a field that is
+    /// `null` is unset. Source: <https://protobuf.dev/programming-guides/json/>.
+    pub(crate) fn decode_proto<T: DeserializeOwned>(
+        self,
+        reply: &Reply,
+    ) -> Result<T, ProviderError> {
+        let mut body = self.decode(reply)?;
+        remove_null_fields(&mut body);
+        serde_json::from_value(body).map_err(|error| self.unexpected(reply, &error))
+    }
+
+    fn unexpected(self, reply: &Reply, error: &serde_json::Error) -> ProviderError {
+        let body = quote(&reply.body);
+        self.unsettled(format!("{} with an unexpected body ({error}): {body}", reply.status))
+    }
+}
+
+fn remove_null_fields(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_null_fields);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_null_fields),
+        _ => {}
     }
 }
 

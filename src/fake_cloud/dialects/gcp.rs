@@ -291,6 +291,7 @@ fn instance(machine: &Machine) -> Value {
         })
         .map(|(key, value)| (key.replace('.', "-"), label_value(value)))
         .collect();
+    let interface = machine.ip.as_ref().map_or(json!({}), |ip| json!({ "networkIP": ip }));
     json!({
         "name": machine.name,
         "status": status,
@@ -298,7 +299,7 @@ fn instance(machine: &Machine) -> Value {
         "machineType": format!("{zone}/machineTypes/{}", machine.instance_type),
         "creationTimestamp": native::created_at(machine),
         "labels": own,
-        "networkInterfaces": [{ "networkIP": machine.ip }],
+        "networkInterfaces": [interface],
         "guestAccelerators": [{ "acceleratorType": machine.gpu_type, "acceleratorCount": machine.gpu_count }],
         "metadata": { "items": [{ "key": "navarch-labels", "value": json!(machine.labels).to_string() }] },
     })

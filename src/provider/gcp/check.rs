@@ -86,7 +86,7 @@ impl GcpProvider {
         let reply =
             api.send(request.json(&json!({ "permissions": permissions })), Kind::Read).await?;
         match reply.status {
-            StatusCode::OK => Ok(Kind::Read.decode::<PermissionList>(&reply)?.permissions),
+            StatusCode::OK => Ok(Kind::Read.decode_proto::<PermissionList>(&reply)?.permissions),
             _ => Err(refused(Kind::Read, &reply)),
         }
     }

@@ -86,7 +86,7 @@ impl GcpProvider {
         let request = self.api.with_session(request.query(&query).json(&body), session);
         let reply = self.send(request, Kind::Change).await?;
         let operation: Operation = match reply.status {
-            StatusCode::OK => Kind::Change.decode(&reply)?,
+            StatusCode::OK => Kind::Change.decode_proto(&reply)?,
             StatusCode::CONFLICT => {
                 let why = "a machine with that name was already launched";
                 return self.find_launched(zone, name, why).await;

@@ -59,7 +59,7 @@ impl GcpProvider {
         let request = self.request(Method::GET, &["zones", zone, "operations", name]).await?;
         let reply = self.send(request, Kind::Read).await?;
         match reply.status {
-            StatusCode::OK => Kind::Read.decode(&reply),
+            StatusCode::OK => Kind::Read.decode_proto(&reply),
             _ => Err(refused(Kind::Read, &reply)),
         }
     }

@@ -135,7 +135,7 @@ impl GcpProvider {
             if reply.status != StatusCode::OK {
                 return Err(refused(Kind::Read, &reply));
             }
-            let page: AggregatedList<T> = Kind::Read.decode(&reply)?;
+            let page: AggregatedList<T> = Kind::Read.decode_proto(&reply)?;
             if !page.unreachables.is_empty() {
                 let zones = page.unreachables.join(", ");
                 let message = format!(
@@ -196,7 +196,7 @@ impl GcpProvider {
         let reply = self.send(request, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => {
-                let instance: Instance = Kind::Read.decode(&reply)?;
+                let instance: Instance = Kind::Read.decode_proto(&reply)?;
                 Ok(Some(instance.into_machine(self.options())))
             }
             StatusCode::NOT_FOUND => Ok(None),
@@ -329,7 +329,7 @@ impl Provider for GcpProvider {
             // The operation takes minutes, but wait briefly, because a rejection shows up as an
             // early operation error.
             StatusCode::OK => {
-                self.follow(&zone, Kind::Change.decode(&reply)?).await.map(|_| Restart::Begun)
+                self.follow(&zone, Kind::Change.decode_proto(&reply)?).await.map(|_| Restart::Begun)
             }
             StatusCode::NOT_FOUND => Ok(Restart::NeverExisted),
             _ => Err(refused(Kind::Change, &reply)),

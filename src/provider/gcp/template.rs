@@ -39,9 +39,9 @@ impl GcpProvider {
             let request = self.authorized(self.api.request(Method::GET, &segments)).await?;
             let reply = self.send(request, Kind::Read).await?;
             match reply.status {
-                StatusCode::OK => {
-                    Ok(Template::Read(Kind::Read.decode::<Value>(&reply)?["properties"].clone()))
-                }
+                StatusCode::OK => Ok(Template::Read(
+                    Kind::Read.decode_proto::<Value>(&reply)?["properties"].clone(),
+                )),
                 StatusCode::NOT_FOUND => Ok(Template::Missing),
                 _ => Err(refused(Kind::Read, &reply)),
             }

@@ -284,7 +284,26 @@ pub(super) struct Failure {
 
 #[cfg(test)]
 mod tests {
+    use navarch_outbound::Reply;
+
     use super::*;
+    use crate::call_kind::Kind;
+
+    #[test]
+    fn null_field_is_unset_and_does_not_fail_the_listing() {
+        let decode = |body: &str| {
+            let (status, body) = (reqwest::StatusCode::OK, body.into());
+            let reply = Reply { status, retry_after: None, location: None, date_ms: None, body };
+            Kind::Read.decode_proto::<Instances>(&reply)
+        };
+        let page = r#"{"instances": [{"name": "i-1", "status": "STAGING", "metadata": null,
+            "networkInterfaces": [{"networkIP": null, "accessConfigs": null}]}]}"#;
+        let instance = decode(page).unwrap().instances.remove(0);
+        let machine = instance.into_machine(CloudOptions(&Default::default()));
+        assert_eq!((machine.state, machine.ip), (MachineState::Provisioning, None));
+        assert!(decode(&page.replace(r#""i-1""#, "null")).is_err());
+        assert!(decode("null").is_err());
+    }
 
     #[test]
     fn sub_block_is_an_nvlink_domain_only_for_a4x() {
