@@ -41,7 +41,7 @@ pools:
   patient: {provider: c, instance_type: t, max_nodes: 9, health: {auto_replace: false, release_after: 1s, checks: {port-down: {hold_for: 1h}}}}
   fast: {provider: c, instance_type: t, max_nodes: 9, health: {auto_replace: false, checks: {port-rate: {action: warn}, nvlink-down: {action: warn}},
     expect: {ports: {count: 2, gbps: 800}, nvlinks: 72}}}
-  each: {provider: c, instance_type: t, max_nodes: 99}
+  each: {provider: c, instance_type: t, max_nodes: 199}
   strict: {provider: c, instance_type: t, max_nodes: 9, health: {auto_replace: false, checks: {port-down: {action: hold}, nvme-missing: {action: warn}},
     expect: {ports: {count: 3}, nvme: 2, mounts: [/scratch], driver: '580.*', kernel: '6.*'}}}
 """
@@ -125,6 +125,7 @@ PEER_COUNTERS = ("counters/port_xmit_wait", "hw_counters/rnr_nak_retry_err", "hw
 EFA_EVENTS = ("retrans_timeout_events", "unresponsive_remote_events", "impaired_remote_conn_events")
 DOWN = port("state", "1: DOWN")
 ROCE = steps(lambda tree: tree.roce("eth1"), write("sys/class/net/eth1/flags", "0x1003"), write("sys/class/net/eth1/carrier_down_count", "1"))
+MLX5_ROCE = steps(ROCE, lambda tree: tree.link("sys/class/net/eth1/device/driver", pathlib.Path("mlx5_core")))
 EFA = steps(pci(address(1), "vendor", "0x1d0f"), pci(address(1), "device", "0xefa1"), port("hw_counters/rx_drops", "5"))
 FLAPS = "port-downed=warn port-flaps=replace"
 
@@ -143,6 +144,8 @@ PORT_CASES = [
     Case("one-flap", port("counters/link_downed", "8"), "port-downed=warn"),
     Case("two-flaps", port("counters/link_downed", "9"), FLAPS),
     Case("roce-flaps", write("sys/class/net/eth1/carrier_down_count", "3"), FLAPS, ROCE),
+    Case("mlx5-tuned", write("sys/class/net/eth1/carrier_down_count", "9"), "port-downed=warn", MLX5_ROCE),
+    Case("mlx5-flaps", port("counters/link_downed", "9"), FLAPS, MLX5_ROCE),
     Case("symbol-errors", port("counters/symbol_error", "128"), "port-symbol-errors=warn"),
     Case("link-errors", port("counters/local_link_integrity_errors", "8"), "port-link-errors=warn"),
     Case("recoveries", port("counters/link_error_recovery", "13"), "port-recoveries=warn"),

@@ -13,6 +13,8 @@ pub(super) struct Memory {
     pub(super) boot_id: String,
     /// The fabric ports that have been active, by PCI address and port number.
     pub(super) ports: BTreeMap<String, KnownPort>,
+    /// The MTU and the number of queues of each RoCE port's interface.
+    pub(super) interface_settings: BTreeMap<String, (u64, usize)>,
     /// The cards that have carried the default route.
     pub(super) default_routes: BTreeSet<String>,
     /// The names of the local NVMe drives that have worked, by PCI address.

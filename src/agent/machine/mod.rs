@@ -28,6 +28,7 @@ mod nvme;
 mod once;
 mod pci;
 mod port_counters;
+mod port_flaps;
 mod ports;
 mod ram;
 mod results;

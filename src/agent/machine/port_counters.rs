@@ -6,6 +6,7 @@ use std::path::Path;
 use super::{
     cards::Card,
     files::Unread,
+    port_flaps,
     scan::{Part, Scan, State},
 };
 
@@ -26,7 +27,6 @@ const EFA_COUNTERS: [&str; 4] = [
     "unresponsive_remote_events",
     "impaired_remote_conn_events",
 ];
-const FLAP_CHECKS: [&str; 3] = ["port-downed", "port-flaps", "port-flaps-daily"];
 
 pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
     for card in cards {
@@ -73,38 +73,14 @@ fn check_port(
     }
     let downed = read(scan, &folder.join("counters/link_downed"), LINK_DOWNED_STICKS_AT);
     let interface = card.interface(scan.files, number).map(|name| sys.join("class/net").join(name));
-    let carrier = interface.and_then(|path| read(scan, &path.join("carrier_down_count"), u64::MAX));
+    let carrier =
+        interface.as_ref().and_then(|path| read(scan, &path.join("carrier_down_count"), u64::MAX));
     let is_on = !card.is_turned_off(scan.files, sys, number);
-    check_flaps(scan, part, [downed, carrier].map(|value| value.filter(|_| is_on)));
+    let counters = [downed, carrier].map(|value| value.filter(|_| is_on));
+    port_flaps::check(scan, part, interface.as_deref(), counters);
     if !unknown.is_empty() {
         let message =
             format!("some counters of port {} are unknown: {}", part.1, unknown.join("; "));
         scan.note("port-counters", part, State::Unknown, message);
-    }
-}
-
-/// Counts how often a port went down. Two counters and the scans of its state see the same events,
-/// and each can miss some, so the highest count applies.
-fn check_flaps(scan: &mut Scan<'_>, part: Part<'_>, [downed, carrier]: [Option<u64>; 2]) {
-    let windows = FLAP_CHECKS.map(|check| scan.rule(check).window_ms);
-    let (keep_ms, now_ms) = (windows.into_iter().max().unwrap_or(0), scan.now_ms);
-    let mut counts = [0; 3];
-    for (name, value) in [("link_downed", downed), ("carrier", carrier), ("state", None)] {
-        let tally = scan.memory.tallies.entry(format!("{} {name}", part.0)).or_default();
-        match value {
-            Some(value) => tally.read(value, now_ms, keep_ms),
-            None => tally.restart(),
-        }
-        tally.forget(now_ms, keep_ms);
-        for (count, window_ms) in counts.iter_mut().zip(windows) {
-            *count = tally.within(window_ms, now_ms).max(*count);
-        }
-    }
-    for (check, count) in FLAP_CHECKS.into_iter().zip(counts) {
-        let (key, kept) = (format!("{} {check}", part.0), u32::try_from(count).unwrap_or(u32::MAX));
-        if scan.memory.best.insert(key, kept).unwrap_or(0) < kept {
-            let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
-            scan.limit(check, part, count, &format!("port {} went down {times}", part.1));
-        }
     }
 }

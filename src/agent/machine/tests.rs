@@ -281,3 +281,20 @@ async fn raising_a_limit_withdraws_the_fault_of_a_counter_within_it() {
     assert!(!machine.after(30).contains("replace"));
     assert!(!machine.after(11 * MINUTE).contains("port-flaps"));
 }
+
+#[tokio::test]
+async fn link_that_restarts_for_a_new_mtu_or_new_queues_does_not_flap() {
+    let mut machine = Machine::new();
+    machine.port("a", "link_layer", "Ethernet");
+    machine.write("sys/class/infiniband/a/device/net/eth1/name", "");
+    machine.inspector = None;
+    let mut restart_link = |count: &str, setting: &str, value: &str| {
+        machine.write("sys/class/net/eth1/carrier_down_count", count);
+        machine.write(&format!("sys/class/net/eth1/{setting}"), value);
+        machine.after(30)
+    };
+    assert_eq!(restart_link("1", "mtu", "1500"), "");
+    assert_eq!(restart_link("3", "mtu", "9000"), "");
+    assert_eq!(restart_link("5", "queues/rx-1", ""), "");
+    assert_eq!(restart_link("7", "mtu", "9000"), "port-downed(a/1) warn, port-flaps(a/1) replace");
+}
