@@ -84,7 +84,27 @@ pub(super) struct Slice {
 struct SliceSpec {
     driver: String,
     node_name: String,
+    pool: SlicePool,
     devices: Vec<IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SlicePool {
+    name: String,
+    generation: i64,
+}
+
+/// Returns the slices with the highest generation of their pool. The others are being replaced.
+/// Source: `ResourcePool` in the Kubernetes API reference.
+fn current(slices: &[Arc<Slice>]) -> impl Iterator<Item = &SliceSpec> {
+    let specs = slices.iter().map(|slice| &slice.spec);
+    let mut newest = HashMap::new();
+    for SliceSpec { driver, pool, .. } in specs.clone() {
+        let generation = newest.entry((driver, &pool.name)).or_insert(pool.generation);
+        *generation = pool.generation.max(*generation);
+    }
+    specs.filter(move |one| newest[&(&one.driver, &one.pool.name)] == one.pool.generation)
 }
 
 /// The fields of a `DeviceClass` that Navarch reads.
@@ -152,7 +172,7 @@ impl<'a> Devices<'a> {
         classes: &'a [Arc<Class>],
     ) -> Self {
         let (mut of_nodes, mut remote) = (HashMap::<_, Resources>::new(), HashSet::new());
-        for SliceSpec { driver, node_name, devices } in slices.iter().map(|slice| &slice.spec) {
+        for SliceSpec { driver, node_name, devices, .. } in current(slices) {
             if node_name.is_empty() {
                 remote.insert(driver.as_str());
                 continue;

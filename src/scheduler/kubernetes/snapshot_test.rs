@@ -122,7 +122,10 @@ fn claims_and_slices_count_devices_by_driver() {
     let classes =
         read(&[json!({ "metadata": { "name": "gpu" }, "spec": { "selectors": [selector] } })]);
     let slices = read(&[
-        json!({ "spec": { "driver": "gpu.example.com", "nodeName": "a", "devices": [{}, {}, {}] } }),
+        json!({ "spec": { "driver": "gpu.example.com", "nodeName": "a", "devices": [{}, {}, {}],
+            "pool": { "name": "a", "generation": 2 } } }),
+        json!({ "spec": { "driver": "gpu.example.com", "nodeName": "a", "devices": [{}, {}],
+            "pool": { "name": "a", "generation": 1 } } }),
     ]);
     let request = json!({ "exactly": { "deviceClassName": "gpu", "count": 2 } });
     let claims = read(&[json!({
