@@ -153,6 +153,8 @@ pub struct SchedulerNode {
     /// Whether the scheduler set `cordoned_by_others` by itself, because it found a problem. If
     /// false, an administrator or another controller did.
     pub is_cordoned_automatically: bool,
+    /// Describes maintenance that a person has announced without a cordon, so that jobs may still start.
+    pub maintenance: Option<String>,
     /// Whether the scheduler shows that Navarch never cordoned this node object. If Navarch did
     /// cordon the machine, the machine has registered again, and no operator lifted the cordon.
     pub was_never_cordoned: bool,

@@ -51,12 +51,13 @@ pub(super) fn plan(
         true => describe_work(&seen.work),
         false => String::new(),
     };
+    let manual = others.filter(|_| !seen.is_cordoned_automatically).or(seen.maintenance.as_deref());
     let record = SchedulerNodeRecord {
         node_id: node.id.as_str().to_owned(),
         cordoned_by_us: ours && is_out,
-        cordoned_by_others: others.unwrap_or_default().to_owned(),
+        cordoned_by_others: manual.or(others).unwrap_or_default().to_owned(),
         waits_for,
-        is_automatic: fleet.level() >= 2 && seen.is_cordoned_automatically,
+        is_automatic: fleet.level() >= 2 && seen.is_cordoned_automatically && manual.is_none(),
         not_ready: None,
     };
     let was_cordoned = !seen.was_never_cordoned

@@ -41,7 +41,8 @@ impl SchedulerView {
                 is_joining: !is_busy && known.is_some_and(|known| known.is_joining),
                 ..NotReady::default()
             };
-            if is_outage_expected(node) {
+            let is_reserved = self.node(id).is_some_and(|seen| seen.maintenance.is_some());
+            if is_reserved || is_outage_expected(node) {
                 if known.is_none() {
                     continue;
                 }

@@ -261,3 +261,17 @@ async fn shape_outlives_its_node_and_the_leader_and_a_steady_pool_writes_nothing
     let shapes = Vec::from_iter(before.shapes.as_ref().unwrap().by_location.values().cloned());
     assert_eq!(shapes, [NodeShape { is_complete: true, ..shape }]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_in_a_maintenance_reservation_is_kept_even_if_slurm_rejects_it() {
+    let mut world = Fixture::new(|_| {});
+    world.slurm.join("n1", "i1");
+    world.slurm.change("n1", |node| node.maintenance = Some("a reservation".to_owned()));
+    world.reject(Some("Low RealMemory"));
+    world.run(2 * TIMEOUT).await;
+    assert!(world.fleet.node("m-i1").maintenance_since().is_some());
+    assert_eq!(world.failure().0, FailureKind::Unspecified);
+    world.slurm.change("n1", |node| node.maintenance = None);
+    world.run(20).await;
+    assert_eq!(world.fleet.node("m-i1").maintenance_since(), None);
+}

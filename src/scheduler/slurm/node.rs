@@ -189,6 +189,7 @@ impl Node {
             cordoned_by_us,
             cordoned_by_others,
             is_cordoned_automatically: self.is_held_automatically(),
+            maintenance: self.is(&["MAINTENANCE"]).then(|| "a maintenance reservation".to_owned()),
             // Slurm's reason may be empty after a resume, so it cannot identify a new node.
             was_never_cordoned: false,
             protection: self.is_reserved().then(|| "it is in a Slurm reservation".to_owned()),

@@ -240,6 +240,9 @@ async fn reservation_protects_the_node(cluster: &Cluster, slurm: &Slurm) {
     until(slurm, "reserved", |seen| node(seen).protection.is_some()).await;
     let error = slurm.remove(NODE).await.unwrap_err().to_string();
     assert!(error.contains("in a reservation"), "{error}");
+    assert_eq!(node(&slurm.snapshot().await.unwrap()).maintenance, None);
+    cluster.run("scontrol update ReservationName=demo Flags+=maint");
+    until(slurm, "in maintenance", |seen| node(seen).maintenance.is_some()).await;
     cluster.run("scontrol delete ReservationName=demo");
     until(slurm, "not reserved", |seen| node(seen).protection.is_none()).await;
 }
