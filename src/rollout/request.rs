@@ -99,7 +99,11 @@ pub(crate) fn spec(request: &StartRolloutRequest) -> Result<RolloutSpec, Request
         let action = &request.action;
         return Err(Invalid(format!("{action} launches no machines; remove --max-surge")));
     }
-    let windows = request.windows.iter().map(|text| parse_window(short(text)).map_err(Invalid));
+    if let Some(bytes) = request.windows.iter().map(String::len).find(|n| *n > MAX_REASON_BYTES) {
+        let limit = MAX_REASON_BYTES;
+        return Err(Invalid(format!("a window has {bytes} bytes; shorten it to at most {limit}")));
+    }
+    let windows = request.windows.iter().map(|text| parse_window(text).map_err(Invalid));
     Ok(RolloutSpec {
         action: action.to_owned(),
         program: program.to_owned(),
@@ -306,4 +310,17 @@ fn check_pools(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> Result<()
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn window_above_the_limit_is_refused_instead_of_cut() {
+        let windows = vec![" ".repeat(MAX_REASON_BYTES + 1)];
+        let request =
+            StartRolloutRequest { action: "reboot".into(), windows, ..Default::default() };
+        assert!(matches!(spec(&request), Err(Invalid(why)) if why.contains("shorten it")));
+    }
 }
