@@ -81,7 +81,7 @@ pub(crate) async fn get_fleet_status(
 fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
     api.store.leadership_state().session()?;
     api.liveness.refused_connections().any_recent(fleet, now.as_ms()).then(|| {
-        "no node is marked lost, because the leader has just refused connections; if this lasts, \
+        "the leader has just refused connections, so it marks no further node lost; if this lasts, \
          give it more cores or open files"
             .to_owned()
     })
