@@ -10,7 +10,7 @@ import statistics
 import sys
 import tempfile
 
-from browser import Browser
+from chromium import Browser
 from programs import Programs
 
 LOADS = 9

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pathlib
 import sys
 
-from browser import ENTER, Browser
+from chromium import ENTER, Browser
 from dev_group import ROOT, TOKEN, DevGroup, default_fleet, running
 from programs import wait_for
 
