@@ -34,7 +34,7 @@ impl IdentityProviders {
         let provider = self.provider(issuer)?;
         let metadata = &provider.documents(false).await?.metadata;
         if redirect_uri.is_empty() {
-            return self.begin_on_device(&provider, metadata).await;
+            return self.begin_on_device(&provider, metadata, code_challenge).await;
         }
         let endpoint = provider
             .endpoint(metadata.authorization_endpoint.as_deref(), "authorization_endpoint")?;
@@ -56,14 +56,20 @@ impl IdentityProviders {
         &self,
         provider: &Provider,
         metadata: &Metadata,
+        code_challenge: &str,
     ) -> Result<BeginSignInResponse, Status> {
         let url = provider.endpoint(
             metadata.device_authorization_endpoint.as_deref(),
             "device_authorization_endpoint",
         )?;
-        let body = self
-            .post(provider, metadata, url, &[("scope", &provider.issuer.scopes.join(" "))])
-            .await?;
+        let scope = provider.issuer.scopes.join(" ");
+        let mut form = vec![("scope", scope.as_str())];
+        // Keycloak can require PKCE for this grant (keycloak/keycloak#9710). Other providers must
+        // ignore the parameters (RFC 8628, 3.1).
+        if !code_challenge.is_empty() {
+            form.extend([("code_challenge", code_challenge), ("code_challenge_method", "S256")]);
+        }
+        let body = self.post(provider, metadata, url, &form).await?;
         let text = |name| field(provider, &body, name);
         let seconds = |name: &str| u32::try_from(body[name].as_u64()?).ok();
         // Google names this field `verification_url`.
@@ -91,7 +97,11 @@ impl IdentityProviders {
         let metadata = &provider.documents(false).await?.metadata;
         let url = provider.endpoint(metadata.token_endpoint.as_deref(), "token_endpoint")?;
         let form: &[(&str, &str)] = match request.code.as_str() {
-            "" => &[("grant_type", DEVICE_GRANT), ("device_code", &request.device_code)],
+            "" => &[
+                ("grant_type", DEVICE_GRANT),
+                ("device_code", &request.device_code),
+                ("code_verifier", &request.code_verifier),
+            ],
             code => &[
                 ("grant_type", "authorization_code"),
                 ("code", code),
@@ -148,7 +158,7 @@ fn as_client(
     secret: Option<&str>,
     takes_basic: bool,
 ) -> RequestBuilder {
-    let mut form = form.to_vec();
+    let mut form: Vec<_> = form.iter().copied().filter(|(_, value)| !value.is_empty()).collect();
     if !(takes_basic && secret.is_some() && form.contains(&("grant_type", "authorization_code"))) {
         form.push(("client_id", id));
     }

@@ -7,6 +7,8 @@ That provider has no device grant, so a small server here provides one, with tok
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import http.server
 import json
 import re
@@ -18,7 +20,8 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from browser import ENTER, XID_79, Browser
+from browser import XID_79
+from chromium import ENTER, Browser
 from dev_group import BIN, DevGroup, running
 from joserfc import jwk, jwt
 from programs import LIMIT, PROGRAM, Programs, free_port, is_open, wait_for
@@ -34,9 +37,10 @@ def id_token(issuer: str) -> str:
 
 
 class DeviceIssuer(http.server.BaseHTTPRequestHandler):
-    """RFC 8628. The second poll is approved."""
+    """RFC 8628, with the PKCE that Keycloak can require. The second poll is approved."""
 
     polls = 0
+    challenge = ("", "")
 
     def do_GET(self) -> None:
         url = f"http://{self.headers['host']}"
@@ -46,8 +50,11 @@ class DeviceIssuer(http.server.BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         url, form = f"http://{self.headers['host']}", dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["content-length"])).decode()))
         if self.path == "/device":
+            DeviceIssuer.challenge = (form["code_challenge_method"], form["code_challenge"])
             self.answer({"device_code": "d1", "user_code": "WXYZ", "verification_uri": url, "interval": 1, "expires_in": 90})
             return
+        digest = hashlib.sha256(form.pop("code_verifier").encode()).digest()
+        assert self.challenge == ("S256", base64.urlsafe_b64encode(digest).decode().rstrip("="))
         assert form == {"grant_type": "urn:ietf:params:oauth:grant-type:device_code", "device_code": "d1", "client_id": "navarch"}
         DeviceIssuer.polls += 1
         self.answer({"id_token": id_token(url)} if self.polls > 1 else {"error": "authorization_pending"})

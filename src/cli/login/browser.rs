@@ -31,7 +31,7 @@ pub(super) async fn authorize(
     };
     let listener = TcpListener::bind(("127.0.0.1", port)).await.map_err(failed)?;
     request.redirect_uri = format!("http://{}/callback", listener.local_addr().map_err(failed)?);
-    request.code_verifier = navarch_host::hex(&rand::random::<[u8; 32]>());
+    request.code_verifier = super::new_code_verifier();
     let state = navarch_identity::challenge(&request.code_verifier);
     let begin = BeginSignInRequest {
         issuer: request.issuer.clone(),

@@ -120,18 +120,21 @@ async fn begin(
     call::<BeginSignIn>(request, invocation).await
 }
 
+fn new_code_verifier() -> String {
+    navarch_host::hex(&rand::random::<[u8; 32]>())
+}
+
 /// Polls as RFC 8628, 3.5 prescribes.
 async fn on_device(
     request: SignInRequest,
     invocation: &Invocation,
 ) -> Result<SignInResponse, Failure> {
-    let grant = begin(
-        BeginSignInRequest { issuer: request.issuer.clone(), ..Default::default() },
-        invocation,
-    )
-    .await?;
+    let (issuer, code_verifier) = (request.issuer.clone(), new_code_verifier());
+    let code_challenge = navarch_identity::challenge(&code_verifier);
+    let start = BeginSignInRequest { issuer, code_challenge, ..Default::default() };
+    let grant = begin(start, invocation).await?;
     message(&one_line_of(&format!("Open {} and enter the code {}", grant.url, grant.user_code)));
-    let request = SignInRequest { device_code: grant.device_code, ..request };
+    let request = SignInRequest { device_code: grant.device_code, code_verifier, ..request };
     let deadline = invocation.clock.now() + Duration::from_secs(grant.expires_in_seconds.into());
     let mut interval = Duration::from_secs(grant.interval_seconds.into());
     loop {
