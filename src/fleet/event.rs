@@ -72,7 +72,7 @@ event_kinds! {
     NodeJoined = "node-joined";
     /// A node was unlinked from an instance that it does not run on.
     NodeUnjoined = "node-unjoined";
-    /// A node's health changed.
+    /// A node's latest report (`health`) changed, or whether it has a fault (`latched`).
     NodeHealthChanged = "node-health-changed";
     /// A node was cordoned and accepts no new work.
     NodeCordoned = "node-cordoned";

@@ -175,7 +175,7 @@ fn declaration(fleet: &FleetState, one: &NodeHeartbeat<'_>, now_ms: u64) -> Decl
         last_seen_ms: fleet.last_seen(one.node.number).map_or(0, |seen| seen.at.as_ms()),
         node_revision: one.node.revision.0,
         reason: format!(
-            "no heartbeat for {} s; the node's heartbeat timeout is {} s",
+            "no heartbeat for at least {} s; the node's heartbeat timeout is {} s",
             one.silent_for_ms(now_ms) / 1_000,
             one.timeout_ms / 1_000
         ),

@@ -126,6 +126,9 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
             _ => format!(" by {cause}"),
         };
     }
+    if cause.is_empty() && node.is_lost() {
+        text += " until it was lost";
+    }
     if !names_rule && !health.reason.is_empty() {
         text += &format!(": {}", health.reason);
     }

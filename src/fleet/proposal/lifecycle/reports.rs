@@ -133,8 +133,11 @@ fn conclude(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     let fault = node.faults().find(is_new);
     let (old, new) = (&before.health, &node.health);
     let uuid = fault.and_then(|fault| fault.event.as_ref()).map_or("", |event| &event.gpu_uuid);
+    let remains = fault.is_none() && old.latched && new.latched;
+    let prefix = if remains { "still unhealthy: " } else { "" };
+    let reason = format!("{prefix}{}", fault.map_or(&new.reason, |fault| &fault.message));
     let event = Event::new(EventKind::NodeHealthChanged, Subject::Node(node.id.as_str()))
-        .reason(fault.map_or(&new.reason, |fault| &fault.message))
+        .reason(&reason)
         .change("health", verdict_word(old.verdict), verdict_word(new.verdict))
         .change("latched", old.latched, new.latched)
         .change("also", old.also_line(), new.also_line());
