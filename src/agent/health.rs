@@ -9,6 +9,7 @@ use super::{
     checks::check_all,
     outbox::Batch,
     recent_events::RecentEvents,
+    repeated_reports::is_healthy,
     shared::{Shared, jittered},
 };
 
@@ -34,6 +35,8 @@ struct Reporter {
     not_before: Instant,
     backoff: Backoff,
     first: bool,
+    /// Whether the last checks found a problem that the group has not acknowledged.
+    has_unsent_problem: bool,
     /// The number of the latest repair whose events have been reported.
     repair: u64,
     recent: RecentEvents,
@@ -42,15 +45,23 @@ struct Reporter {
 /// Reports health until the agent stops. Checks run once per interval and on request, and events are
 /// reported shortly after they occur.
 pub(super) async fn run(shared: &Shared) {
-    let now = shared.clock.now();
-    let backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
-    let recent = RecentEvents::default();
-    let mut reporter =
-        Reporter { due: now, not_before: now, backoff, first: true, repair: 0, recent };
+    let mut reporter = Reporter::new(shared.clock.now());
     while shared.until_stopped(reporter.next(shared)).await.is_some() {}
 }
 
 impl Reporter {
+    fn new(now: Instant) -> Self {
+        Self {
+            due: now,
+            not_before: now,
+            backoff: Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1),
+            first: true,
+            has_unsent_problem: false,
+            repair: 0,
+            recent: RecentEvents::default(),
+        }
+    }
+
     /// Sends the reports that are due, and then waits for new events or the next deadline.
     async fn next(&mut self, shared: &Shared) {
         if shared.check_requests.take_request() {
@@ -77,7 +88,7 @@ impl Reporter {
             self.report_batch(shared).await;
         }
         if checks_due {
-            report_checks(shared, self.repair).await;
+            self.has_unsent_problem = report_checks(shared, self.repair).await;
             let interval = shared.settings().health_check;
             let step = if self.first { jittered(interval, 0.5) } else { interval };
             self.due = shared.clock.now() + step;
@@ -90,6 +101,13 @@ impl Reporter {
             () = shared.clock.sleep_until(next.unwrap_or(now)), if next.is_some() => {}
             () = shared.check_requests.changed() => {}
             () = shared.outbox.added() => shared.clock.sleep(COALESCE).await,
+            // With a fresh heartbeat, the node counts as healthy until its problems arrive.
+            () = shared.outage.recovered() => {
+                self.pace(shared, true);
+                if self.has_unsent_problem {
+                    self.due = shared.clock.now();
+                }
+            }
         }
     }
 
@@ -157,10 +175,11 @@ async fn report_events(shared: &Shared, recent: &mut RecentEvents) -> bool {
 }
 
 /// Runs the health checks and reports the results and the cloud notices under a new request ID.
-/// The results are discarded if a repair after number `repair` has ended meanwhile.
-async fn report_checks(shared: &Shared, repair: u64) {
+/// The results are discarded if a repair after number `repair` has ended meanwhile. Returns whether
+/// a problem could not be reported.
+async fn report_checks(shared: &Shared, repair: u64) -> bool {
     if shared.is_resetting_gpus() {
-        return;
+        return false;
     }
     let mut results = check_all(shared, &shared.settings()).await;
     let (of_machine, machine_facts) = match &shared.machine {
@@ -172,15 +191,18 @@ async fn report_checks(shared: &Shared, repair: u64) {
     let is_empty = results.is_empty() && notices.is_none();
     let request = ReportHealthRequest { results, notices, machine_facts, ..Default::default() };
     if is_empty || shared.repeated_reports.skips(&request, shared.outage.is_ongoing()) {
-        return;
+        return false;
     }
+    let mut has_unsent_problem = false;
     let send = async {
         // Do not retry a failed report, because the next check results supersede it.
-        if let Ok(health_version) = report(shared, request.clone(), None).await {
-            shared.repeated_reports.acknowledged(&request, health_version);
+        match report(shared, request.clone(), None).await {
+            Ok(health_version) => shared.repeated_reports.acknowledged(&request, health_version),
+            Err(_) => has_unsent_problem = !is_healthy(&request),
         }
     };
     shared.check_requests.send_unless_held(repair, send).await;
+    has_unsent_problem
 }
 
 /// Sends a report, and returns the `health_version` of the response.
@@ -197,6 +219,7 @@ async fn report(
     match &answer {
         Ok(answer) => {
             tracing::debug!(status = ?answer.message.node_status(), "health reported");
+            shared.set_health_check_interval(answer.message.health_check_interval_seconds);
             let digest = answer.message.machine_checks_digest;
             if shared.machine.as_ref().is_some_and(|machine| machine.set_digest(digest)) {
                 shared.check_requests.request();
@@ -221,5 +244,31 @@ fn refused(shared: &Shared, batch: &Batch, error: &CallError) {
     if let Some(event) = shared.outbox.refused(batch) {
         let (id, message) = (&event.event_id, &event.message);
         tracing::error!(event = id, message, %error, "the replica group rejected a health event; dropping it");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use navarch_host::{Clock, FakeClock};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn first_heartbeat_after_an_outage_ends_the_wait_of_problems_but_not_of_passed_checks() {
+        let clock = Clock::fake(FakeClock::new(0));
+        let shared = crate::heartbeat::tests::node(&clock, &Default::default());
+        let (now, later) = (clock.now(), clock.now() + BACKOFF_RANGE.1);
+        shared.check_requests.take_request();
+        shared.check_requests.changed().now_or_never();
+        for (has_unsent_problem, due) in [(false, later), (true, now)] {
+            let mut reporter = Reporter { has_unsent_problem, ..Reporter::new(later) };
+            shared.outage.record(0);
+            shared.outage.record(1);
+            assert!(reporter.next(&shared).now_or_never().is_none());
+            shared.outage.record(0);
+            assert!(reporter.next(&shared).now_or_never().is_some());
+            assert_eq!((reporter.not_before, reporter.due), (now, due));
+        }
     }
 }

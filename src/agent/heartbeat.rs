@@ -170,4 +170,4 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
 
 #[cfg(test)]
 #[path = "heartbeat_test.rs"]
-mod tests;
+pub(super) mod tests;

@@ -47,7 +47,7 @@ impl Network for BlackholeNetwork {
 }
 
 /// Returns the state of a registered node that cannot reach any replica.
-fn node(clock: &Clock, stop: &CancellationToken) -> Shared {
+pub(crate) fn node(clock: &Clock, stop: &CancellationToken) -> Shared {
     node_in(Arc::new(BlackholeNetwork::default()), clock, stop)
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use navarch_host::Clock;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::shared::jittered;
 
@@ -15,22 +15,32 @@ const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
 /// Whether the latest heartbeats have failed.
 #[derive(Default)]
-pub(super) struct Outage(watch::Sender<bool>);
+pub(super) struct Outage {
+    failures: watch::Sender<u32>,
+    recovered: Notify,
+}
 
 impl Outage {
     /// Records the number of consecutive failed heartbeats.
     pub(super) fn record(&self, failures: u32) {
-        self.0.send_replace(failures >= LEAST_FAILURES);
+        if self.failures.send_replace(failures) > 0 && failures == 0 {
+            self.recovered.notify_one();
+        }
+    }
+
+    /// Completes once after a heartbeat has succeeded that followed a failed one.
+    pub(super) async fn recovered(&self) {
+        self.recovered.notified().await;
     }
 
     pub(super) fn is_ongoing(&self) -> bool {
-        *self.0.borrow()
+        *self.failures.borrow() >= LEAST_FAILURES
     }
 
     /// Waits until a heartbeat succeeds, but only for a few minutes.
     pub(super) async fn wait(&self, clock: &Clock) {
-        let mut ongoing = self.0.subscribe();
-        let ended = async { drop(ongoing.wait_for(|ongoing| !ongoing).await) };
+        let mut failures = self.failures.subscribe();
+        let ended = async { drop(failures.wait_for(|count| *count < LEAST_FAILURES).await) };
         let _ = clock.timeout(jittered(LONGEST_WAIT, 0.5), ended).await;
     }
 }

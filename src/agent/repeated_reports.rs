@@ -72,12 +72,15 @@ impl RepeatedReports {
     }
 }
 
+pub(super) fn is_healthy(report: &ReportHealthRequest) -> bool {
+    report.results.iter().all(|one| one.status() == HealthStatus::Healthy)
+        && report.notices.as_ref().is_none_or(|notices| notices.events.is_empty())
+}
+
 /// Returns the parts of a report that the group acts on, or `None` if it shows any problem. The
 /// message of a passed check is left out, because it may contain a reading.
 fn summary(report: &ReportHealthRequest) -> Option<ReportHealthRequest> {
-    let is_healthy = report.results.iter().all(|one| one.status() == HealthStatus::Healthy)
-        && report.notices.as_ref().is_none_or(|notices| notices.events.is_empty());
-    let mut summary = is_healthy.then(|| report.clone())?;
+    let mut summary = is_healthy(report).then(|| report.clone())?;
     for result in &mut summary.results {
         (result.timestamp, result.message) = Default::default();
     }

@@ -212,6 +212,13 @@ impl Shared {
         }
     }
 
+    /// Applies the interval from a report's response. A value of 0 keeps the current interval.
+    pub(super) fn set_health_check_interval(&self, interval_seconds: i32) {
+        if interval_seconds > 0 {
+            self.lock().health_check = seconds(interval_seconds);
+        }
+    }
+
     /// Records that the group answered `not_found` for registration number `registrations`. `after`
     /// is the requested delay before re-registering.
     pub(super) fn mark_unregistered(&self, registrations: u64, after: Option<Duration>) {

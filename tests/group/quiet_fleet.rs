@@ -64,6 +64,7 @@ async fn only_reports_that_change_something_are_logged_and_needed() {
         };
         let answer =
             client.call::<rpc::ReportHealth>(request, &CallOptions::default()).await.unwrap();
+        assert!(answer.message.health_check_interval_seconds > 0);
         (answer.applied_index.unwrap(), answer.message.health_version)
     };
     let version = async || {
@@ -86,6 +87,17 @@ async fn only_reports_that_change_something_are_logged_and_needed() {
     let (first, _) = report(HealthStatus::Unhealthy).await;
     let (second, version) = report(HealthStatus::Unhealthy).await;
     assert!(second > first && version == 0, "a repeated failure counts");
+
+    let events = vec![api::HealthEvent {
+        event_type: api::HealthEventType::Xid.into(),
+        metrics: [("xid_code".to_owned(), "79".to_owned())].into(),
+        ..Default::default()
+    }];
+    let xid = api::ReportHealthRequest { node_id: "n".into(), events, ..Default::default() };
+    call::<rpc::ReportHealth>(&client, xid).await;
+    assert_eq!(report(HealthStatus::Healthy).await.1, 0);
+    let events = cli_output(group.address(0), "events --since 0 --kind node-health-changed").await;
+    assert!(events.lines().last().unwrap().contains("still unhealthy"), "{events}");
 }
 
 /// Starts a long poll with the node's secret, runs `meanwhile`, and returns the poll's error.

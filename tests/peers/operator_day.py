@@ -22,6 +22,8 @@ def configuration_applies_unchanged_and_rolls_back(group: DevGroup) -> None:
     before = group.expect("config get")
     group.expect("apply -f -", "no changes", stdin=before)
     fleet = yaml.safe_load(before)
+    fewer_checks = fleet | {"server": fleet.get("server", {}) | {"enabled_health_checks": ["xid"]}}
+    group.expect("apply -f - --dry-run", "running agents keep", stdin=json.dumps(fewer_checks))
     fleet["pools"]["new"] = {"provider": "fake", "instance_type": "h100-8x", "max_nodes": 2, "health": {"unhealthy_after": 3}}
     group.expect("apply -f - --dry-run", "0 to 2 machines of type h100-8x; about $0 to $", stdin=json.dumps(fleet))
     group.expect("apply -f - --dry-run", "neither repaired nor replaced", stdin=json.dumps(fleet))

@@ -153,10 +153,12 @@ fn lacks_secret(node_id: &str, settings: &Settings, last: LastHeartbeat, now_ms:
     )
 }
 
-/// Builds the agent's configuration. Intervals round up to at least 1 second, because the Go agent
-/// panics on 0.
+/// Rounds an interval up to at least 1 second, because the Go agent panics on 0.
+pub(super) fn seconds(ms: u64) -> i32 {
+    i32::try_from(ms.div_ceil(1_000).max(1)).unwrap_or(i32::MAX)
+}
+
 fn node_config(settings: &Settings, nodes: usize) -> NodeConfig {
-    let seconds = |ms: u64| i32::try_from(ms.div_ceil(1_000).max(1)).unwrap_or(i32::MAX);
     NodeConfig {
         health_check_interval_seconds: seconds(settings.health_check_interval_ms),
         heartbeat_interval_seconds: seconds(interval_hint_ms(settings, nodes).into()),

@@ -9,6 +9,7 @@ use tonic::Status;
 
 use super::{
     gpu_driver, machine_checks,
+    register_node::seconds,
     unchanged_reports::{health_version, unchanged_view},
 };
 use crate::{
@@ -76,6 +77,8 @@ fn response(call: &Call, node_id: &str, committed: &Committed) -> ReportHealthRe
         node_status: committed.accepted.node_status,
         machine_checks_digest: machine_checks::digest(&call.api, node_id),
         health_version: node.map_or(0, |node| health_version(&call.api, &fleet, node)),
+        health_check_interval_seconds: node
+            .map_or(0, |_| seconds(fleet.settings().health_check_interval_ms)),
     }
 }
 

@@ -79,6 +79,7 @@ async fn attempt(
     };
     message.changes.extend(observe_mode::pending_terminations(fleet, &wanted));
     message.notes.extend(wanted.pools.iter().filter_map(|pool| describe_shrink(fleet, pool)));
+    message.notes.extend(describe_new_checks(fleet, &wanted));
     message.drift.retain(|one| scope.has(&one.pool));
     message.released_operations.retain(|one| scope.has(&one.pool));
     // A retried request is proposed even if nothing would change, because the first attempt may
@@ -111,6 +112,14 @@ async fn attempt(
         message.changes.clone_from(&info.changes);
     }
     Ok(Answer { message: ApplyFleetResponse { applied: true, ..message }, index: committed.index })
+}
+
+/// Agents receive the list of checks only when they register.
+fn describe_new_checks(fleet: &FleetState, wanted: &FleetSpec) -> Option<String> {
+    let checks = &wanted.settings.as_ref()?.enabled_health_checks;
+    (*checks != fleet.settings().enabled_health_checks && fleet.node_count() > 0).then(|| {
+        "warning: running agents keep their server.enabled_health_checks; restart them".to_owned()
+    })
 }
 
 /// Returns the requested configuration, and the warnings that the client could not find itself.

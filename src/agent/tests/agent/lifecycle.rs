@@ -321,3 +321,23 @@ async fn agent_replaces_a_stuck_poll_when_a_heartbeat_shows_a_waiting_command() 
     assert!(script.lock().heartbeats.len() < 15, "the poll ran until its timeout");
     agent.end().await;
 }
+
+#[tokio::test]
+async fn agent_applies_a_new_health_check_interval_without_registering_again() {
+    let script = Script::new();
+    script.lock().check_interval = 3_600;
+    let (mock, fake) = (MockReplica::start(&script), FakeClock::new(1_700_000_000_000));
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::fake(Arc::clone(&fake)));
+    script.until("the first report", |state| !state.reports.is_empty()).await;
+    script.lock().check_interval = 1;
+    // At the old interval, this time holds at most six reports.
+    for _ in 0..300 {
+        if script.lock().reports.len() < 8 {
+            fake.advance(Duration::from_secs(50)).await;
+            Clock::system().sleep(Duration::from_millis(20)).await;
+        }
+    }
+    script.until("eight reports", |state| state.reports.len() >= 8).await;
+    agent.end().await;
+    assert_eq!(script.lock().registrations.len(), 1);
+}

@@ -130,7 +130,9 @@ impl ControlPlaneService for Service {
         if lost {
             return Err(Status::internal("the answer is lost"));
         }
+        let health_check_interval_seconds = self.script.lock().check_interval;
         self.answer(ReportHealthResponse {
+            health_check_interval_seconds,
             health_version: 0,
             machine_checks_digest: 0,
             acknowledged: true,
