@@ -1,11 +1,12 @@
 use std::{
     fs::File,
-    io::{self, Read},
+    io,
     path::{Path, PathBuf},
 };
 
 use clap::Args;
 use navarch_config::{Config, ExtraConfig};
+use navarch_host::read_at_most;
 
 use super::failure::Failure;
 
@@ -48,19 +49,21 @@ pub(crate) fn read_limited(
     mib: u64,
     remedy: &str,
 ) -> Result<(String, Vec<u8>), Failure> {
-    let mut bytes = Vec::new();
-    let mut read = |source: &mut dyn Read| source.take((mib << 20) + 1).read_to_end(&mut bytes);
-    let (name, size) = match path == "-" {
-        true => ("stdin".to_owned(), read(&mut io::stdin())),
-        false => {
-            (path.display().to_string(), File::open(path).and_then(|mut file| read(&mut file)))
-        }
-    };
-    let size = size.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
-    if size as u64 > mib << 20 {
-        return Err(Failure::usage(format!("{name} is larger than {mib} MiB; {remedy}")));
+    let name = if path == "-" { "stdin".to_owned() } else { path.display().to_string() };
+    match read_file_or_stdin(path, mib << 20) {
+        Ok(Some(bytes)) => Ok((name, bytes)),
+        Ok(None) => Err(Failure::usage(format!("{name} is larger than {mib} MiB; {remedy}"))),
+        Err(error) => Err(Failure::usage(format!("cannot read {name}: {error}"))),
     }
-    Ok((name, bytes))
+}
+
+/// Reads a file, or standard input for `-`. Returns `None` if it has more than `limit` bytes.
+pub(crate) fn read_file_or_stdin(path: &Path, limit: u64) -> io::Result<Option<Vec<u8>>> {
+    if path == "-" {
+        read_at_most(io::stdin(), limit)
+    } else {
+        read_at_most(File::open(path)?, limit)
+    }
 }
 
 #[cfg(test)]

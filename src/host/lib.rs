@@ -16,6 +16,7 @@
 //! enforces. This lets a test cover a day in a second, and a simulation run a whole group on one
 //! deterministic thread.
 
+mod bounded_read;
 mod clock;
 mod deep_stack;
 mod environment;
@@ -46,7 +47,7 @@ pub use spawner::{Spawner, SystemSpawner, TaskHandle};
 pub use unvectored::Unvectored;
 
 #[doc(hidden)]
-pub use self::{hex::hex, open_files::raise_open_files};
+pub use self::{bounded_read::read_at_most, hex::hex, open_files::raise_open_files};
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]
 pub use self::{guard::Mishap, instant::Moment, network::Port, shared_rng::Chance};

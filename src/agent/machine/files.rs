@@ -5,7 +5,7 @@ use std::{
     ffi::OsString,
     fmt,
     fs::{self, File},
-    io::{self, Read as _},
+    io,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError, Weak,
@@ -65,13 +65,9 @@ fn reading<T>(result: io::Result<T>) -> Reading<T> {
 }
 
 fn read_text(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::with_capacity(64);
-    File::open(path)?.take((MAX_MIB << 20) + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX_MIB << 20 {
-        return Err(io::Error::other(format!(
-            "it is larger than {MAX_MIB} MiB; check --sys-dir and --proc-dir"
-        )));
-    }
+    let bytes = navarch_host::read_at_most(File::open(path)?, MAX_MIB << 20)?.ok_or_else(|| {
+        io::Error::other(format!("it is larger than {MAX_MIB} MiB; check --sys-dir and --proc-dir"))
+    })?;
     Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
 }
 

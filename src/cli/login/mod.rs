@@ -4,8 +4,6 @@ mod browser;
 pub(crate) mod saved;
 
 use std::{
-    fs::File,
-    io::{self, Read},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -152,15 +150,12 @@ async fn on_device(
 fn read_jwt(path: &Path) -> Result<String, Failure> {
     let failed = |why: String| Failure::usage(format!("--jwt-file {}: {why}", path.display()));
     let limit = navarch_identity::MAX_TOKEN_BYTES;
-    let read = |source: &mut dyn Read| io::read_to_string(source.take(limit as u64 + 1));
-    let text = if path == "-" {
-        read(&mut io::stdin())
-    } else {
-        File::open(path).and_then(|mut file| read(&mut file))
-    };
-    let text = text.map_err(|error| failed(error.to_string()))?;
+    let bytes = crate::file_argument::read_file_or_stdin(path, limit as u64);
+    let bytes = bytes.map_err(|error| failed(error.to_string()))?.unwrap_or_default();
+    let text = String::from_utf8(bytes)
+        .map_err(|_| failed("it is not UTF-8 text; save it as UTF-8".to_owned()))?;
     let token: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();
-    if token.is_empty() || text.len() > limit {
+    if token.is_empty() {
         return Err(failed(format!("expected an ID token of 1 to {limit} bytes")));
     }
     Ok(token)

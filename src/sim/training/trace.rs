@@ -4,7 +4,6 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
     fs::File,
-    io::Read as _,
     path::Path,
     time::Duration,
 };
@@ -98,13 +97,11 @@ struct FaultType {
 impl Trace {
     /// Reads a trace file. An error is a message that names the file.
     pub(crate) fn load(path: &Path) -> Result<Self, String> {
-        let (name, mut bytes) = (path.display(), Vec::new());
-        File::open(path)
-            .and_then(|file| file.take((MAX_MIB << 20) + 1).read_to_end(&mut bytes))
-            .map_err(|error| format!("cannot read {name}: {error}"))?;
-        if bytes.len() as u64 > MAX_MIB << 20 {
-            return Err(format!("{name} is larger than {MAX_MIB} MiB; keep a shorter period"));
-        }
+        let name = path.display();
+        let bytes = File::open(path)
+            .and_then(|file| navarch_host::read_at_most(file, MAX_MIB << 20))
+            .map_err(|error| format!("cannot read {name}: {error}"))?
+            .ok_or_else(|| format!("{name} is larger than {MAX_MIB} MiB; keep a shorter period"))?;
         Self::parse(&bytes).map_err(|problem| format!("{name}: {problem}"))
     }
 
