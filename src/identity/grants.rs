@@ -69,20 +69,7 @@ impl IdentityProviders {
         if !code_challenge.is_empty() {
             form.extend([("code_challenge", code_challenge), ("code_challenge_method", "S256")]);
         }
-        let body = self.post(provider, metadata, url, &form).await?;
-        let text = |name| field(provider, &body, name);
-        let seconds = |name: &str| u32::try_from(body[name].as_u64()?).ok();
-        // Google names this field `verification_url`.
-        let url = text("verification_uri_complete")
-            .or(text("verification_url"))
-            .or(text("verification_uri"))?;
-        Ok(BeginSignInResponse {
-            url,
-            user_code: text("user_code")?,
-            device_code: text("device_code")?,
-            interval_seconds: seconds("interval").unwrap_or(5).max(1),
-            expires_in_seconds: seconds("expires_in").unwrap_or(600),
-        })
+        device_grant(provider, &self.post(provider, metadata, url, &form).await?)
     }
 
     /// Returns the request's ID token, or exchanges its code for one.
@@ -173,6 +160,24 @@ fn as_client(
     request.form(&form)
 }
 
+/// Reads a device authorization response (RFC 8628, 3.2).
+fn device_grant(provider: &Provider, body: &Value) -> Result<BeginSignInResponse, Status> {
+    let text = |name| field(provider, body, name);
+    let seconds = |name: &str| u32::try_from(body[name].as_u64()?).ok();
+    // Google names this field `verification_url`.
+    let url = text("verification_uri_complete")
+        .or(text("verification_url"))
+        .or(text("verification_uri"))?;
+    let expires_in_seconds = seconds("expires_in").unwrap_or(600);
+    Ok(BeginSignInResponse {
+        url,
+        user_code: text("user_code")?,
+        device_code: text("device_code")?,
+        interval_seconds: seconds("interval").unwrap_or(5).min(expires_in_seconds).max(1),
+        expires_in_seconds,
+    })
+}
+
 /// Returns a field of a response, or the provider's error (RFC 6749, 5.2).
 fn field(provider: &Provider, body: &Value, name: &str) -> Result<String, Status> {
     if let Some(error) = body["error"].as_str() {
@@ -190,10 +195,9 @@ fn field(provider: &Provider, body: &Value, name: &str) -> Result<String, Status
             "identity provider {name} refused ({text}); {remedy}"
         )));
     }
-    body[name]
-        .as_str()
-        .map(str::to_owned)
-        .ok_or_else(|| failed(&provider.issuer, format!("its response has no {name}")))
+    let missing = || failed(&provider.issuer, format!("its response has no {name}"));
+    let text = body[name].as_str().filter(|text| !text.is_empty()).ok_or_else(missing)?;
+    check_size(text).map(|()| text.to_owned())
 }
 
 #[cfg(test)]
@@ -235,5 +239,28 @@ mod tests {
             let refusal = field(&provider, &json!({"error": error}), "id_token").unwrap_err();
             assert_eq!(refusal.message().ends_with("sign in again"), can_help, "{error}");
         }
+    }
+
+    #[test]
+    fn fuzz_token_and_device_responses_are_usable_or_yield_a_short_error() {
+        let provider = provider();
+        let granted = r#"{"id_token": "t", "verification_uri": "https://u", "user_code": "c",
+            "device_code": "d", "interval": 5, "expires_in": 600}"#;
+        let refused = r#"{"error": "invalid_client", "error_description": "d"}"#;
+        let oversized = granted.replace("https://u", &"u".repeat(crate::MAX_TOKEN_BYTES + 1));
+        let target = navarch_fuzz::Target::document("id-grants", &["slow_down", "\\u001b"]);
+        target.cases(500).seed(granted).seed(refused).seed(oversized).check(|input| {
+            let Ok(body) = serde_json::from_slice::<Value>(input) else { return };
+            let url = device_grant(&provider, &body).map(|grant| {
+                assert!((1..=grant.expires_in_seconds.max(1)).contains(&grant.interval_seconds));
+                grant.url
+            });
+            for result in [url, field(&provider, &body, "id_token")] {
+                match result.as_ref().map_err(Status::message) {
+                    Ok(text) => assert!((1..=crate::MAX_TOKEN_BYTES).contains(&text.len())),
+                    Err(text) => assert!(text.len() < 2_000 && !text.contains(char::is_control)),
+                }
+            }
+        });
     }
 }
