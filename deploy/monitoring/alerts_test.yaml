@@ -209,6 +209,25 @@ tests:
               runbook_url: docs/runbook.md#a-provider-refuses
       - {<<: *refused, eval_time: 150m}
 
+  # `down` fails every call from minute 10 to minute 60. `flaky` fails half of its calls.
+  - name: a provider is unavailable
+    interval: 1m
+    input_series:
+      - {series: 'navarch_provider_calls_total{job="navarch",instance="r1",provider="down",result="ok"}', values: '0+1x10 10x49 11+1x20'}
+      - {series: 'navarch_provider_calls_total{job="navarch",instance="r1",provider="down",result="ambiguous"}', values: '_x11 1+1x49 50x20'}
+      - {series: 'navarch_provider_calls_total{job="navarch",instance="r1",provider="flaky",result="ok"}', values: '0+1x80'}
+      - {series: 'navarch_provider_calls_total{job="navarch",instance="r1",provider="flaky",result="unreachable"}', values: '0+1x80'}
+    alert_rule_test:
+      - {alertname: ProviderUnavailable, eval_time: 25m, exp_alerts: []}
+      - alertname: ProviderUnavailable
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: navarch, provider: down}
+            exp_annotations:
+              summary: Provider down gives no usable response
+              runbook_url: docs/runbook.md#a-provider-is-unavailable
+      - {alertname: ProviderUnavailable, eval_time: 63m, exp_alerts: []}
+
   - name: a replica is missing
     interval: 1m
     input_series:

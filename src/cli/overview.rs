@@ -102,14 +102,15 @@ impl Overview {
             let warning = self.group.timing_warning.as_str();
             pairs.push(("Timings", Cell::styled(warning, CellStyle::Warning)));
         }
-        for warning in &self.group.clock_warnings {
-            pairs.push(("Clocks", Cell::styled(warning.clone(), CellStyle::Warning)));
-        }
-        for warning in &fleet.cost_warnings {
-            pairs.push(("Costs", Cell::styled(warning.clone(), CellStyle::Warning)));
-        }
-        for warning in &fleet.weaknesses {
-            pairs.push(("Security", Cell::styled(warning.clone(), CellStyle::Warning)));
+        for (label, warnings) in [
+            ("Clocks", &self.group.clock_warnings),
+            ("Providers", &fleet.provider_warnings),
+            ("Costs", &fleet.cost_warnings),
+            ("Security", &fleet.weaknesses),
+        ] {
+            for warning in warnings {
+                pairs.push((label, Cell::styled(warning.clone(), CellStyle::Warning)));
+            }
         }
         if !fleet.duplicate_node_ids.is_empty() {
             let text = format!(

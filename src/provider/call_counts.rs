@@ -7,7 +7,11 @@ use super::ProviderError;
 
 /// Counts the results of provider calls since this replica started.
 #[derive(Debug, Default)]
-pub struct CallCounts(Mutex<BTreeMap<(String, &'static str), u64>>);
+pub struct CallCounts {
+    counts: Mutex<BTreeMap<(String, &'static str), u64>>,
+    /// For each provider whose last call failed: the failures in a row, and the last error.
+    failures: Mutex<BTreeMap<String, (u64, ProviderError)>>,
+}
 
 impl CallCounts {
     /// Counts the result of one call to `provider`.
@@ -22,12 +26,62 @@ impl CallCounts {
             Err(ProviderError::Unreachable(_)) => "unreachable",
             Err(ProviderError::Unanswered(_) | ProviderError::Ambiguous(_)) => "ambiguous",
         };
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         *counts.entry((provider.to_owned(), result)).or_default() += 1;
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let earlier = failures.remove(provider).map_or(0, |(count, _)| count);
+        // The other errors are regular responses of a provider that works.
+        if let Err(
+            error @ (ProviderError::Unauthorized(_)
+            | ProviderError::Unreachable(_)
+            | ProviderError::Unanswered(_)
+            | ProviderError::Ambiguous(_)),
+        ) = answer
+        {
+            failures.insert(provider.to_owned(), (earlier + 1, error.clone()));
+        }
+    }
+
+    /// Describes the failure of the last call to `provider`, if it was refused or got no usable
+    /// response.
+    pub fn failure(&self, provider: &str) -> Option<String> {
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(match failures.get(provider)? {
+            (1, error) => format!("the last call to provider {provider} failed: {error}"),
+            (count, error) => {
+                format!("the last {count} calls to provider {provider} failed: {error}")
+            }
+        })
+    }
+
+    /// Forgets the last failures, which are outdated once another replica has been the leader.
+    pub fn forget_failures(&self) {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// Returns the call counts, keyed by provider and result.
     pub fn all(&self) -> BTreeMap<(String, &'static str), u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn provider_is_failing_until_it_gives_a_regular_response() {
+        let calls = CallCounts::default();
+        for regular in [Ok(()), Err(ProviderError::Capacity("full".into()))] {
+            calls.note::<()>("a", &Err(ProviderError::Unanswered("timeout".into())));
+            calls.note::<()>("a", &Err(ProviderError::Unauthorized("403".into())));
+            calls.note("b", &regular);
+            assert_eq!(
+                calls.failure("a").unwrap(),
+                "the last 2 calls to provider a failed: refused: 403"
+            );
+            calls.note("a", &regular);
+            assert_eq!(calls.failure("a"), None);
+        }
     }
 }

@@ -51,6 +51,7 @@ pub(super) fn make(
     let notifiers = Arc::new(Notifiers::built_by(channels).with_schedulers(schedulers));
     let webhook = webhook(clock.clone(), Arc::clone(&environment), rules.clone());
     Arc::new(move || {
+        provider_calls.forget_failures();
         let providers = providers.get_or_init(|| {
             let context = BuildContext {
                 clock: clock.clone(),

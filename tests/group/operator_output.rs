@@ -150,3 +150,19 @@ async fn status_names_the_unusable_certificate_of_every_replica() {
     });
     named.await.unwrap();
 }
+
+#[tokio::test]
+async fn status_names_a_provider_that_does_not_respond() {
+    let (turn, folder) = (Turn::take().await, tempfile::tempdir().unwrap());
+    let group = start(&turn).await;
+    // A port that is bound but not listening refuses connections.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let (file, address) = (folder.path().join("fleet.yaml"), closed.local_addr().unwrap());
+    fs::write(&file, format!("providers: {{rack: {{type: http, url: 'http://{address}'}}}}"))
+        .unwrap();
+    expect(&group, &format!("apply --yes -f {}", file.display()), '0', "").await;
+    for replica in 0..3 {
+        wait_for_status(&turn, group.address(replica), "to provider rack failed").await;
+    }
+}

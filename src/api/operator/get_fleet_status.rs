@@ -57,6 +57,7 @@ pub(crate) async fn get_fleet_status(
         backup: backup_status(&call.api, fleet).filter(|_| sees_all),
         superseded: fleet.superseded().unwrap_or_default(),
         cost_warnings: crate::unpriced::cost_warnings(fleet),
+        provider_warnings: if sees_all { provider_warnings(&call.api, fleet) } else { Vec::new() },
         weaknesses: if sees_all { call.api.security_warnings() } else { Vec::new() },
         duplicate_node_ids: call
             .api
@@ -75,6 +76,13 @@ pub(crate) async fn get_fleet_status(
         ..needing_attention(&call.api, &view, now)
     };
     Ok(Answer { message, index: view.index })
+}
+
+/// Describes the providers whose last call failed, if this replica leads.
+fn provider_warnings(api: &Api, fleet: &FleetState) -> Vec<String> {
+    let spec = fleet.spec().filter(|_| api.store.leadership_state().session().is_some());
+    let providers = spec.into_iter().flat_map(|spec| &spec.providers);
+    providers.filter_map(|one| api.metrics.provider_calls.failure(&one.name)).collect()
 }
 
 /// Explains why no node is marked lost, if this replica leads and has just refused a connection.

@@ -1,4 +1,3 @@
-
 use std::{fs, sync::Arc};
 
 use aws_smithy_runtime_api::client::{

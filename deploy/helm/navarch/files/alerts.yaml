@@ -80,6 +80,16 @@ groups:
           summary: Provider {{ $labels.provider }} is rejecting calls ({{ $labels.result }})
           runbook_url: docs/runbook.md#a-provider-refuses
 
+      - alert: ProviderUnavailable
+        expr: >-
+          sum by (job, provider) (increase(navarch_provider_calls_total{result=~"unreachable|ambiguous"}[15m])) > 0
+          unless sum by (job, provider) (increase(navarch_provider_calls_total{result!~"unreachable|ambiguous"}[15m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Provider {{ $labels.provider }} gives no usable response
+          runbook_url: docs/runbook.md#a-provider-is-unavailable
+
       - alert: ReplicaMissing
         expr: count by (job) (navarch_raft_term) < max by (job) (navarch_raft_replicas)
         for: 15m
