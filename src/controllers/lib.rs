@@ -14,7 +14,6 @@
 //! | `replacement` | plans repairs and replacements below feature level 2 |
 //! | `scaling` | sets pool sizes |
 //! | `cleanup` | terminates instances and deletes old records |
-//! | `level` | raises the feature level once every replica supports it |
 //! | `backup` | saves scheduled snapshots in the leader's backup directory |
 //! | `periods`, `retries` | polling intervals and retry backoff |
 //!
@@ -25,7 +24,6 @@ mod bootstrap;
 mod breaker;
 mod cleanup;
 mod cloud;
-mod level;
 mod notify;
 mod operations;
 mod periods;
@@ -175,7 +173,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         )),
         Box::new(breaker::digest::Digest::new(Arc::clone(liveness))),
         Box::new(cleanup::retention::Retention),
-        Box::new(level::Level),
+        Box::new(navarch_store::LevelController),
         Box::new(
             notify::alerts::Alerts::default()
                 .with_source(Box::new(schedulers))

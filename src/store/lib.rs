@@ -8,6 +8,7 @@
 //! | `deprecated` | aliases for names from earlier releases |
 //! | `error` | [`ProposeError`] and [`ReadError`] |
 //! | `level` | [`NextLevel`]: the preconditions for raising the group's feature level |
+//! | `level_controller` | raises the feature level once every replica supports it |
 //! | `local` | [`LocalGroup`]: in-process consensus without Raft |
 //! | `machine` | implements `cluster`'s state machine trait and publishes a view after each batch |
 //! | `snapshot_file` | reads and converts snapshot files for restores |
@@ -29,6 +30,7 @@ pub mod held_orphans;
 pub mod leader;
 mod leadership_state;
 mod level;
+mod level_controller;
 pub mod liveness;
 mod local;
 mod machine;
@@ -54,8 +56,6 @@ use navarch_proto::fleet::{Accepted, Envelope, Outcome, Proposal, outcome, propo
 use prost::Message as _;
 use tokio::sync::watch;
 
-#[doc(hidden)]
-pub use self::author::Caller;
 #[allow(deprecated, reason = "released names")]
 pub use self::deprecated::{Adopting, Agreement, Ledger, PacedViews, SavedError, Standing};
 pub use self::{
@@ -70,6 +70,8 @@ pub use self::{
     snapshot_file::{RestoredFleet, SnapshotFileError, read_saved},
     throttled_views::ThrottledViews,
 };
+#[doc(hidden)]
+pub use self::{author::Caller, level_controller::LevelController};
 
 /// Upper bound on how long a proposal stays valid. A proposal expires at its caller's deadline or
 /// after this long, so that a delayed retry cannot be applied after its idempotency record is gone.

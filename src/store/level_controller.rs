@@ -3,14 +3,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, HIGHEST_LEVEL};
 use navarch_proto::fleet::{SetLevel, proposal::Kind};
-use navarch_store::{
+
+use crate::{
     NextLevel,
     leader::{Controller, LeaderSession, Report},
 };
 
-use crate::periods::BUSY_PERIOD;
-
 const NAME: &str = "level";
+/// A new group is polled often, because its first configuration may need a higher level.
+const NEW_GROUP_PERIOD: Duration = Duration::from_secs(1);
 /// How often the replicas' builds are polled while the group is below this build's highest feature
 /// level.
 const POLL_PERIOD: Duration = Duration::from_secs(10);
@@ -19,10 +20,10 @@ const SETTLED_PERIOD: Duration = Duration::from_hours(1);
 
 /// The controller that raises the group's feature level once every replica has supported the next
 /// level for a day, unless an operator has put the level on hold.
-pub(crate) struct Level;
+pub struct LevelController;
 
 #[async_trait]
-impl Controller for Level {
+impl Controller for LevelController {
     fn name(&self) -> &'static str {
         NAME
     }
@@ -30,8 +31,7 @@ impl Controller for Level {
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
         match fleet.level() {
             HIGHEST_LEVEL.. => SETTLED_PERIOD,
-            // A new group is polled often, because its first configuration may need a higher level.
-            _ if fleet.spec().is_none() => BUSY_PERIOD,
+            _ if fleet.spec().is_none() => NEW_GROUP_PERIOD,
             _ => POLL_PERIOD,
         }
     }
