@@ -22,7 +22,7 @@ use super::{
 };
 use crate::cloud::Caller;
 
-type Response = (u16, String);
+pub(crate) type Response = (u16, String);
 
 fn json(status: u16, body: &Value) -> Response {
     (status, body.to_string())
@@ -45,7 +45,7 @@ async fn respond(stream: impl AsyncRead + AsyncWrite + Unpin, (status, body): Re
 }
 
 /// Serves the given responses in order and then refuses all connections. Returns the server's URL.
-async fn serve(mut responses: Vec<Response>) -> String {
+pub(crate) async fn serve(mut responses: Vec<Response>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move {
@@ -60,7 +60,7 @@ async fn serve(mut responses: Vec<Response>) -> String {
     url
 }
 
-fn spec(url: &str, options: &[(&str, &str)]) -> ProviderSpec {
+pub(crate) fn spec(url: &str, options: &[(&str, &str)]) -> ProviderSpec {
     let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     ProviderSpec {
         url: url.to_owned(),

@@ -1,4 +1,5 @@
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
     time::Duration,
@@ -72,6 +73,8 @@ enum ListingMatch {
     /// second listing must confirm this.
     Late(String),
     Orphan,
+    /// The instance that the machine is labeled with has another machine, which has this ID.
+    DuplicateOf(String),
 }
 
 impl ListingHistory {
@@ -149,6 +152,7 @@ impl ListingHistory {
         let mut findings = Findings::default();
         let mut seen = BTreeSet::new();
         let mut records = Records::at(fleet, provider);
+        let listed = LazyCell::new(|| machines.iter().map(|one| &*one.id).collect::<BTreeSet<_>>());
         for machine in machines {
             findings.live += usize::from(machine.state.is_live());
             let explained = records.find(machine);
@@ -162,7 +166,9 @@ impl ListingHistory {
                     continue;
                 }
                 ListingMatch::Late(id) => Some(id),
-                ListingMatch::Orphan => None,
+                // Where the name is the ID, this may be the recorded machine under a new name.
+                ListingMatch::DuplicateOf(recorded) if !listed.contains(&*recorded) => continue,
+                ListingMatch::DuplicateOf(_) | ListingMatch::Orphan => None,
             };
             seen.insert(machine.id.as_str());
             match late {
@@ -310,20 +316,13 @@ fn match_machine(fleet: &FleetState, provider: &str, machine: &Machine) -> Listi
     if !is_awaited && is_recorded_elsewhere(fleet, provider, machine) {
         return ListingMatch::Explained;
     }
-    match labelled.or(by_ref) {
-        // The instance already has a different machine, and a launch request yields only one.
-        Some(instance) if has_another(instance, machine) => ListingMatch::Orphan,
-        Some(instance) if instance.may_have_machine() => {
-            ListingMatch::Answers(instance.id.as_str().to_owned())
-        }
-        Some(instance) => ListingMatch::Late(instance.id.as_str().to_owned()),
-        None => ListingMatch::Orphan,
+    let Some(instance) = labelled.or(by_ref) else { return ListingMatch::Orphan };
+    let id = instance.id.as_str().to_owned();
+    match &instance.provider_ref {
+        _ if !instance.may_have_machine() => ListingMatch::Late(id),
+        Some(other) if other.as_str() != machine.id => ListingMatch::DuplicateOf(other.to_string()),
+        _ => ListingMatch::Answers(id),
     }
-}
-
-fn has_another(instance: &Instance, machine: &Machine) -> bool {
-    let reference = instance.provider_ref.as_ref();
-    instance.may_have_machine() && reference.is_some_and(|one| one.as_str() != machine.id)
 }
 
 /// Returns whether a machine has reached the minimum orphan age. If the provider reports no

@@ -187,6 +187,19 @@ async fn instance_fails_when_provider_cannot_find_its_machine_and_heartbeats_sto
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn machine_with_a_new_id_is_a_duplicate_only_if_the_recorded_one_is_listed_too() {
+    for (missing, terminated) in [(&[3][..], 0), (&[][..], 1)] {
+        let world = silent(10).await;
+        let mut machines = all_but(&world, 10, missing);
+        machines.push(listed(&world, "new", &[(labels::CLUSTER, MINE), (labels::INSTANCE, "i3")]));
+        world.cloud().list_from_now(machines);
+        sweep_with_heartbeats(&world, &mut orphans(&world), 10, |_| true).await;
+        assert_eq!(terminating(&world), vec!["new"; terminated]);
+        assert!(failed(&world).is_empty());
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn instances_missing_at_provider_are_not_marked_failed_during_a_mass_outage() {
     let world = silent(10).await;
     world.cloud().list_from_now(all_but(&world, 10, &[0, 1, 2, 3, 4]));

@@ -101,7 +101,7 @@ fn gone(instance: &Instance, is_certain: bool, ended: Option<&Machine>) -> Kind 
     } else {
         format!(
             "provider {provider} no longer has machine {machine}: it was missing from the \
-             machine list twice, and a lookup by ID did not find it"
+             machine list twice, and a further lookup did not find it"
         )
     };
     let kind = if is_certain { FailureKind::Ended } else { FailureKind::Vanished };

@@ -95,8 +95,8 @@ impl StaleInstances {
             (_, Boot::Booting) => still_booting(instance, boot_s),
             (_, Boot::Gone(_) | Boot::Ended(_)) => {
                 format!(
-                    "no agent registered, and {provider} has reported the machine as gone for \
-                     {timeout_s} s"
+                    "no agent registered, and {provider} has reported the machine as shutting down \
+                     or gone for {timeout_s} s"
                 )
             }
             (_, Boot::Unknown(error)) => {

@@ -21,6 +21,13 @@ struct ErrorDetail {
     suggestion: Option<String>,
 }
 
+/// Returns whether Lambda says that the object does not exist. Another 404 may come from a gateway.
+pub(super) fn is_missing(reply: &Reply) -> bool {
+    reply.status == StatusCode::NOT_FOUND
+        && serde_json::from_slice::<ErrorBody>(&reply.body)
+            .is_ok_and(|body| body.error.code == "global/object-does-not-exist")
+}
+
 /// Converts a Lambda error response to a provider error. Source: the error schemas in the API
 /// specification.
 pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {
@@ -42,9 +49,10 @@ pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {
     match error.code.as_str() {
         "instance-operations/launch/insufficient-capacity" => ProviderError::Capacity(error_text),
         "global/quota-exceeded" => ProviderError::Quota(error_text),
-        "global/invalid-api-key" | "global/account-inactive" | "global/invalid-address" => {
-            ProviderError::Unauthorized(error_text)
-        }
+        "global/invalid-api-key"
+        | "global/account-inactive"
+        | "global/invalid-address"
+        | "global/forbidden" => ProviderError::Unauthorized(error_text),
         // Lambda uses `provider/...` codes when a data center did not respond, so the machine may
         // exist.
         code if reply.status.is_server_error() || code.starts_with("provider/") => {
@@ -69,6 +77,7 @@ mod tests {
             (400, "global/invalid-parameters", "invalid request"),
             (404, "global/object-does-not-exist", "invalid request"),
             (401, "global/invalid-api-key", "refused"),
+            (403, "global/forbidden", "refused"),
             (403, "global/account-inactive", "refused"),
             (400, "provider/internal-unavailable", "the request may or may not have taken effect"),
             (500, "global/internal-error", "the request may or may not have taken effect"),

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::{
-    errors::refused,
+    errors::{is_missing, refused},
     wire::{Answer, Instance, Launch, Launched, Offer},
 };
 use crate::{
@@ -66,31 +66,33 @@ impl LambdaProvider {
         data(&reply, Kind::Read)
     }
 
-    /// Lists all machines of the account. Each is identified by its name or, if the name is empty
-    /// or a duplicate, by its Lambda ID.
+    /// Lists all machines of the account. Each is identified by its original name or, if that is
+    /// empty or a duplicate, by its Lambda ID.
     async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
         let mut listed: Vec<Instance> = self.read(&["instances"]).await?;
         let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
-        // Machines that are already in the ID cache are sorted first, so that they keep their IDs
-        // if another machine has the same name.
-        listed.sort_by_key(|one| {
-            let name = one.name.as_deref().unwrap_or_default();
-            (ids.get(name) != Some(&one.id), one.id.clone())
+        let name = |one: &Instance| {
+            one.launch_name().or(one.name.as_deref()).unwrap_or_default().to_owned()
+        };
+        // Of several machines with one name, the one in the cache keeps it, or else one with the tag.
+        listed.sort_by_cached_key(|one| {
+            (ids.get(&name(one)) != Some(&one.id), one.launch_name().is_none(), one.id.clone())
         });
         let mut found = HashMap::new();
         let mut machines = Vec::new();
         for one in listed {
             let name =
-                one.name.clone().filter(|name| !name.is_empty() && !found.contains_key(name));
+                Some(name(&one)).filter(|name| !name.is_empty() && !found.contains_key(name));
             let id = name.unwrap_or_else(|| one.id.clone());
             found.insert(id.clone(), one.id.clone());
             machines.push(one.into_machine(id));
         }
-        *ids = found;
+        // A machine that is missing from one listing can still be looked up by its Lambda ID.
+        ids.extend(found);
         Ok(machines)
     }
 
-    /// Returns Lambda's ID for a machine, or `None` if Lambda does not list the machine.
+    /// Returns Lambda's ID for a machine, or `None` if no listing has had the machine.
     async fn id_of(&self, provider_ref: &str) -> Result<Option<String>, ProviderError> {
         let known = |ids: &Mutex<HashMap<String, String>>| {
             ids.lock().unwrap_or_else(PoisonError::into_inner).get(provider_ref).cloned()
@@ -115,7 +117,7 @@ impl LambdaProvider {
         let reply = self.api.send(request, Kind::Change).await?;
         match reply.status {
             StatusCode::OK => Ok(Some(reply)),
-            StatusCode::NOT_FOUND => Ok(None),
+            _ if is_missing(&reply) => Ok(None),
             _ => Err(refused(Kind::Change, &reply)),
         }
     }
@@ -234,7 +236,7 @@ impl Provider for LambdaProvider {
         let Some(id) = self.id_of(provider_ref).await? else { return Ok(None) };
         let request = self.request(Method::GET, &["instances", &id]);
         let reply = self.api.send(request, Kind::Read).await?;
-        if reply.status == StatusCode::NOT_FOUND {
+        if is_missing(&reply) {
             return Ok(None);
         }
         let instance: Instance = data(&reply, Kind::Read)?;
@@ -265,6 +267,7 @@ impl Provider for LambdaProvider {
         let Some(id) = id.filter(|_| machine.is_some_and(|machine| machine.state.is_live())) else {
             return Ok(Restart::NeverExisted);
         };
+        self.api.clock.sleep(CALLS.interval).await;
         Ok(match self.operate("restart", &id, session).await? {
             Some(_) => Restart::Begun,
             None => Restart::NeverExisted,
@@ -276,3 +279,7 @@ impl Provider for LambdaProvider {
         Ok(offers.into_values().map(InstanceType::from).collect())
     }
 }
+
+#[cfg(test)]
+#[path = "provider_test.rs"]
+mod tests;

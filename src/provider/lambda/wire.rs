@@ -153,6 +153,13 @@ pub(super) struct Instance {
 }
 
 impl Instance {
+    /// Returns the name from the launch request, if Navarch launched the machine. A person can
+    /// change `name`, but not a tag ("Update instance details" in the API specification).
+    pub(super) fn launch_name(&self) -> Option<&str> {
+        let key = labels::INSTANCE.replace('.', "-");
+        self.tags.iter().find(|tag| tag.key == key).map(|tag| tag.value.as_str())
+    }
+
     /// Converts a Lambda instance to a machine with the given `id`.
     pub(super) fn into_machine(self, id: String) -> Machine {
         let labels: BTreeMap<_, _> = self.tags.into_iter().map(label).collect();

@@ -53,10 +53,9 @@ fn claimed(pod: &Pod, devices: Option<&Devices<'_>>) -> Result<Claimed, String> 
     match devices {
         Some(devices) => devices.claimed_by(pod),
         None if pod.claim_names().next().is_none() => Ok(Claimed::default()),
-        None => Err(
-            "a resource claim that Navarch cannot read (apply deploy/kubernetes/scheduler.yaml)"
-                .to_owned(),
-        ),
+        None => Err("a resource claim that Navarch cannot read (if this lasts, apply \
+             deploy/kubernetes/scheduler.yaml)"
+            .to_owned()),
     }
 }
 
