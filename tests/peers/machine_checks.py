@@ -207,6 +207,11 @@ OTHER_CASES = [
     Case("drive-dead", write("sys/class/nvme/nvme0/state", "dead"), "nvme-down=reboot"),
     Case("drive-gone", remove("sys/class/nvme/nvme0"), "nvme-missing=reboot"),
     Case("drive-disabled", log("nvme nvme0: Disabling device after reset failure: -19"), "nvme-missing=reboot"),
+    Case(
+        "volume-disabled",
+        log("nvme nvme1: Disabling device after reset failure: -19"),
+        before=lambda tree: tree.drive(1, "Amazon Elastic Block Store"),
+    ),
     Case("volume-detached", remove("sys/class/nvme/nvme1"), before=lambda tree: tree.drive(1, "Amazon Elastic Block Store")),
     Case("remote-drive", write("sys/class/nvme/nvme1/state", "connecting"), before=lambda tree: tree.drive(1, transport="tcp")),
     Case("read-only", write("proc/self/mountinfo", ROOT_MOUNT + DATA_MOUNT.replace(" rw", " ro")), "read-only=reboot"),

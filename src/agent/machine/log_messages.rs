@@ -36,8 +36,11 @@ pub(super) fn read(scan: &mut Scan<'_>, sys: &Path, mounts: &[Mount], line: &str
     } else if line.contains("Disabling device after reset failure") {
         let name = word_after("nvme ").unwrap_or_default();
         let known = scan.memory.drives.iter().find(|(_, known)| *known == name);
-        let id = known.map_or(name, |(id, _)| id).to_owned();
-        scan.keep("nvme-missing", (&id, name), message(), UNTIL_REBOOT);
+        // The kernel logs this for network volumes too. A local drive that was never seen live
+        // stays `dead` in sysfs, where `nvme-down` finds it.
+        if let Some(id) = known.map(|(id, _)| id.clone()) {
+            scan.keep("nvme-missing", (&id, name), message(), UNTIL_REBOOT);
+        }
     } else if line.contains("Remounting filesystem read-only") {
         // Some kernels do not show this in `mountinfo`. A job's own image is no fault of the machine.
         let device = word_after("-fs (").map(|word| word.trim_end_matches(')'));

@@ -12,8 +12,12 @@ use super::{
 };
 
 /// The models of the clouds' network volumes, which are attached and detached at any time.
-const NETWORK_VOLUMES: [&str; 3] =
-    ["Amazon Elastic Block Store", "nvme_card-pd", "MSFT NVMe Accelerator"];
+const NETWORK_VOLUMES: [&str; 4] = [
+    "Alibaba Cloud Elastic Block Storage",
+    "Amazon Elastic Block Store",
+    "nvme_card-pd",
+    "MSFT NVMe Accelerator",
+];
 /// The states other than `live`. Source: `nvme_sysfs_show_state` in the kernel.
 const NOT_LIVE: [&str; 6] =
     ["new", "resetting", "connecting", "deleting", "deleting (no IO)", "dead"];
