@@ -204,6 +204,11 @@ impl Form {
             put("DeviceIndex", &card.device_index.to_string());
             put("InterfaceType", &card.interface_type);
             put("SubnetId", subnet);
+            put("Ipv6AddressCount", &card.ipv6_address_count);
+            put("Ipv6PrefixCount", &card.ipv6_prefix_count);
+            put("PrimaryIpv6", &card.primary_ipv6);
+            put("Ipv4PrefixCount", &card.ipv4_prefix_count);
+            put("SecondaryPrivateIpAddressCount", &card.secondary_private_ip_address_count);
             put("DeleteOnTermination", "true");
             let (own, address) = (&card.group_set.ids, card.associate_public_ip_address.as_str());
             for (number, group) in (1..).zip(if own.is_empty() { groups } else { own }) {

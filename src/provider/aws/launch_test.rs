@@ -129,11 +129,14 @@ fn launch_request_leaves_out_what_its_template_sets() {
 
 #[test]
 fn cards_of_a_template_without_a_subnet_get_the_subnet_of_the_zone() {
-    let xml = "<networkInterfaceSet><item><deviceIndex>0</deviceIndex></item><item>\
+    let xml = "<networkInterfaceSet><item><deviceIndex>0</deviceIndex>\
+               <ipv6AddressCount>1</ipv6AddressCount><primaryIpv6>true</primaryIpv6></item><item>\
                <networkCardIndex>1</networkCardIndex><interfaceType>efa-only</interfaceType>\
                <groupSet><groupId>sg-2</groupId></groupSet></item></networkInterfaceSet>";
     let sent = with_template(xml, &[("launch_template", "t")]);
     for (name, value) in [
+        ("1.Ipv6AddressCount", "1"),
+        ("1.PrimaryIpv6", "true"),
         ("1.SecurityGroupId.1", "sg-1"),
         ("2.SecurityGroupId.1", "sg-2"),
         ("2.SubnetId", "subnet-a"),

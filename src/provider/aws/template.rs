@@ -60,6 +60,11 @@ pub(super) struct Card {
     pub(super) network_interface_id: String,
     pub(super) associate_public_ip_address: String,
     pub(super) group_set: Groups,
+    pub(super) ipv6_address_count: String,
+    pub(super) ipv6_prefix_count: String,
+    pub(super) primary_ipv6: String,
+    pub(super) ipv4_prefix_count: String,
+    pub(super) secondary_private_ip_address_count: String,
 }
 
 /// EC2 names the entries of this list `groupId`, unlike those of other lists.
