@@ -227,3 +227,18 @@ async fn reboot_that_waits_for_idle_gpus_is_canceled_once_its_check_passes() {
     fleet.report(NODE, vec![]).await;
     assert_eq!((fleet.command(NODE), fleet.status(NODE)), (None, NodeStatus::Active));
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn standalone_node_of_a_pool_in_observe_mode_is_not_drained_for_a_repair() {
+    let mut fleet = Fixture::new().await;
+    fleet.configure(|spec| {
+        spec.providers[0].options.insert("mode".to_owned(), "observe".to_owned());
+    });
+    fleet.register_in("a", "own", "boot-1");
+    fleet.event("own", xid(48, "reset-gpu", "own-gpu0")).await;
+    assert!(fleet.info("own").message.contains("observe mode"), "{:?}", fleet.info("own"));
+    fleet.configure(|spec| drop(spec.providers[0].options.remove("mode")));
+    fleet.run(1).await;
+    fleet.finish_drain("own").await;
+    assert_eq!(fleet.progress("own"), "fault reset-gpu running");
+}

@@ -121,7 +121,11 @@ impl FleetState {
 
     /// Returns whether the instance's provider is in observe mode.
     pub fn is_observed(&self, instance: &Instance) -> bool {
-        let provider = self.provider_spec(instance.provider.as_str());
+        self.observes(instance.provider.as_str())
+    }
+
+    fn observes(&self, provider: &str) -> bool {
+        let provider = self.provider_spec(provider);
         provider.and_then(|spec| spec.options.get("mode")).is_some_and(|mode| mode == "observe")
     }
 }
@@ -157,7 +161,7 @@ impl Gate<'_> {
         if self.fleet.level() < LIFECYCLE_LEVEL || !instance.is_live() {
             return Ok(Permit(()));
         }
-        rules::observed(self.fleet, instance).map_or(Ok(()), Err)?;
+        rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
         let node = self.fleet.node_of_instance(instance.id.as_str());
         let denial = node.filter(|node| !by_operator && !node.is_gone()).and_then(|node| {
             let reason = format!("node {} runs on the machine, and may have work", node.id);
@@ -172,7 +176,7 @@ impl Gate<'_> {
     ///
     /// Returns the rule that denies the call.
     pub fn check_call(&mut self, instance: &Instance, step: Step) -> Result<Permit, Denial> {
-        rules::observed(self.fleet, instance).map_or(Ok(()), Err)?;
+        rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
         match self.fleet.node_of_instance(instance.id.as_str()) {
             _ if step == Step::Terminate && instance.state != InstanceState::Terminating => {
                 let reason = format!("instance {} is {}", instance.id, instance.state);

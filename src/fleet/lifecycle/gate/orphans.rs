@@ -45,8 +45,7 @@ impl Gate<'_> {
     /// feature level.
     pub fn orphan_denial(&self, provider: &str, pool: &str, node: Option<&Node>) -> Option<Denial> {
         let (fleet, now) = (self.fleet, self.now);
-        let mode = fleet.provider_spec(provider).and_then(|spec| spec.options.get("mode"));
-        if mode.is_some_and(|mode| mode == "observe") {
+        if fleet.observes(provider) {
             let reason = format!("provider {provider} is in observe mode");
             return Some(Denial { rule: GateRule::Observe, reason, until: None });
         }

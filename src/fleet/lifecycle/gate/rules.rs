@@ -5,7 +5,7 @@ use navarch_proto::fleet::Witness;
 use super::{Denial, GateRule, Request};
 use crate::{
     lifecycle::{Cause, Condition, Step},
-    model::{BreakerKey, Instance, SchedulingState},
+    model::{BreakerKey, SchedulingState},
     state::FleetState,
     time::LogTime,
 };
@@ -38,8 +38,8 @@ pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
     rule.deny(reason, until)
 }
 
-pub(super) fn observed(fleet: &FleetState, instance: &Instance) -> Option<Denial> {
-    let provider = fleet.is_observed(instance).then_some(&instance.provider)?;
+pub(super) fn observed(fleet: &FleetState, provider: &str) -> Option<Denial> {
+    let provider = fleet.observes(provider).then_some(provider)?;
     let reason = format!(
         "provider {provider} is in observe mode, in which Navarch launches, repairs and terminates \
          nothing"
@@ -77,7 +77,12 @@ impl Request<'_> {
     }
 
     fn observe(&self) -> Option<Objection> {
-        let denial = observed(self.fleet, self.fleet.instance_of(self.node)?)?;
+        // A standalone node may run at any provider of the pool that enables its automatic repairs.
+        let pool = self.fleet.spec_of(self.node).filter(|_| self.cause() == Cause::Fault);
+        let denial = match self.fleet.instance_of(self.node) {
+            Some(instance) => observed(self.fleet, instance.provider.as_str())?,
+            None => pool?.providers.iter().find_map(|one| observed(self.fleet, &one.name))?,
+        };
         (self.step != Step::Preflight && !self.is_warning()).then_some((denial.reason, None))
     }
 
