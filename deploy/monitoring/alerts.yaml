@@ -20,9 +20,13 @@ groups:
           runbook_url: docs/runbook.md#the-majority-is-lost
 
       - alert: ManyNodesFail
-        # Overridden breakers are excluded, because an operator already knows about them.
+        # Overridden breakers are excluded, because an operator already knows about them. A zone's breaker often opens with
+        # that of a pool or the fleet, and then raises no second alert.
         expr: >-
-          max by (job, scope, name) (navarch_breaker_open{scope=~"fleet|pool|domain"}) == 1
+          max by (job, scope, name) (
+            navarch_breaker_open{scope!="zone"}
+            or navarch_breaker_open unless on (job) (navarch_breaker_open{scope=~"fleet|pool"} == 1 unless navarch_breaker_overridden == 1)
+          ) == 1
           unless max by (job, scope, name) (navarch_breaker_overridden) == 1
         for: 5m
         labels: {severity: critical}
@@ -88,7 +92,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Provider {{ $labels.provider }} gives no usable response
-          runbook_url: docs/runbook.md#a-provider-is-unavailable
+          runbook_url: docs/runbook.md#a-provider-refuses
 
       - alert: ReplicaMissing
         expr: count by (job) (navarch_raft_term) < max by (job) (navarch_raft_replicas)

@@ -91,7 +91,7 @@ tests:
         eval_time: 6m
         exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: *no_leader}]
 
-  # Zone breakers and overridden breakers do not raise the alert.
+  # Overridden breakers do not raise the alert, nor does a zone's breaker beside that of a pool.
   - name: many nodes fail
     interval: 1m
     input_series:
@@ -100,6 +100,8 @@ tests:
       - {series: 'navarch_breaker_overridden{job="navarch",instance="r1",scope="pool",name="known"}', values: '0x10 1x100'}
       - {series: 'navarch_breaker_open{job="navarch",instance="r1",scope="zone",name="rack/eu/a"}', values: '0x10 1x100'}
       - {series: 'navarch_breaker_open{job="navarch",instance="r1",scope="fleet",name=""}', values: '0x100'}
+      - {series: 'navarch_breaker_open{job="zones",instance="r1",scope="zone",name="rack/eu/b"}', values: '0x10 1x100'}
+      - {series: 'navarch_breaker_open{job="zones",instance="r1",scope="fleet",name=""}', values: '0x100'}
       - {series: 'navarch_breaker_open{job="cut-off",instance="r1",scope="fleet",name=""}', values: '0x10 1x100'}
     alert_rule_test:
       - {alertname: ManyNodesFail, eval_time: 15m, exp_alerts: []}
@@ -109,6 +111,10 @@ tests:
           - exp_labels: {severity: critical, job: navarch, scope: pool, name: training}
             exp_annotations:
               summary: Many nodes are failing; replacements are suspended (pool training)
+              runbook_url: docs/runbook.md#many-nodes-fail
+          - exp_labels: {severity: critical, job: zones, scope: zone, name: rack/eu/b}
+            exp_annotations:
+              summary: Many nodes are failing; replacements are suspended (zone rack/eu/b)
               runbook_url: docs/runbook.md#many-nodes-fail
           - exp_labels: {severity: critical, job: cut-off, scope: fleet}
             exp_annotations:
@@ -225,7 +231,7 @@ tests:
           - exp_labels: {severity: warning, job: navarch, provider: down}
             exp_annotations:
               summary: Provider down gives no usable response
-              runbook_url: docs/runbook.md#a-provider-is-unavailable
+              runbook_url: docs/runbook.md#a-provider-refuses
       - {alertname: ProviderUnavailable, eval_time: 63m, exp_alerts: []}
 
   - name: a replica is missing

@@ -147,3 +147,19 @@ async fn open_circuit_breaker_pauses_node_replacement_in_progress() {
         ["hold-replacement a \"stopped by the circuit breaker of pool a: wait\""]
     );
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn zone_breaker_raises_an_alert_unless_a_pool_breaker_has_raised_one() {
+    let (zone, pool) = ((BreakerScope::Zone, "cloud//z1"), (BreakerScope::Pool, "a"));
+    for (order, alerts) in [([zone, pool], 2), ([pool, zone], 1)] {
+        let (world, mut controller) = (world(), crate::notify::alerts::Alerts::default());
+        world.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level: 1 }));
+        for (scope, name) in order {
+            record(&world, true, scope, name);
+            world.reconcile(&mut controller);
+            world.advance(360).await;
+            world.reconcile(&mut controller);
+        }
+        assert_eq!(world.events("alert"), vec!["alert-firing"; alerts]);
+    }
+}

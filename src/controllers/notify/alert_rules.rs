@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use navarch_fleet::{
-    Alert, BreakerKey, BreakerScope, FleetState, LogTime, Node, OperationState, Pool, Rollout,
-    RolloutState,
+    Alert, Breaker, BreakerKey, BreakerScope, FleetState, LogTime, Node, OperationState, Pool,
+    Rollout, RolloutState,
 };
 use navarch_proto::fleet::PoolSpec;
 
@@ -87,20 +87,27 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     all
 }
 
-/// Returns a condition for each open fleet, pool or domain breaker without an override. Zone breakers are
-/// omitted because they open together with pool breakers.
+/// Returns a condition for each open breaker without an override. A zone's breaker often opens with
+/// that of a pool or the fleet, and then raises no second alert.
 fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condition> {
+    let is_alarming = move |one: &Breaker| one.is_open(now) && one.force(now).is_none();
+    let has_wider = fleet.breakers().any(|(key, breaker)| {
+        matches!(key.scope, BreakerScope::Fleet | BreakerScope::Pool) && is_alarming(breaker)
+    });
+    let firing = Condition::still_firing(fleet, "breaker/");
     let wanted = move |key: &BreakerKey| {
-        key.scope != BreakerScope::Zone && !fleet.is_part_of_open_domain(key, now)
+        let is_covered = (key.scope == BreakerScope::Zone && has_wider)
+            || fleet.is_part_of_open_domain(key, now);
+        // An alert that has fired must not be resolved while its breaker is open.
+        !is_covered || firing.iter().any(|one| one.key == format!("breaker/{key}"))
     };
     fleet.breakers().filter_map(move |(key, breaker)| {
-        let is_alarming = wanted(key) && breaker.is_open(now) && breaker.force(now).is_none();
         let subject = match key.scope {
             BreakerScope::Pool => format!("pool/{}", key.name),
             BreakerScope::Domain => format!("domain/{}", key.name),
             BreakerScope::Fleet | BreakerScope::Zone => "fleet".to_owned(),
         };
-        is_alarming.then(|| Condition {
+        (is_alarming(breaker) && wanted(key)).then(|| Condition {
             key: format!("breaker/{key}"),
             subject,
             text: format!(
