@@ -36,15 +36,16 @@ def flags(text: str, heading: str) -> str:
     return table(["Argument", "Meaning"], ((f"`{name}`", meaning) for name, meaning in entries(text, heading)))
 
 
-def commands(path: list[str], first_names: dict[str, str]) -> str:
+def commands(path: list[str], first_names: dict[str, str], description: str = "") -> str:
     text, name = output(*path, "-h"), " ".join(["navarch", *path])
     own = flags(text, r"(?!Commands|Global).*")
     first = first_names.setdefault(own, name) if own.count("\n") > 5 else name
     summary = " ".join(text.split("\n\n")[0].split()).rstrip(".")
+    summary += "".join(f". Alias: `{alias}`" for alias in re.findall(r"\[alias(?:es)?: (.*?)]", description))
     page = f"{'#' * (len(path) + 1)} {name}\n\n{summary}.\n\n" + (own if first == name else f"It has the arguments of `{first}`.\n\n")
     if not path:
         page = "[Command line](cli.md) explains selectors, output and exit codes. Every command has these flags:\n\n" + flags(text, "Global options")
-    return page + "".join(commands([*path, verb], first_names) for verb, _ in entries(text, "Commands"))
+    return page + "".join(commands([*path, verb], first_names, about) for verb, about in entries(text, "Commands"))
 
 
 def kind(schema: dict[str, Any]) -> str:

@@ -1,4 +1,4 @@
-//! Launch credentials, with which an instance that this group launched authenticates itself.
+//! Join credentials, with which an instance that this group launched authenticates itself.
 //!
 //! A credential is a keyed hash of the instance id. The join key is shared by all replicas and is
 //! never stored on an instance, in the log or in a snapshot. The stored launch request holds only a
@@ -14,9 +14,9 @@ use std::{
 use bytes::Bytes;
 use subtle::ConstantTimeEq as _;
 
-/// The prefix of launch credentials.
+/// The prefix of join credentials.
 pub const PROOF_PREFIX: &str = "nvj_";
-/// The placeholder for the launch credential in an instance's user data.
+/// The placeholder for the join credential in an instance's user data.
 pub(crate) const PLACEHOLDER: &str = "${NAVARCH_JOIN}";
 /// The name of the join key file that `navarch tls init` creates.
 pub const FILE: &str = "join.key";
@@ -67,14 +67,14 @@ impl JoinKey {
         blake3::derive_key("navarch 2026-12-24 sessions", self.0.first().map_or(&[][..], |key| key))
     }
 
-    /// Returns the launch credential for the instance `instance_id`.
+    /// Returns the join credential for the instance `instance_id`.
     pub(crate) fn proof(&self, instance_id: &str) -> String {
         let hash = self.0.first().map(|key| blake3::keyed_hash(key, instance_id.as_bytes()));
         let hash = hash.map(|hash| hash.to_hex().to_string()).unwrap_or_default();
         format!("{PROOF_PREFIX}{hash}_{instance_id}")
     }
 
-    /// Verifies a launch credential and returns the id of its instance.
+    /// Verifies a join credential and returns the id of its instance.
     pub fn instance_of_credential<'a>(&self, proof: &'a str) -> Option<&'a str> {
         let (hash, instance_id) = proof.strip_prefix(PROOF_PREFIX)?.split_once('_')?;
         let hash = blake3::Hash::from_hex(hash).ok()?;

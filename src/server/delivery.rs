@@ -24,7 +24,7 @@ pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
     AgentDelivery { group: Some(group), join_key: join_key(options), key_is_local }
 }
 
-/// Returns the key from which launch credentials are derived. A single-replica group generates a
+/// Returns the key from which join credentials are derived. A single-replica group generates a
 /// key if none is configured. Larger groups need the same file on every replica.
 pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
     let replica = &options.config.replica;

@@ -37,7 +37,7 @@ pub(crate) async fn register_node(
         join_proof::apply_instance_identity(&fleet, instance_id, &mut request);
         if request.secret_hash.is_empty() {
             return Err(Status::invalid_argument(
-                "a launch credential is valid for only one registration: start the agent with \
+                "a join credential is valid for only one registration: start the agent with \
                  --state-dir so that it can store a node secret",
             ));
         }

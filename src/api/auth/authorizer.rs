@@ -40,7 +40,7 @@ pub struct TokenAuthorizer {
     pub(crate) old: Tokens,
     /// The local admin token from the data directory, and this replica's name.
     pub(crate) local: Option<(SecretString, String)>,
-    /// Verifies the launch credentials of instances that this group launched.
+    /// Verifies the join credentials of instances that this group launched.
     join_key: Option<JoinKey>,
     pub(crate) api: Arc<Api>,
     replica_addresses: ReplicaAddresses,
@@ -99,7 +99,7 @@ impl TokenAuthorizer {
         Self { local: Some((secret, replica)), ..self }
     }
 
-    /// Accepts launch credentials that were derived from `key`.
+    /// Accepts join credentials that were derived from `key`.
     #[must_use]
     #[doc(hidden)]
     pub fn with_join_key(self, key: Option<JoinKey>) -> Self {

@@ -1,4 +1,4 @@
-//! Registration of instances that this group launched. They authenticate with a launch credential.
+//! Registration of instances that this group launched. They authenticate with a join credential.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(crate) fn check(
 ) -> Result<(), Status> {
     if !registers {
         let message = format!(
-            "the launch credential of instance {instance_id} can only be used to register \
+            "the join credential of instance {instance_id} can only be used to register \
              that instance"
         );
         return Err(Status::permission_denied(message));
@@ -61,7 +61,7 @@ pub(crate) fn apply_instance_identity(
     labels.insert(navarch_fleet::POOL_LABEL.to_owned(), instance.pool.as_str().to_owned());
 }
 
-/// Returns whether the node's instance was launched with a launch credential. Such a node cannot
+/// Returns whether the node's instance was launched with a join credential. Such a node cannot
 /// register with the shared agent token.
 pub(crate) fn has_launch_credential(fleet: &FleetState, node_id: &str) -> bool {
     let providers = fleet.spec().map_or(&[][..], |spec| &spec.providers).iter();

@@ -47,7 +47,7 @@ pub(crate) enum Principal {
     Joiner(Arc<Bearer>),
     /// A caller with a node's secret, named `node:<id>`.
     Node(Arc<str>),
-    /// A caller with an instance's launch credential, named `machine:<instance id>`.
+    /// A caller with an instance's join credential, named `machine:<instance id>`.
     Machine(Arc<str>),
 }
 
@@ -263,23 +263,23 @@ impl Principal {
         })
     }
 
-    /// Authenticates an instance by its launch credential.
+    /// Authenticates an instance by its join credential.
     pub(crate) fn machine(proof: &str, key: Option<&JoinKey>) -> Result<Self, Status> {
         let Some(key) = key else {
             return Err(Status::unauthenticated(
-                "this replica has no cluster.join_key, so it cannot verify launch credentials",
+                "this replica has no cluster.join_key, so it cannot verify join credentials",
             ));
         };
         match key.instance_of_credential(proof) {
             Some(instance_id) => Ok(Self::Machine(format!("{MACHINE}{instance_id}").into())),
             None => Err(Status::unauthenticated(
-                "the launch credential is not from this replica group, or the replicas have \
+                "the join credential is not from this replica group, or the replicas have \
                  different cluster.join_key files",
             )),
         }
     }
 
-    /// Returns the instance id if the caller authenticated with a launch credential.
+    /// Returns the instance id if the caller authenticated with a join credential.
     pub(crate) fn instance_id(&self) -> Option<&str> {
         match self {
             Self::Machine(actor) => actor.strip_prefix(MACHINE),
