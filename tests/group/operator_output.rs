@@ -161,7 +161,7 @@ async fn status_names_a_provider_that_does_not_respond() {
     let (file, address) = (folder.path().join("fleet.yaml"), closed.local_addr().unwrap());
     fs::write(&file, format!("providers: {{rack: {{type: http, url: 'http://{address}'}}}}"))
         .unwrap();
-    expect(&group, &format!("apply --yes -f {}", file.display()), '0', "").await;
+    expect(&group, &format!("apply -f {}", file.display()), '0', "").await;
     for replica in 0..3 {
         wait_for_status(&turn, group.address(replica), "to provider rack failed").await;
     }
