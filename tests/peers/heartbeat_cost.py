@@ -8,7 +8,7 @@ Each simulated node has its own TLS connection. Nomad is installed on first use.
     cpu_seconds    of all servers during the measurement
     seconds        length of the measurement
     heartbeats     acknowledged during the measurement
-    failed         always 0, because a heartbeat that is refused or times out makes the run fail
+    failed         heartbeats refused during the measurement; one that times out makes the run fail
     memory_bytes   growth of the resident memory of all servers since before the first node connected
 """
 
@@ -34,8 +34,7 @@ PEERS = {"nomad": Nomad, "etcd": Etcd}
 SETTLE_SECONDS = 10
 REGISTRATION_TIMEOUT = 60
 # With a limit, busy servers slow the set-up down instead of timing out handshakes.
-CONCURRENT_REGISTRATIONS = 128
-# More would saturate two cores, and cost Nomad its leader.
+CONCURRENT_REGISTRATIONS = 48
 REGISTRATIONS_PER_SECOND = 200
 SPARE_FILES = 100
 
@@ -48,7 +47,7 @@ class Fleet:
         self.registrations = asyncio.Semaphore(CONCURRENT_REGISTRATIONS)
         # The event loop holds only weak references to tasks.
         self.tasks: list[asyncio.Task[None]] = []
-        self.heartbeats = self.failed = 0
+        self.heartbeats = self.refused = self.stopped = 0
 
     async def start(self) -> None:
         began = time.monotonic()
@@ -68,16 +67,19 @@ class Fleet:
 
     async def keep_alive(self, heartbeat: Heartbeat, phase: float) -> None:
         """Sends heartbeats at whole intervals after `phase`, so that they stay evenly spread after a delay."""
-        try:
-            while True:
-                await asyncio.sleep((phase - time.monotonic()) % self.interval)
+        while True:
+            await asyncio.sleep((phase - time.monotonic()) % self.interval)
+            try:
                 async with asyncio.timeout(self.servers.ttl):
                     await heartbeat()
                 self.heartbeats += 1
-        except (OSError, PeerError) as error:
-            if not self.failed:
-                print(f"first failed heartbeat: {error!r}", file=sys.stderr)
-            self.failed += 1
+            except PeerError as error:
+                if not self.refused:
+                    print(f"first refused heartbeat: {error}", file=sys.stderr)
+                self.refused += 1
+            except OSError:
+                self.stopped += 1
+                return
 
 
 async def measure(servers: Servers, nodes: int, interval: int, duration: int) -> dict[str, float]:
@@ -86,13 +88,13 @@ async def measure(servers: Servers, nodes: int, interval: int, duration: int) ->
     await fleet.start()
     await asyncio.sleep(SETTLE_SECONDS)
     index = await asyncio.to_thread(servers.raft_index)
-    began, cpu, heartbeats = time.monotonic(), servers.cpu_seconds(), fleet.heartbeats
+    began, cpu, heartbeats, refused = time.monotonic(), servers.cpu_seconds(), fleet.heartbeats, fleet.refused
     await asyncio.sleep(duration)
     result = {
         "cpu_seconds": round(servers.cpu_seconds() - cpu, 3),
         "seconds": round(time.monotonic() - began, 3),
         "heartbeats": fleet.heartbeats - heartbeats,
-        "failed": fleet.failed,
+        "failed": fleet.refused - refused,
         "memory_bytes": servers.resident_bytes() - memory,
     }
     print(f"Raft entries during the measurement: {await asyncio.to_thread(servers.raft_index) - index}", file=sys.stderr)
@@ -100,8 +102,8 @@ async def measure(servers: Servers, nodes: int, interval: int, duration: int) ->
     if alive != nodes:
         raise PeerError(f"only {alive} of {nodes} nodes are alive")
     # A late heartbeat makes an expired Nomad node ready again, so the count alone is not enough.
-    if fleet.failed:
-        raise PeerError(f"{fleet.failed} of {nodes} nodes stopped after a failed heartbeat")
+    if fleet.stopped:
+        raise PeerError(f"{fleet.stopped} of {nodes} nodes stopped after a timeout or a broken connection")
     return result
 
 

@@ -11,6 +11,7 @@ grows, to receive at most 50 heartbeats per second. Here the interval is fixed.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import fcntl
 import json
 import os
@@ -33,6 +34,7 @@ from heartbeat_servers import (
 from programs import wait_for
 
 VERSION = "1.11.3"
+REGISTRATION_RETRIES = 20
 # The first byte of a connection selects its protocol, and so does the first byte inside TLS.
 SELECT_TLS, SELECT_RPC = b"\x04", b"\x01"
 
@@ -76,12 +78,14 @@ class Nomad(Servers):
                 "server_auto_join": False,
                 "client_auto_join": False,
             },
-            "limits": {"rpc_max_conns_per_client": 0},
+            # Registration saturates two cores. With Nomad's default timeouts, that fails handshakes and costs the leader.
+            "limits": {"rpc_max_conns_per_client": 0, "rpc_handshake_timeout": "60s"},
             "tls": {"http": True, "rpc": True, "ca_file": self.certificate, "cert_file": self.certificate, "key_file": self.key},
             "server": {
                 "enabled": True,
                 "bootstrap_expect": SERVERS,
                 "server_join": {"retry_join": [f"{HOST}:{self.gossip_ports[0]}"], "retry_interval": "1s"},
+                "raft_multiplier": 10,
                 "min_heartbeat_ttl": f"{self.ttl}s",
                 "max_heartbeats_per_second": 1_000_000,
             },
@@ -134,6 +138,14 @@ class Client:
             raise PeerError(f"{method}: {header['Error']}")
         return response
 
+    async def call_with_retries(self, method: str, arguments: dict[str, Any]) -> Any:
+        """A saturated server refuses some registrations. A real client tries again too (`retryRegisterNode`)."""
+        for _ in range(REGISTRATION_RETRIES):
+            with contextlib.suppress(PeerError):
+                return await self.call(method, arguments)
+            await asyncio.sleep(1)
+        return await self.call(method, arguments)
+
     async def register(self, name: str) -> None:
         node = {
             "ID": self.id,
@@ -147,7 +159,7 @@ class Client:
             "NodeResources": {"Cpu": {"CpuShares": 64_000}, "Memory": {"MemoryMB": 1 << 20}, "Disk": {"DiskMB": 1 << 20}},
         }
         # Heartbeats carry this identity, as a real client's do. With the secret instead, each would have a new identity signed.
-        self.identity = (await self.call("Node.Register", {"Node": node}))["SignedIdentity"]
+        self.identity = (await self.call_with_retries("Node.Register", {"Node": node}))["SignedIdentity"]
         if not self.identity:
             raise PeerError("Node.Register returned no identity")
 
