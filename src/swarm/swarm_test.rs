@@ -12,6 +12,9 @@ const REGRESSIONS: &[u64] = &[
     4197, 4221, 4334, 4337, 4346, 4424, 4452, 4585, 4830,
 ];
 
+/// Seeds that once failed with their zones and racks.
+const REGRESSIONS_WITH_SITE: &[u64] = &[1881];
+
 /// As many seeds as run in three minutes in a debug build, together with the other tests here.
 const FIRST_SEEDS: u64 = 160;
 
@@ -49,7 +52,8 @@ fn violations(scenarios: impl Iterator<Item = Scenario>) -> Vec<String> {
 
 #[test]
 fn seeds_that_once_failed_violate_no_invariant() {
-    assert_eq!(violations(REGRESSIONS.iter().copied().map(without_site)), [""; 0]);
+    let whole = REGRESSIONS_WITH_SITE.iter().map(|seed| Scenario::generate(*seed, HIGHEST_LEVEL));
+    assert_eq!(violations(REGRESSIONS.iter().copied().map(without_site).chain(whole)), [""; 0]);
 }
 
 #[test]

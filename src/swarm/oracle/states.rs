@@ -5,7 +5,7 @@ use navarch_proto::api::NodeStatus;
 
 use super::{Finding, Invariant, Oracle, REACTION, rollouts::is_in_turn, status, target, wanted};
 use crate::{
-    scenario::Remedy,
+    scenario::{Defect, Remedy},
     setup::{Preflight, Workloads, pool_name},
     time::{HOUR, MINUTE},
     world::{ANNOUNCEMENT, Machine, World},
@@ -96,6 +96,8 @@ fn is_not_drained(machine: &Machine, world: &World, fleet: &FleetState) -> Optio
     let is_cordoned = world.setup.workloads == Workloads::Absent
         || machine.cordon.is_some()
         || machine.hold.is_some()
+        // The scheduler cordons a node that it rejects, and Navarch keeps the reason of that cordon.
+        || world.join_defect(machine) == Some(Defect::IsRejected)
         || now < machine.held_at + REACTION;
     let is_draining =
         matches!(status(machine, fleet), NodeStatus::Draining | NodeStatus::Terminated);
