@@ -8,7 +8,7 @@ Each simulated node has its own TLS connection. Nomad is installed on first use.
     cpu_seconds    of all servers during the measurement
     seconds        length of the measurement
     heartbeats     acknowledged during the measurement
-    failed         heartbeats refused during the measurement; one that times out makes the run fail
+    failed         always 0, because a heartbeat that is refused during the measurement, or times out, makes the run fail
     memory_bytes   growth of the resident memory of all servers since before the first node connected
 """
 
@@ -104,6 +104,8 @@ async def measure(servers: Servers, nodes: int, interval: int, duration: int) ->
     # A late heartbeat makes an expired Nomad node ready again, so the count alone is not enough.
     if fleet.stopped:
         raise PeerError(f"{fleet.stopped} of {nodes} nodes stopped after a timeout or a broken connection")
+    if result["failed"]:
+        raise PeerError(f"{result['failed']} heartbeats were refused during the measurement")
     return result
 
 
