@@ -127,6 +127,7 @@ async fn gcp_errors_after_an_accepted_insert_request_leave_the_launch_outcome_un
         ("rate limited", 3_600, vec![google_error(403, "rateLimitExceeded"), absent()]),
         ("forbidden", 3_600, vec![google_error(403, "forbidden"), absent()]),
         ("unknown operation", 3_600, vec![absent(), absent()]),
+        ("404 from a proxy", 3_600, vec![failed_operation("QUOTA_EXCEEDED"), (404, String::new())]),
         ("failed, and not readable", 3_600, vec![failed_operation("TIMEOUT")]),
     ];
     join_all(table.map(async |(case, token_s, later)| {

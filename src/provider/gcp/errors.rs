@@ -26,6 +26,14 @@ struct Reason {
     reason: String,
 }
 
+/// Returns whether Compute Engine itself says that a resource does not exist. A proxy or a wrong
+/// URL can answer 404 too.
+pub(super) fn is_missing(reply: &Reply) -> bool {
+    reply.status == StatusCode::NOT_FOUND
+        && serde_json::from_slice::<ErrorBody>(&reply.body)
+            .is_ok_and(|body| body.error.errors.iter().any(|one| one.reason == "notFound"))
+}
+
 /// Converts a Compute Engine error response to a provider error. Source: "Troubleshooting API
 /// errors", Compute Engine.
 pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::{
     access::Access,
-    errors::refused,
+    errors::{is_missing, refused},
     insert::{InsertOptions, label_key, label_value},
     launch::request_id,
     template::Template,
@@ -199,7 +199,7 @@ impl GcpProvider {
                 let instance: Instance = Kind::Read.decode_proto(&reply)?;
                 Ok(Some(instance.into_machine(self.options())))
             }
-            StatusCode::NOT_FOUND => Ok(None),
+            _ if is_missing(&reply) => Ok(None),
             _ => Err(refused(Kind::Read, &reply)),
         }
     }
@@ -286,7 +286,7 @@ impl Provider for GcpProvider {
         let reply = self.send(request, Kind::Change).await?;
         match reply.status {
             StatusCode::OK => Ok(Termination::Accepted),
-            StatusCode::NOT_FOUND => Ok(Termination::NeverExisted),
+            _ if is_missing(&reply) => Ok(Termination::NeverExisted),
             _ => Err(refused(Kind::Change, &reply)),
         }
     }
@@ -300,7 +300,7 @@ impl Provider for GcpProvider {
         let reply = self.send(request, Kind::Change).await?;
         match reply.status {
             StatusCode::OK => Ok(Restart::Begun),
-            StatusCode::NOT_FOUND => Ok(Restart::NeverExisted),
+            _ if is_missing(&reply) => Ok(Restart::NeverExisted),
             _ => Err(refused(Kind::Change, &reply)),
         }
     }
@@ -331,7 +331,7 @@ impl Provider for GcpProvider {
             StatusCode::OK => {
                 self.follow(&zone, Kind::Change.decode_proto(&reply)?).await.map(|_| Restart::Begun)
             }
-            StatusCode::NOT_FOUND => Ok(Restart::NeverExisted),
+            _ if is_missing(&reply) => Ok(Restart::NeverExisted),
             _ => Err(refused(Kind::Change, &reply)),
         }
     }

@@ -5,7 +5,10 @@
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::{GcpProvider, errors::refused};
+use super::{
+    GcpProvider,
+    errors::{is_missing, refused},
+};
 use crate::{OrderTerms, ProviderError, call_kind::Kind};
 
 /// An instance template, or the lack of one.
@@ -42,7 +45,7 @@ impl GcpProvider {
                 StatusCode::OK => Ok(Template::Read(
                     Kind::Read.decode_proto::<Value>(&reply)?["properties"].clone(),
                 )),
-                StatusCode::NOT_FOUND => Ok(Template::Missing),
+                _ if is_missing(&reply) => Ok(Template::Missing),
                 _ => Err(refused(Kind::Read, &reply)),
             }
         };
