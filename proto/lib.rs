@@ -19,6 +19,7 @@
 
 pub mod frame;
 mod gpu_metrics;
+mod provider_spec;
 pub mod timestamp;
 
 /// The `navarch` protobuf package. Modules are nested like the protobuf packages, because the

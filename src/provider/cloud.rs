@@ -222,7 +222,7 @@ impl<'a> CloudOptions<'a> {
 
 /// Returns whether a provider is in observe mode, in which no machines are launched or terminated.
 pub fn observes(spec: &ProviderSpec) -> bool {
-    spec.options.get("mode").is_some_and(|mode| mode == "observe")
+    spec.observes()
 }
 
 /// Returns the creation time of a launch request from its instance ID. The ID is a UUIDv7, which

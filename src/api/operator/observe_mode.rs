@@ -36,7 +36,6 @@ pub(super) fn pending_terminations(fleet: &FleetState, wanted: &FleetSpec) -> Ve
 }
 
 fn is_released(fleet: &FleetState, wanted: &FleetSpec, instance: &Instance) -> bool {
-    let acts = |spec: &ProviderSpec| spec.options.get("mode").is_none_or(|mode| mode != "observe");
-    fleet.is_observed(instance)
-        && wanted.providers.iter().any(|spec| spec.name == instance.provider.as_str() && acts(spec))
+    let acts = |spec: &ProviderSpec| spec.name == instance.provider.as_str() && !spec.observes();
+    fleet.is_observed(instance) && wanted.providers.iter().any(acts)
 }

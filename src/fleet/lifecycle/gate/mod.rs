@@ -125,8 +125,7 @@ impl FleetState {
     }
 
     fn observes(&self, provider: &str) -> bool {
-        let provider = self.provider_spec(provider);
-        provider.and_then(|spec| spec.options.get("mode")).is_some_and(|mode| mode == "observe")
+        self.provider_spec(provider).is_some_and(navarch_proto::fleet::ProviderSpec::observes)
     }
 }
 

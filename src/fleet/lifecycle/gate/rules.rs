@@ -78,10 +78,10 @@ impl Request<'_> {
 
     fn observe(&self) -> Option<Objection> {
         // A standalone node may run at any provider of the pool that enables its automatic repairs.
-        let pool = self.fleet.spec_of(self.node).filter(|_| self.cause() == Cause::Fault);
+        let pool = || self.fleet.spec_of(self.node).filter(|_| self.cause() == Cause::Fault);
         let denial = match self.fleet.instance_of(self.node) {
             Some(instance) => observed(self.fleet, instance.provider.as_str())?,
-            None => pool?.providers.iter().find_map(|one| observed(self.fleet, &one.name))?,
+            None => pool()?.providers.iter().find_map(|one| observed(self.fleet, &one.name))?,
         };
         (self.step != Step::Preflight && !self.is_warning()).then_some((denial.reason, None))
     }
