@@ -50,6 +50,12 @@ pub(super) fn check(
         let state = scan.files.parsed(&path.join("state"), state);
         let id = before.remove(&name).filter(|_| !refreshes && state == Ok("live"));
         let Some(id) = id.or_else(|| identify(scan.files, &path, &name)) else { continue };
+        if !scan.memory.drives.contains_key(&id) && may_be_volume(scan.files, &path, &state) {
+            let message =
+                format!("cannot tell whether drive {name} is local, because it has no model");
+            scan.note("nvme-down", (&id, &name), State::Unknown, message);
+            continue;
+        }
         known.extend((state == Ok("live")).then(|| (name.clone(), id.clone())));
         check_state(scan, state, (&id, &name));
         present.push(id);
@@ -82,6 +88,13 @@ fn identify(files: &mut Files, path: &Path, name: &str) -> Option<String> {
         files.text(&path.join("transport")).is_ok_and(|one| !["pcie", ""].contains(&&*one))
             || files.text(&path.join("model")).is_ok_and(is_network);
     (!is_remote).then(|| address(files, path).unwrap_or_else(|| name.to_owned()))
+}
+
+/// Returns whether a device may be a network volume that is being attached or detached. The kernel
+/// learns the model only after it has connected, and prints `(efault)` for a string that it lacks.
+fn may_be_volume(files: &mut Files, path: &Path, state: &Reading<&str>) -> bool {
+    !matches!(state, Ok("live" | "dead"))
+        && !files.text(&path.join("model")).is_ok_and(|model| !["", "(efault)"].contains(&&*model))
 }
 
 fn state(text: &str) -> Option<&'static str> {
