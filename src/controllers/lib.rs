@@ -177,6 +177,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(
             notify::alerts::Alerts::default()
                 .with_source(Box::new(schedulers))
+                .with_source(Box::new(Arc::clone(&providers.counts)))
                 .with_source(Box::new(cleanup::orphans_limit::OrphanAlerts(Arc::clone(liveness)))),
         ),
         Box::new(scaling::retirement::Retirement::default()),

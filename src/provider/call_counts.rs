@@ -9,8 +9,8 @@ use super::ProviderError;
 #[derive(Debug, Default)]
 pub struct CallCounts {
     counts: Mutex<BTreeMap<(String, &'static str), u64>>,
-    /// For each provider whose last call failed: the failures in a row, and the last error.
-    failures: Mutex<BTreeMap<String, (u64, ProviderError)>>,
+    /// For each provider that was called: the failures in a row and the last error, if any.
+    failures: Mutex<BTreeMap<String, Option<(u64, ProviderError)>>>,
 }
 
 impl CallCounts {
@@ -29,7 +29,8 @@ impl CallCounts {
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         *counts.entry((provider.to_owned(), result)).or_default() += 1;
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let earlier = failures.remove(provider).map_or(0, |(count, _)| count);
+        let earlier =
+            failures.insert(provider.to_owned(), None).flatten().map_or(0, |(count, _)| count);
         // The other errors are regular responses of a provider that works.
         if let Err(
             error @ (ProviderError::Unauthorized(_)
@@ -38,7 +39,7 @@ impl CallCounts {
             | ProviderError::Ambiguous(_)),
         ) = answer
         {
-            failures.insert(provider.to_owned(), (earlier + 1, error.clone()));
+            failures.insert(provider.to_owned(), Some((earlier + 1, error.clone())));
         }
     }
 
@@ -46,12 +47,17 @@ impl CallCounts {
     /// response.
     pub fn failure(&self, provider: &str) -> Option<String> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(match failures.get(provider)? {
+        Some(match failures.get(provider)?.as_ref()? {
             (1, error) => format!("the last call to provider {provider} failed: {error}"),
             (count, error) => {
                 format!("the last {count} calls to provider {provider} failed: {error}")
             }
         })
+    }
+
+    /// Returns whether the result of the last call to `provider` is known.
+    pub fn has_result(&self, provider: &str) -> bool {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner).contains_key(provider)
     }
 
     /// Forgets the last failures, which are outdated once another replica has been the leader.

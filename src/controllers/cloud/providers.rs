@@ -34,7 +34,7 @@ pub struct Providers {
     built: Mutex<BTreeMap<String, Built>>,
     /// SSH access for setting up new machines. `None` if machines are simulated and need no setup.
     ssh: Option<Arc<SshAccess>>,
-    counts: Arc<CallCounts>,
+    pub(crate) counts: Arc<CallCounts>,
 }
 
 /// A provider client and the configuration it was built from.

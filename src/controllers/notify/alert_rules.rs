@@ -7,12 +7,15 @@ use navarch_fleet::{
     Rollout, RolloutState,
 };
 use navarch_proto::fleet::PoolSpec;
+use navarch_provider::CallCounts;
 
 /// How long a pool must stay below its target before an alert fires. Launches take time, and
 /// capacity shortages often pass.
 const SHORT_FOR: Duration = Duration::from_mins(30);
 /// How long a breaker must stay open before an alert fires.
 const OPEN_FOR: Duration = Duration::from_mins(5);
+/// How long all calls to a provider must fail before an alert fires.
+const FAILING_FOR: Duration = Duration::from_mins(10);
 /// Age of the latest backup at which an alert fires.
 const BACKUP_AGE_MS: u64 = 2 * 24 * 3_600_000;
 /// How long the alert for a failed rollout lasts.
@@ -47,6 +50,22 @@ impl Condition {
 /// state.
 pub(crate) trait AlertSource: Send + Sync {
     fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition>;
+}
+
+impl AlertSource for Arc<CallCounts> {
+    fn conditions(&self, fleet: &FleetState, _: u64) -> Vec<Condition> {
+        let providers = fleet.spec().into_iter().flat_map(|spec| &spec.providers);
+        let condition = |name: &str| {
+            let key = format!("provider/{name}/failing");
+            // A new leader does not know yet whether the provider has recovered.
+            if !self.has_result(name) {
+                return Condition::still_firing(fleet, &key).pop();
+            }
+            let (subject, text) = ("fleet".to_owned(), self.failure(name)?);
+            Some(Condition { key, subject, text, lasting: FAILING_FOR })
+        };
+        providers.filter_map(|one| condition(&one.name)).collect()
+    }
 }
 
 /// Returns all alert conditions that are currently true of the fleet state.
@@ -87,16 +106,23 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     all
 }
 
-/// Returns a condition for each open breaker without an override. A zone's breaker often opens with
-/// that of a pool or the fleet, and then raises no second alert.
+/// Returns a condition for each open breaker without an override. A zone's breaker raises no second
+/// alert beside that of the fleet, or of a pool with nodes in the zone.
 fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condition> {
     let is_alarming = move |one: &Breaker| one.is_open(now) && one.force(now).is_none();
-    let has_wider = fleet.breakers().any(|(key, breaker)| {
-        matches!(key.scope, BreakerScope::Fleet | BreakerScope::Pool) && is_alarming(breaker)
-    });
+    let has_wider = move |zone: &BreakerKey| {
+        let mut alarming = fleet.breakers().filter(|(_, breaker)| is_alarming(breaker));
+        alarming.any(|(key, _)| match key.scope {
+            BreakerScope::Fleet => true,
+            BreakerScope::Pool => {
+                fleet.nodes_in_pool(&key.name).any(|one| BreakerKey::zone(&one.zone_key()) == *zone)
+            }
+            BreakerScope::Zone | BreakerScope::Domain => false,
+        })
+    };
     let firing = Condition::still_firing(fleet, "breaker/");
     let wanted = move |key: &BreakerKey| {
-        let is_covered = (key.scope == BreakerScope::Zone && has_wider)
+        let is_covered = (key.scope == BreakerScope::Zone && has_wider(key))
             || fleet.is_part_of_open_domain(key, now);
         // An alert that has fired must not be resolved while its breaker is open.
         !is_covered || firing.iter().any(|one| one.key == format!("breaker/{key}"))

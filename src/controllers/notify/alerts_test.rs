@@ -1,4 +1,9 @@
-use navarch_proto::fleet::{ApplyFleetSpec, Budget, HoldPool, SetLevel};
+use std::sync::Arc;
+
+use navarch_proto::fleet::{
+    ApplyFleetSpec, BreakerScope, Budget, HoldPool, RecordBreaker, SetLevel,
+};
+use navarch_provider::{CallCounts, ProviderError};
 
 use super::*;
 use crate::testing::{TestFleet, pool, spec};
@@ -56,4 +61,38 @@ async fn each_cost_budget_threshold_fires_one_alert() {
     assert_eq!(alert_counts, [0, 1, 1, 2], "passing 100 % must not resolve the alert for 50 %");
     let events = world.events("alert");
     assert_eq!(events.iter().filter(|kind| *kind == "alert-firing").count(), 2, "{events:?}");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn provider_alert_lasts_across_a_leader_change_until_a_call_succeeds() {
+    let (world, calls) = (TestFleet::new(vec![pool("a", 0, 5)]), Arc::new(CallCounts::default()));
+    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
+    let mut controller = Alerts::default().with_source(Box::new(Arc::clone(&calls)));
+    let mut firing = || {
+        world.reconcile(&mut controller);
+        keys(&world)
+    };
+    calls.note::<()>("cloud", &Err(ProviderError::Unanswered("timeout".into())));
+    assert_eq!(firing(), [""; 0]);
+    world.advance(601).await;
+    assert_eq!(firing(), ["provider/cloud/failing"]);
+    calls.forget_failures();
+    assert_eq!(firing(), ["provider/cloud/failing"]);
+    calls.note("cloud", &Ok(()));
+    assert_eq!(firing(), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn zone_alert_is_hidden_only_by_a_pool_with_nodes_in_the_zone() {
+    for (open_pool, alerts) in [("a", 1), ("b", 2)] {
+        let world = TestFleet::new(vec![pool("a", 0, 5), pool("b", 0, 5)]);
+        world.running("i1", "a");
+        for (scope, name) in [(BreakerScope::Zone, "cloud//z1"), (BreakerScope::Pool, open_pool)] {
+            let (scope, name, reason) = (scope.into(), name.to_owned(), "6 of 9".to_owned());
+            let open = RecordBreaker { scope, name, reason, open: true, ..Default::default() };
+            world.accept(Kind::RecordBreaker(open));
+        }
+        let now = LogTime::from_ms(world.store.log_time_ms());
+        assert_eq!(conditions(&world.fleet(), now).len(), alerts, "pool {open_pool}");
+    }
 }
