@@ -51,8 +51,7 @@ pub(super) fn check(
         let id = before.remove(&name).filter(|_| !refreshes && state == Ok("live"));
         let Some(id) = id.or_else(|| identify(scan.files, &path, &name)) else { continue };
         if !scan.memory.drives.contains_key(&id) && may_be_volume(scan.files, &path, &state) {
-            let message =
-                format!("cannot tell whether drive {name} is local, because it has no model");
+            let message = format!("drive {name} reports no model, so it may be a network volume");
             scan.note("nvme-down", (&id, &name), State::Unknown, message);
             continue;
         }
