@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use navarch_host::{Spawner, TaskHandle};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
@@ -77,11 +78,15 @@ impl Started {
     }
 }
 
-/// Starts a replica on a dedicated runtime.
-pub(crate) async fn start(
-    config: ReplicaConfig,
-    parts: ReplicaParts,
-) -> Result<(Arc<Context>, Services, Started), StartError> {
+type StartResult = Result<(Arc<Context>, Services, Started), StartError>;
+
+/// Starts a replica on a dedicated runtime. The future is boxed, because every crate that awaits an
+/// `async fn` compiles it again with all that it awaits, which here is the whole of openraft.
+pub(crate) fn start(config: ReplicaConfig, parts: ReplicaParts) -> BoxFuture<'static, StartResult> {
+    Box::pin(start_on_new_runtime(config, parts))
+}
+
+async fn start_on_new_runtime(config: ReplicaConfig, parts: ReplicaParts) -> StartResult {
     let config = config.validated()?;
     let tls = config.tls.as_ref().map(PeerTls::load).transpose()?.map(Arc::new);
     let raft_tasks = parts
@@ -104,7 +109,7 @@ async fn start_here(
     parts: ReplicaParts,
     tls: Option<Arc<PeerTls>>,
     raft_tasks: Arc<dyn Spawner>,
-) -> Result<(Arc<Context>, Services, Started), StartError> {
+) -> StartResult {
     // The port is bound first, so that a duplicate process fails before it touches the data.
     let port = PeerPort::bind(&*parts.network, &config.listen, tls.clone()).await?;
     let store_host = StoreHost {

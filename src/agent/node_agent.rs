@@ -1,5 +1,6 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use navarch_client::Client;
 use navarch_fleet::{GUIDS_LABEL, limits::MAX_LABELS};
 use navarch_host::{Clock, Spawner};
@@ -90,6 +91,15 @@ impl Agent {
     /// Fails if the configuration is invalid, the group permanently rejects the node, or health
     /// events can no longer be stored.
     pub async fn run(self, stop: CancellationToken) -> Result<(), AgentError> {
+        self.run_boxed(stop).await
+    }
+
+    /// With a boxed future, the agent is compiled once, instead of in every crate that awaits it.
+    fn run_boxed(self, stop: CancellationToken) -> BoxFuture<'static, Result<(), AgentError>> {
+        Box::pin(self.run_loops(stop))
+    }
+
+    async fn run_loops(self, stop: CancellationToken) -> Result<(), AgentError> {
         if self.config.node_id.is_empty() {
             return Err(AgentError::NoNodeId);
         }

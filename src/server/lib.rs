@@ -21,6 +21,7 @@ mod seed;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use navarch_api::{Api, ApiParts, Dispatcher, RelayedCalls};
 use navarch_cluster::{Leadership, Replica, ReplicaParts, StartError, StopReason};
 use navarch_config::ReplicaConfig;
@@ -114,7 +115,16 @@ impl Server {
     /// # Errors
     ///
     /// Fails if the options are invalid or the replica cannot start.
-    pub async fn start(mut options: Options) -> Result<Self, ServerError> {
+    pub async fn start(options: Options) -> Result<Self, ServerError> {
+        Self::start_boxed(options).await
+    }
+
+    /// With a boxed future, the server is compiled once, instead of in every crate that awaits it.
+    fn start_boxed(options: Options) -> BoxFuture<'static, Result<Self, ServerError>> {
+        Box::pin(Self::assemble(options))
+    }
+
+    async fn assemble(mut options: Options) -> Result<Self, ServerError> {
         Policy::compile(&options.config.fleet.policy_yaml, 0)?;
         let tokens = auth::tokens();
         let access = options.plugins.extra.access;
@@ -179,7 +189,11 @@ impl Server {
     /// Fails if the replica stops unexpectedly.
     pub async fn serve(self, stop: CancellationToken) -> Result<(), ServerError> {
         tracing::info!(replica = self.name, address = %self.address(), "serving");
-        self.assembly.serve(self.listener, stop).await
+        self.serve_boxed(stop).await
+    }
+
+    fn serve_boxed(self, stop: CancellationToken) -> BoxFuture<'static, Result<(), ServerError>> {
+        Box::pin(self.assembly.serve(self.listener, stop))
     }
 }
 
