@@ -221,8 +221,8 @@ event_kinds! {
     RolloutResumed = "rollout-resumed";
     /// A rollout succeeded, failed or was canceled.
     RolloutFinished = "rollout-finished";
-    /// The number of nodes that a pool's scheduler needs has increased.
-    PoolDemandIncreased = "pool-demand-increased";
+    /// A pool's scheduler needs more nodes than before, or needs some after its demand was unknown.
+    PoolDemandReported = "pool-demand-reported";
     /// A node's scheduler cannot use it, or no longer for the same reason.
     NodeNotReady = "node-not-ready";
     /// A node's scheduler can use it.

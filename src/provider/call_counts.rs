@@ -55,9 +55,10 @@ impl CallCounts {
         })
     }
 
-    /// Returns whether the result of the last call to `provider` is known.
-    pub fn has_result(&self, provider: &str) -> bool {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).contains_key(provider)
+    /// Returns how many of the last calls to `provider` have failed, or `None` before its first call.
+    pub fn failures_in_a_row(&self, provider: &str) -> Option<u64> {
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(failures.get(provider)?.as_ref().map_or(0, |(count, _)| *count))
     }
 
     /// Forgets the last failures, which are outdated once another replica has been the leader.

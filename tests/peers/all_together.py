@@ -9,11 +9,13 @@ topology and a cost budget. What an operator would read is printed during each f
 from __future__ import annotations
 
 import contextlib
+import html
 import itertools
 import os
 import pathlib
 import re
 import signal
+import ssl
 import subprocess
 import sys
 import time
@@ -69,6 +71,17 @@ class SecuredGroup(Group):
         secrets = {"NAVARCH_AUTH_TOKEN": TOKEN, "NAVARCH_AGENT_TOKEN": AGENT_TOKEN, "OIDC_SECRET": "a secret"}
         return self.programs.start(f"{name}-{self.kills}", [PROGRAM, "server", "--config", self.file(name, name, {})], **secrets)
 
+    def fleet_page(self) -> str:
+        """Signs in to the web UI, and returns the text of its first page."""
+        origin, context = f"https://{self.addresses['r1']}", ssl.create_default_context(cafile=self.tls / "ca.pem")
+        browser = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context), urllib.request.HTTPCookieProcessor())
+        request = urllib.request.Request(f"{origin}/ui/sign-in", f"token={TOKEN}".encode(), {"origin": origin, "accept": "text/html"})
+        with browser.open(request, timeout=LIMIT) as response:
+            page = response.read().decode()
+        assert "Needs attention" in page, page
+        lines = (" ".join(re.sub("<[^>]*>", " ", part).split()) for part in re.split(r"</(?:h1|h2|p|li|dl)>", page))
+        return html.unescape("\n".join(filter(None, lines)))
+
 
 class Kubernetes(scheduler_kubernetes.Kubernetes):
     def power_off(self, machine: str) -> None:
@@ -95,6 +108,8 @@ class Fleet:
             "health": {"unhealthy_after": 1, "repair": ["reboot", "replace"], "replace_per_hour_percent": 100},
         } for pool, scheduler in self.schedulers.items()}
         pools["inference"] |= {"provider": "second", "topology": {"node_labels": True}}
+        # This budget is exhausted within minutes, after which broken machines must still be replaced.
+        pools["batch"] |= {"budget": {"dollars_a_month": 3, "at": [50, 100], "then": "hold"}}
         url = bed.programs.fake_cloud("http")
         self.cloud = bed.programs.started[-1]
         self.group = bed.group = SecuredGroup(bed.programs, url)
@@ -157,6 +172,10 @@ class Fleet:
     def show(self, *more: str) -> None:
         for line in ("status", *(f"explain node {machine}" for machine in self.busy.values()), *more):
             print(f"$ navarch {line}\n{self.group.run(*line.split())}", flush=True)
+        print(f"The web UI:\n{self.group.fleet_page()}\n", flush=True)
+
+    def problems(self) -> str:
+        return self.group.fleet_page().partition("Needs attention")[2].partition("\nNodes\n")[0]
 
     def gpus_fail_and_the_leader_dies(self) -> None:
         for pool, machine in self.busy.items():
@@ -171,6 +190,8 @@ class Fleet:
         with frozen(*(self.machines[pool].agents[machine] for pool, machine in self.busy.items())):
             self.run_for(OUTAGE_SECONDS)
             self.show()
+            entries = [line for line in self.problems().splitlines() if line.startswith(tuple(self.busy.values()))]
+            assert ["neither restarted nor replaced" in entry for entry in entries] == [True, True], entries
         self.run_for(20)
 
     def the_cloud_and_both_schedulers_freeze(self) -> None:
@@ -181,6 +202,7 @@ class Fleet:
             self.group.kill_leader()
             time.sleep(OUTAGE_SECONDS)
             self.show("explain pool batch")
+            assert self.problems().count("cannot read its scheduler") == len(self.schedulers)
 
     def idle_machines_vanish(self) -> None:
         idle = self.group.nodes("active") - set(self.busy.values())
@@ -224,7 +246,9 @@ def main() -> None:
             fleet.wait("the recovery", fleet.is_whole)
             # A machine that still runs has been repaired.
             fleet.broken -= {machine for machines in fleet.machines.values() for machine in machines.agents}
-        fleet.show("rollout list --all", "cost")
+        fleet.show("rollout list --all", "cost", *(f"events --since 0 --kind alert-{step}" for step in ("firing", "resolved")))
+        (percent,) = re.findall(r"It has spent (\d+) %", fleet.problems())
+        assert int(percent) > 200, "the web UI does not show the current spending"
         bed.log("ok: every job succeeded, and only broken machines were terminated")
 
 

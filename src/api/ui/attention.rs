@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use maud::{Markup, html};
-use navarch_fleet::{Alert, Liveness, LogTime, Node, OperationState, SchedulingState};
+use navarch_fleet::{Alert, Liveness, LogTime, Node, OperationState, Pool, SchedulingState};
 use navarch_proto::api::ListReplicasResponse;
 
 use super::{
@@ -23,6 +23,8 @@ const MAX_UNGROUPED: usize = 3;
 /// One problem in the "Needs attention" list.
 pub(super) struct Problem {
     square: Option<Square>,
+    /// The node, if the problem is about exactly one.
+    node: Option<Arc<Node>>,
     name: Markup,
     is: &'static str,
     since: Option<LogTime>,
@@ -50,31 +52,57 @@ pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<
     let mut problems: Vec<Problem> = of_group(group).into_iter().collect();
     problems.extend(incidents.into_iter().map(|incident| Problem {
         square: Some(Square::Unhealthy),
+        node: None,
         name: html! { "Domain " (untrusted(&incident.domain)) },
         is: "failing",
         since: incident.since,
         why: incident.why,
     }));
     problems.extend(of_nodes.into_iter().take(MAX_LISTED));
-    for pool in ctx.fleet.pools().filter(|pool| !pool.held_reason.is_empty()) {
-        let name = pool.name.as_str();
-        if ctx.fleet.pool_counts(name).size() < ctx.fleet.wanted_size(pool) {
-            problems.push(Problem {
-                square: None,
-                name: html! { a href=(pool_url(name)) { (untrusted(name)) } },
-                is: "cannot scale up",
-                since: None,
-                why: untrusted(&sentence(&pool.held_reason)),
-            });
+    problems.extend(ctx.fleet.pools().flat_map(|pool| of_pool(ctx, pool)));
+    let alerts = of_alerts(ctx, &problems);
+    problems.extend(alerts);
+    (problems, more)
+}
+
+fn of_pool(ctx: &PageContext, pool: &Pool) -> Vec<Problem> {
+    let name = pool.name.as_str();
+    let problem = |is: &'static str, since: Option<LogTime>, why: &str| Problem {
+        square: None,
+        node: None,
+        name: html! { a href=(pool_url(name)) { (untrusted(name)) } },
+        is,
+        since,
+        why: untrusted(&sentence(why)),
+    };
+    let mut problems = Vec::new();
+    if !pool.held_reason.is_empty()
+        && ctx.fleet.pool_counts(name).size() < ctx.fleet.wanted_size(pool)
+    {
+        problems.push(problem("cannot scale up", None, &pool.held_reason));
+    }
+    if let Some(demand) = pool.demand.as_ref().filter(|demand| demand.nodes.is_none()) {
+        let since = Some(LogTime::from_ms(demand.since_ms));
+        problems.push(problem("cannot read its scheduler", since, &demand.summary));
+    }
+    // The text of a budget's alert has the amount at the time when it fired.
+    if let Some(budget) = ctx.fleet.pool_spec(name).and_then(|spec| spec.budget.as_ref()) {
+        let (spent, limit) = (ctx.fleet.spent_this_month(name, ctx.now), budget.dollars_a_month);
+        let percent = (spent / limit * 100.0).floor();
+        if budget.at_percent.iter().any(|mark| percent >= f64::from(*mark)) {
+            let (spent, limit) = (money(spent), money(limit));
+            let why = format!(
+                "it has spent {percent} % of its budget for this month: {spent} of {limit}"
+            );
+            problems.push(problem("has reached a budget threshold", None, &why));
         }
     }
-    problems.extend(of_alerts(ctx));
-    (problems, more)
+    problems
 }
 
 /// Returns an entry for each node, or one for all nodes of a pool that are in the same state.
 fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
-    let mut groups = BTreeMap::<_, Vec<&Node>>::new();
+    let mut groups = BTreeMap::<_, Vec<&Arc<Node>>>::new();
     for (square, node) in nodes {
         groups
             .entry((
@@ -93,7 +121,7 @@ fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
             _ => node.maintenance_since(),
         };
         let link = |node: &Node| html! { a href=(node_url(node.id.as_str())) { (untrusted(node.id.as_str())) } };
-        let cost = |nodes: &[&Node]| {
+        let cost = |nodes: &[&Arc<Node>]| {
             let prices = nodes.iter().map(|node| {
                 Some(ctx.fleet.instance_of(node)?.price_per_hour).filter(|price| *price > 0.0)
             });
@@ -103,6 +131,7 @@ fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
         if nodes.len() <= MAX_UNGROUPED {
             problems.extend(nodes.iter().map(|node| Problem {
                 square: Some(square),
+                node: Some(Arc::clone(node)),
                 name: link(node),
                 is,
                 since: since(node),
@@ -119,6 +148,7 @@ fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
             html! { (cost(&nodes)) " For example, " (link(nodes[0])) ": " (why(nodes[0], ctx)) };
         problems.push(Problem {
             square: Some(square),
+            node: None,
             name,
             is: "",
             since: nodes.iter().filter_map(|node| since(node)).min(),
@@ -128,10 +158,20 @@ fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
     problems
 }
 
-fn of_alerts(ctx: &PageContext) -> Vec<Problem> {
-    // Short pools and the incidents of domains are listed already.
-    let is_listed =
-        |one: &Alert| one.key.starts_with("pool-short") || one.subject.starts_with("domain/");
+/// Returns the firing alerts that add something to the `listed` problems.
+fn of_alerts(ctx: &PageContext, listed: &[Problem]) -> Vec<Problem> {
+    let repeats = |alert: &Alert, node: &Node| {
+        alert.subject.strip_prefix("node/") == Some(node.id.as_str())
+            && obstacle(node).is_some_and(|message| alert.text.contains(message))
+    };
+    let is_listed = |one: &Alert| {
+        ["pool-short/", "budget/"].iter().any(|kind| one.key.starts_with(kind))
+            || one.subject.starts_with("domain/")
+            || listed
+                .iter()
+                .filter_map(|problem| problem.node.as_ref())
+                .any(|node| repeats(one, node))
+    };
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for alert in ctx.fleet.alerts().filter(|one| one.over.is_none() && !is_listed(one)) {
         kinds.entry(alert.key.split('/').next()).or_default().push(alert);
@@ -139,12 +179,14 @@ fn of_alerts(ctx: &PageContext) -> Vec<Problem> {
     let mut problems = Vec::new();
     for alerts in kinds.values() {
         let shown = if alerts.len() > MAX_UNGROUPED { 1 } else { alerts.len() };
-        problems.extend(alerts[..shown].iter().map(|alert| {
-let name = html! {
+        for alert in &alerts[..shown] {
+            let name = html! {
                 (super::events::about(&alert.subject))
                 @if shown < alerts.len() { " and " a href="/ui/journal?kind=alert-firing" { (alerts.len() - shown) " more" } }
             };
-Problem { square: None, name, is: "", since: Some(alert.since), why: untrusted(&sentence(&alert.text)) } }));
+            let (since, why) = (Some(alert.since), untrusted(&sentence(&alert.text)));
+            problems.push(Problem { square: None, node: None, name, is: "", since, why });
+        }
     }
     problems
 }
@@ -153,11 +195,23 @@ Problem { square: None, name, is: "", since: Some(alert.since), why: untrusted(&
 fn of_group(group: &ListReplicasResponse) -> Option<Problem> {
     (!Redundancy::of(group).is_complete()).then(|| Problem {
         square: None,
+        node: None,
         name: html! { a href="/ui/replicas" { "Replicas" } },
         is: "",
         since: None,
         why: redundancy_line(group),
     })
+}
+
+/// Returns what keeps the node's operation from running its current step, if that is recorded.
+fn obstacle(node: &Node) -> Option<&str> {
+    let operation = node.operation()?;
+    let text = match operation.state {
+        OperationState::Blocked => &operation.message,
+        _ if operation.started_at.is_none() => &operation.waits_for,
+        _ => return None,
+    };
+    Some(text.trim_end_matches('.')).filter(|text| !text.is_empty())
 }
 
 /// Describes the cause of a node's state, and any drain or replacement in progress.
@@ -181,6 +235,7 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
         @if let Some(operation) = node.operation().filter(|one| one.state == OperationState::Blocked) {
             " Operation " (operation.id) " is blocked: " (untrusted(operation.message.trim_end_matches('.'))) "."
         }
+        @else if let Some(text) = obstacle(node) { " Its operation is waiting: " (untrusted(text)) "." }
         @else if let Some(step) = node.operation().and_then(|one| one.step()) { " Its operation is at the step " (step) "." }
         @if successor.is_some() { " A replacement has been requested." }
     }

@@ -57,8 +57,8 @@ impl AlertSource for Arc<CallCounts> {
         let providers = fleet.spec().into_iter().flat_map(|spec| &spec.providers);
         let condition = |name: &str| {
             let key = format!("provider/{name}/failing");
-            // A new leader does not know yet whether the provider has recovered.
-            if !self.has_result(name) {
+            // One failure proves no outage, and a new leader knows nothing before its first call.
+            if matches!(self.failures_in_a_row(name), None | Some(1)) {
                 return Condition::still_firing(fleet, &key).pop();
             }
             let (subject, text) = ("fleet".to_owned(), self.failure(name)?);

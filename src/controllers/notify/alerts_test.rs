@@ -72,9 +72,11 @@ async fn provider_alert_lasts_across_a_leader_change_until_a_call_succeeds() {
         world.reconcile(&mut controller);
         keys(&world)
     };
-    calls.note::<()>("cloud", &Err(ProviderError::Unanswered("timeout".into())));
-    assert_eq!(firing(), [""; 0]);
-    world.advance(601).await;
+    for _ in 0..2 {
+        calls.note::<()>("cloud", &Err(ProviderError::Unanswered("timeout".into())));
+        assert_eq!(firing(), [""; 0]);
+        world.advance(601).await;
+    }
     assert_eq!(firing(), ["provider/cloud/failing"]);
     calls.forget_failures();
     assert_eq!(firing(), ["provider/cloud/failing"]);

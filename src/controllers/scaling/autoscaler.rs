@@ -241,7 +241,7 @@ impl Controller for Autoscaler {
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
-        &[EventKind::PoolCreated, EventKind::PoolChanged, EventKind::PoolDemandIncreased]
+        &[EventKind::PoolCreated, EventKind::PoolChanged, EventKind::PoolDemandReported]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

@@ -28,10 +28,11 @@ pub(super) fn apply(
     if let Some(demand) = proposal.demand {
         // The event wakes the autoscaler. A decrease waits for its interval, because the demand
         // also drops for a moment between one job and the next.
-        let before = pool.demand.as_ref().and_then(|known| known.nodes).unwrap_or(0);
-        if let Some(nodes) = demand.nodes.filter(|nodes| *nodes > before) {
+        let before = pool.demand.as_ref().and_then(|known| known.nodes);
+        if let Some(nodes) = demand.nodes.filter(|nodes| *nodes > before.unwrap_or(0)) {
+            let before = before.map_or("unknown".to_owned(), |nodes| nodes.to_string());
             let event =
-                Event::new(EventKind::PoolDemandIncreased, Subject::Pool(pool.name.as_str()));
+                Event::new(EventKind::PoolDemandReported, Subject::Pool(pool.name.as_str()));
             context.emit(event.reason(&demand.summary).change("nodes", before, nodes));
         }
         let unchanged = pool.demand.as_ref().filter(|known| known.summary == demand.summary);
