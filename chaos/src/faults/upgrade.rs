@@ -118,8 +118,11 @@ impl Fault for RaiseLevel {
             change: api::LevelChange::Raise.into(),
             ..api::ChangeLevelRequest::default()
         };
-        let raised = stage.group.client()?.call::<ChangeLevel>(request, &options).await;
-        raised.map_err(ChaosError::call("raise the feature level"))?;
+        // Each call raises the level by one.
+        for _ in level..navarch_fleet::HIGHEST_LEVEL {
+            let raised = stage.group.client()?.call::<ChangeLevel>(request.clone(), &options).await;
+            raised.map_err(ChaosError::call("raise the feature level"))?;
+        }
         pause(stage).await.map_err(ChaosError::call("pause a pool temporarily"))?;
         set_boot_timeout(stage).await?.map_err(ChaosError::call("set the boot timeout"))?;
         let all: Vec<_> = stage.indices().collect();
