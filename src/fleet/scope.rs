@@ -206,7 +206,7 @@ fn is_refusal(kind: FailureKind) -> bool {
 /// Returns a shared breaker with its counts, reasons and actor redacted. Its state and times are
 /// kept.
 fn redacted(breaker: &Breaker) -> Breaker {
-    let reason: Arc<str> = Arc::from("too many nodes are failing, including nodes of other pools");
+    let reason: Arc<str> = Arc::from("too many nodes failed, including nodes of other pools");
     let opening = breaker.opening.as_ref().map(|opening| BreakerTrip {
         reason: Arc::clone(&reason),
         counts: BreakerCounts::default(),

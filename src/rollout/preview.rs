@@ -86,7 +86,8 @@ fn concurrency(
     let budget: usize = budgets.sum();
     if budget < free.min(expected.len()) {
         notes.push(format!(
-            "the disruption budget allows only {} at a time; to raise it, set \
+            "the disruption budget allows only {} at a time, after counting machines that are out \
+             of service or missing from the pool's target; to raise it, set \
              `replace_at_once_percent` beside `auto_replace` in the pool's `health` block",
             nodes(budget)
         ));

@@ -111,8 +111,8 @@ impl fmt::Display for LaunchHold {
             ),
             Self::CostBudgetSpent { pool, dollars } => write!(
                 out,
-                "{COST_BUDGET} of ${dollars:.0} is spent: until next month, only lost machines are \
-                 replaced; raise pools.{pool}.budget.dollars_a_month to continue"
+                "{COST_BUDGET} of ${dollars:.0} is spent: until next month, the pool replaces \
+                 machines but does not grow; raise pools.{pool}.budget.dollars_a_month to continue"
             ),
             Self::NoJoinKey => out.write_str(
                 "new machines need a join credential, but the leader has no cluster.join_key; \

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_fleet::{FleetState, Pool};
+use navarch_fleet::{FleetState, LogTime, Node, Pool};
 use navarch_host::Spawner;
 use navarch_store::{FleetStore, liveness::Liveness};
 use serde::{Deserialize, Serialize};
@@ -125,12 +125,24 @@ fn sample(fleet: &FleetState, liveness: &Liveness, pool: &Pool) -> Sample {
     Sample { target: fleet.wanted_size(pool), size, busy: mean_utilization(fleet, liveness, name) }
 }
 
+/// Returns a node's GPU utilization in percent, unless its last heartbeat is too old to trust.
+pub(crate) fn utilization(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    node: &Node,
+    now: LogTime,
+) -> Option<u8> {
+    let seen = liveness.last_seen(fleet, node.number)?;
+    let is_outdated =
+        node.is_gone() || node.is_lost() || crate::call::is_silent(fleet, node, seen.at, now);
+    seen.utilization.filter(|_| !is_outdated)
+}
+
 /// Returns the current mean GPU utilization of a pool, in percent.
 pub(crate) fn mean_utilization(fleet: &FleetState, liveness: &Liveness, pool: &str) -> Option<u8> {
     let reported = fleet
         .nodes_in_pool(pool)
-        .filter(|node| !node.is_gone())
-        .filter_map(|node| liveness.last_seen(fleet, node.number)?.utilization);
+        .filter_map(|node| utilization(fleet, liveness, node, fleet.log_time()));
     let (sum, count) =
         reported.fold((0_u64, 0_u64), |(sum, count), one| (sum + u64::from(one), count + 1));
     u8::try_from(sum.checked_div(count)?).ok()
@@ -138,7 +150,31 @@ pub(crate) fn mean_utilization(fleet: &FleetState, liveness: &Liveness, pool: &s
 
 #[cfg(test)]
 mod tests {
+    use navarch_proto::{
+        api::{GpuMetrics, NodeMetrics, RegisterNodeRequest},
+        fleet::{RegisterNode, proposal::Kind},
+    };
+    use navarch_store::{
+        Author,
+        testing::{TestGroup, propose},
+    };
+
     use super::*;
+
+    #[test]
+    fn utilization_of_a_silent_node_is_unknown() {
+        let (store, _) = TestGroup::new().leading(1);
+        let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+        let register = RegisterNode { request: Some(request), ..RegisterNode::default() };
+        propose(&store, Kind::RegisterNode(register), &Author::caller("agent")).unwrap();
+        let (fleet, liveness) = (store.view().fleet, Liveness::default());
+        let (node, now) = (fleet.node("n").unwrap(), fleet.log_time().plus_ms(1));
+        let gpu = GpuMetrics { utilization_percent: 50.0, ..GpuMetrics::default() };
+        let metrics = NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() };
+        liveness.record_heartbeat(node.number, now.as_ms(), Some(&metrics), 10_000);
+        assert_eq!(utilization(&fleet, &liveness, node, now), Some(50));
+        assert_eq!(utilization(&fleet, &liveness, node, now.plus_ms(3_600_000)), None);
+    }
 
     #[test]
     fn saved_samples_outlast_a_restart_for_a_day() {

@@ -67,6 +67,13 @@ pub(super) fn wire_scope(scope: BreakerScope) -> fleet::BreakerScope {
     }
 }
 
+/// Returns a clause to follow the reason of a breaker that only waits for its window to pass.
+pub(crate) fn recovery(info: &BreakerInfo) -> String {
+    let closes_at = info.closes_at.filter(|_| info.r#override.is_empty());
+    closes_at
+        .map_or_else(String::new, |at| format!("; few nodes are failing now, so it closes at {at}"))
+}
+
 /// Summarizes a breaker in one line, such as `pool training is open: 6 silent of 9 ...`.
 pub(super) fn line(info: &BreakerInfo) -> String {
     let scope = scope_named(&info.scope);
@@ -74,7 +81,7 @@ pub(super) fn line(info: &BreakerInfo) -> String {
         BreakerKey { scope: scope.unwrap_or(BreakerScope::Fleet), name: Arc::from(&*info.name) };
     let state = if info.open { "open" } else { "closed" };
     if info.r#override.is_empty() {
-        return format!("{name} is {state}: {}", info.reason);
+        return format!("{name} is {state}: {}{}", info.reason, recovery(info));
     }
     let (by, reason) = (&info.override_by, &info.override_reason);
     format!("the circuit breaker of {name} was forced {state} by {by}: {reason}")
@@ -83,6 +90,15 @@ pub(super) fn line(info: &BreakerInfo) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn open_breaker_says_when_its_nodes_have_recovered() {
+        let mut info =
+            BreakerInfo { open: true, reason: "6 of 9".into(), ..BreakerInfo::default() };
+        assert_eq!(line(&info), "the fleet is open: 6 of 9");
+        info.closes_at = Some(LogTime::from_ms(60_000).to_timestamp());
+        assert!(line(&info).ends_with("failing now, so it closes at 1970-01-01T00:01:00Z"));
+    }
 
     #[test]
     fn circuit_breaker_key_is_built_from_scope_and_name_and_unknown_scope_is_rejected() {

@@ -22,7 +22,7 @@ mod get_node_metrics;
 mod get_pool;
 #[cfg(test)]
 mod held_machines_test;
-mod list_breakers;
+pub(crate) mod list_breakers;
 mod list_commands;
 mod list_events;
 mod list_given_up_gpus;

@@ -240,7 +240,7 @@ pub(super) fn state_of(pool: &Pool, short: u32) -> Markup {
     html! {
         @if pool.paused { b class="warn" { "Paused. " } }
         @if short > 0 && !pool.held_reason.is_empty() {
-            b class="warn" { (short) " below target. " } (untrusted(&pool.held_reason))
+            b class="warn" { (counted(short as usize, "machine is", "machines are")) " missing. " } (untrusted(&pool.held_reason))
         } @else if let Some(demand) = &pool.demand {
             (untrusted(&demand.summary))
         } @else { (untrusted(&super::sentences::sentence(match &*pool.reason { "its minimum" => "the target is the pool's minimum", reason => reason }))) }

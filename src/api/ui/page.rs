@@ -52,7 +52,7 @@ impl PageContext {
 
     /// Returns the mean GPU utilization of a node, in percent.
     pub(super) fn utilization(&self, node: &Node) -> Option<u8> {
-        self.api.liveness.last_seen(&self.fleet, node.number)?.utilization
+        crate::metrics::pool_history::utilization(&self.fleet, &self.api.liveness, node, self.now)
     }
 
     pub(super) fn last_heartbeat(&self, node: &Node) -> LogTime {
@@ -97,6 +97,7 @@ impl PageContext {
             @for (key, breaker) in open {
                 p class="banner red" role="status" {
                     b { "Replacements are stopped in " (untrusted(&key.to_string())) "." } " " (untrusted(breaker.reason(self.now)))
+                    (crate::operator::list_breakers::recovery(&self.fleet.breaker_info(key, self.now)))
                 }
             }
         }

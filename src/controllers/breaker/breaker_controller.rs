@@ -172,18 +172,11 @@ impl BreakerInputs<'_> {
             format!("{lost} lost, {silent} silent and {unhealthy} newly unhealthy of {size} nodes");
         let percent = self.fleet.settings().breaker_open_percent;
         match key.scope {
-            BreakerScope::Fleet => {
-                format!(
-                    "{summary}: nodes are failing across all zones, or no node is sending \
-                     heartbeats"
-                )
-            }
-            BreakerScope::Pool | BreakerScope::Zone | BreakerScope::Domain => {
-                format!(
-                    "{summary}, more than {percent} %: too many nodes are failing at the same \
-                     time"
-                )
-            }
+            BreakerScope::Fleet => format!(
+                "{summary} when the breaker opened: nodes were failing across all zones, or no \
+                 node was sending heartbeats"
+            ),
+            _ => format!("{summary}, more than {percent} %, when the breaker opened"),
         }
     }
 

@@ -173,8 +173,8 @@ impl Request<'_> {
             // The hourly limit is for failures, and would stretch a rollout over ten hours.
             Cause::Planned => {
                 let is_turn = self.planned?.ahead.is_some();
-                let reason =
-                    "the pool's disruption budget is used up; see `health.replace_at_once_percent`";
+                let reason = "the pool's disruption budget is used up by machines that are out of \
+                    service or missing from its target; see `health.replace_at_once_percent`";
                 return objection(is_turn && usage.planned >= usage.at_once, reason);
             }
             Cause::Unreachable => usage.lost_at_once,
