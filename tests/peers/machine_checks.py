@@ -213,7 +213,9 @@ OTHER_CASES = [
         before=lambda tree: tree.drive(1, "Amazon Elastic Block Store"),
     ),
     Case("volume-detached", remove("sys/class/nvme/nvme1"), before=lambda tree: tree.drive(1, "Amazon Elastic Block Store")),
-    Case("volume-attaching", before=steps(lambda tree: tree.drive(1, "(efault)"), write("sys/class/nvme/nvme1/state", "connecting"))),
+    Case("volume-attaching", expected="nvme-down=unknown", before=steps(
+        lambda tree: tree.drive(1, "(efault)"), write("sys/class/nvme/nvme1/state", "connecting"),
+    )),
     Case("remote-drive", write("sys/class/nvme/nvme1/state", "connecting"), before=lambda tree: tree.drive(1, transport="tcp")),
     Case("read-only", write("proc/self/mountinfo", ROOT_MOUNT + DATA_MOUNT.replace(" rw", " ro")), "read-only=reboot"),
     Case("read-only-logged", log("EXT4-fs (nvme0n1p2): Remounting filesystem read-only"), "read-only=reboot"),
