@@ -31,6 +31,7 @@ mod paging;
 mod placement;
 #[doc(hidden)]
 pub mod redundancy;
+mod spares;
 mod ui;
 mod unpriced;
 

@@ -139,12 +139,11 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
     let answer = suggest_pool(answer, &name, invocation).await?;
     let pool = require_pool(answer.pool, &what)?;
     if !answer.warning.is_empty() {
-        invocation.printer.note(&crate::output::one_line_of(&format!(
-            "warning: the pool cannot grow now: {}",
-            answer.warning
-        )));
+        invocation
+            .printer
+            .note(&crate::output::one_line_of(&format!("warning: {}", answer.warning)));
     }
-    let text = scaled(&pool, &answer.surplus, dry_run.then_some(nodes));
+    let text = scaled(&pool, &answer.surplus, dry_run.then_some(nodes), answer.warning.is_empty());
     let mut value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     if let (Value::Object(object), false) = (&mut value, answer.surplus.is_empty()) {
         let surplus: Result<Vec<_>, _> = answer
@@ -158,7 +157,12 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
 }
 
 /// Describes the result of scaling a pool. For a dry run, `planned` is the requested node count.
-fn scaled(pool: &api::PoolInfo, surplus: &[api::SurplusInstance], planned: Option<u32>) -> String {
+fn scaled(
+    pool: &api::PoolInfo,
+    surplus: &[api::SurplusInstance],
+    planned: Option<u32>,
+    is_certain: bool,
+) -> String {
     let api::PoolInfo { name, size, target, .. } = pool;
     let mut text = match planned {
         Some(nodes) => {
@@ -170,7 +174,11 @@ fn scaled(pool: &api::PoolInfo, surplus: &[api::SurplusInstance], planned: Optio
         text += &format!("; its autoscaler is suspended until {until}");
     }
     if !surplus.is_empty() {
-        let would = if planned.is_some() { "would be" } else { "will be" };
+        let would = match planned {
+            _ if !is_certain => "may be",
+            Some(_) => "would be",
+            None => "will be",
+        };
         let machines = if surplus.len() == 1 { "machine" } else { "machines" };
         text += &format!("\n{} {machines} {would} drained and terminated:", surplus.len());
         for one in surplus {
@@ -201,19 +209,21 @@ async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Res
     let answer = invocation.call::<RetryPool>(&what, request).await;
     let pool = require_pool(suggest_pool(answer, &name, invocation).await?.pool, &what)?;
     let value = message_value(api::PoolInfo::MESSAGE, &pool)?;
-    let text = match pool.target.saturating_sub(pool.size) {
-        0 if pool.autoscaler == "demand" => {
-            format!("pool {name} may retry launches now, and reconsiders its waiting jobs")
-        }
-        0 => {
-            format!("pool {name} may retry launches now, but the pool is not below its target size")
-        }
-        1 => format!("pool {name} is retrying launches now: it is 1 machine below its target"),
-        missing => format!(
-            "pool {name} is retrying launches now: it is {missing} machines below its target"
-        ),
+    invocation.printer.result(&retried(&pool), &pool.name, &value)
+}
+
+/// Describes a pool whose launch backoffs were cleared. A budget or a breaker may still hold it.
+fn retried(pool: &api::PoolInfo) -> String {
+    let name = &pool.name;
+    let wanted = pool.target + pool.spares.map_or(0, |spares| spares.wanted);
+    let outlook = match wanted.saturating_sub(pool.size) {
+        _ if pool.paused => format!("it is paused; run `navarch pool resume {name}`"),
+        0 if pool.autoscaler == "demand" => "it reconsiders its waiting jobs".to_owned(),
+        0 => "it is not below its target size".to_owned(),
+        1 => "it needs 1 more machine".to_owned(),
+        missing => format!("it needs {missing} more machines"),
     };
-    invocation.printer.result(&text, &pool.name, &value)
+    format!("the launch backoffs of pool {name} are cleared; {outlook}")
 }
 
 async fn report(arguments: ReportArguments, invocation: &mut Invocation) -> Result<(), Failure> {
@@ -258,4 +268,17 @@ pub(crate) async fn suggest_pool<T>(
 
 fn require_pool(pool: Option<api::PoolInfo>, what: &str) -> Result<api::PoolInfo, Failure> {
     pool.ok_or_else(|| Failure::refused(format!("cannot {what}: the response contains no pool")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_counts_missing_spares_and_names_a_pause() {
+        let spares = Some(api::SparesInfo { wanted: 2, ..Default::default() });
+        let pool = api::PoolInfo { target: 3, size: 3, spares, ..Default::default() };
+        assert!(retried(&pool).ends_with("it needs 2 more machines"));
+        assert!(retried(&api::PoolInfo { paused: true, ..pool }).contains("it is paused"));
+    }
 }

@@ -131,8 +131,8 @@ impl TerminateArguments {
         if !instance.pool_name.is_empty() {
             let pool = &instance.pool_name;
             text += &format!(
-                "; pool {pool} will launch a replacement unless its target is lowered with `navarch \
-                 pool scale {pool}`"
+                "; pool {pool} keeps its target, so it may launch a replacement unless you lower it \
+                 with `navarch pool scale {pool}`"
             );
         }
         let value =

@@ -63,7 +63,7 @@ pub use plan::Gates;
 pub use plan::{ScalingHolds, plan_target};
 #[doc(hidden)]
 pub use spare_choice::{nearest_spares, spread_spares};
-pub use surplus::{removal_order, surplus};
+pub use surplus::{can_be_surplus, removal_order, surplus};
 pub use view::{Limits, Origins, PoolView, Sample};
 
 /// Returns a strategy's recommendation for a pool, ignoring cooldowns and holds; [`plan_target`]

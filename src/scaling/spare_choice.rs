@@ -19,11 +19,13 @@ pub fn spread_spares(fleet: &FleetState, pool: &str, machines: &mut [&Arc<Instan
     }
 }
 
-/// Returns those of `owner`'s ready spares that are best placed to fill a vacancy of `pool`.
+/// Returns those of `owner`'s ready spares that are best placed to fill a vacancy of `pool`. Spares
+/// with an overdue heartbeat come last, because they may have failed with the node beside them.
 pub fn nearest_spares<'a>(
     fleet: &'a FleetState,
     owner: &'a Pool,
     pool: &Pool,
+    is_overdue: impl Fn(&Node) -> bool,
 ) -> Vec<&'a Arc<Node>> {
     let is_failed = |node: &&Arc<Node>| node.spare_since.is_none();
     let failed: Vec<_> = fleet.out_of_service(pool.name.as_str()).filter(is_failed).collect();
@@ -44,7 +46,8 @@ pub fn nearest_spares<'a>(
         }
     }
     let distance = |spare: &Node| failed.iter().map(|node| spare.distance(node)).min();
-    let least = spares.iter().map(|spare| distance(spare)).min();
-    spares.retain(|spare| Some(distance(spare)) == least);
+    let rank = |spare: &Node| (is_overdue(spare), distance(spare));
+    let best = spares.iter().map(|spare| rank(spare)).min();
+    spares.retain(|spare| Some(rank(spare)) == best);
     spares
 }

@@ -28,6 +28,15 @@ pub fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
     (surplus as usize).saturating_sub(unreachable)
 }
 
+/// Returns whether a machine is neither in an outage of its domain nor leaving for another cause.
+#[doc(hidden)]
+pub fn can_be_surplus(fleet: &FleetState, instance: &Instance) -> bool {
+    fleet.node_of_instance(instance.id.as_str()).is_none_or(|node| {
+        !fleet.leaves_unreplaced(node)
+            && (!fleet.is_in_outage(node) || fleet.is_retiring(instance.pool.as_str()))
+    })
+}
+
 /// Returns the instances that a scale-down may terminate, in order of preference. It excludes
 /// unanswered launch requests, instances that are being replaced, and the pool's required spares.
 pub fn removal_order<'a>(

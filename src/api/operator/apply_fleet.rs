@@ -189,7 +189,7 @@ fn describe_shrink(fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
     let PoolSpec { name, max_nodes, .. } = pool;
     let machines = fleet.pool_counts(name).occupancy();
     (*max_nodes < fleet.pool_spec(name)?.max_nodes && *max_nodes < machines).then(|| {
-        format!("pool {name} will scale down from {machines} to its new max_nodes of {max_nodes}")
+        format!("pool {name} must scale down from {machines} to its new max_nodes of {max_nodes}")
     })
 }
 

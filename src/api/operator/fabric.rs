@@ -14,7 +14,7 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use super::get_pool::pool_info;
+use super::get_pool::find_pool;
 use crate::call::{Answer, Call};
 
 /// Finds a sweep in a view of the state, which lacks those outside the caller's scope.
@@ -29,7 +29,7 @@ fn check_filter(fleet: &FleetState, pool: &str) -> Result<(), Status> {
     if pool.is_empty() || fleet.node_count_in_pool(pool) > 0 {
         Ok(())
     } else {
-        pool_info(fleet, pool).map(drop)
+        find_pool(fleet, pool).map(drop)
     }
 }
 
@@ -40,7 +40,7 @@ pub(crate) async fn start_sweep(
 ) -> Result<Answer<StartSweepResponse>, Status> {
     let (author, fleet) = (call.operator_once("StartSweep", &request), call.view().await?.fleet);
     let StartSweepRequest { pool, check, mut node_ids, duration_ms } = request;
-    pool_info(&fleet, &pool)?;
+    find_pool(&fleet, &pool)?;
     if node_ids.is_empty() {
         let nodes = fleet.nodes_in_pool(&pool).filter(|node| !node.is_gone());
         node_ids = nodes.map(|node| node.id.to_string()).collect();

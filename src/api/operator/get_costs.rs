@@ -5,6 +5,7 @@ use navarch_proto::{
     api::{CostGroup, CostInfo, GetCostsRequest, GetCostsResponse},
     timestamp::to_unix_ms,
 };
+use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use crate::{
@@ -31,10 +32,16 @@ pub(crate) async fn get_costs(
             "`from` must not be after the last day of the date range",
         ));
     }
-    Ok(Answer { message: costs(&view.fleet, by, days, now), index: view.index })
+    Ok(Answer { message: costs(&view.fleet, &call.api.liveness, by, days, now), index: view.index })
 }
 
-fn costs(fleet: &FleetState, by: CostGroup, days: (u32, u32), now: LogTime) -> GetCostsResponse {
+fn costs(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    by: CostGroup,
+    days: (u32, u32),
+    now: LogTime,
+) -> GetCostsResponse {
     let mut nano = BTreeMap::<String, u64>::new();
     for (key, nano_dollars) in fleet.spending(days, now) {
         let name = match by {
@@ -69,7 +76,9 @@ fn costs(fleet: &FleetState, by: CostGroup, days: (u32, u32), now: LogTime) -> G
     }
     let spares = fleet
         .pools()
-        .filter_map(|pool| Some((pool.name.to_string(), fleet.spares_info(pool, now)?)))
+        .filter_map(|pool| {
+            Some((pool.name.to_string(), crate::spares::info(fleet, liveness, pool, now)?))
+        })
         .collect();
     let checked = fleet.pools().filter(|pool| pool.check_gpu_ms > 0);
     let check_gpu_seconds =

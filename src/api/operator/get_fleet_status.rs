@@ -2,7 +2,7 @@ use std::collections::HashMap;
 
 use navarch_fleet::{FleetState, LogTime, OperationState};
 use navarch_proto::{
-    api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
+    api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState, PoolInfo},
     fleet::RuleRemarkKind,
 };
 use navarch_store::View;
@@ -38,6 +38,10 @@ pub(crate) async fn get_fleet_status(
     let now = LogTime::from_ms(call.api.store.log_time_ms());
     let open_breakers: Vec<_> = fleet.breakers_to_show(now).collect();
     let single = call.api.liveness.single_replica_nodes(fleet);
+    let pools = fleet.pools().map(|pool| PoolInfo {
+        spares: crate::spares::info(fleet, &call.api.liveness, pool, now),
+        ..fleet.pool_info(pool)
+    });
     let message = GetFleetStatusResponse {
         cluster_id: cluster_id(&call.api, fleet),
         session: fleet.session().id.0,
@@ -46,7 +50,7 @@ pub(crate) async fn get_fleet_status(
         state_hash,
         nodes_by_status: nodes_by_status(&view),
         instances_by_state: instances_by_state(&view),
-        pools: fleet.pools().map(|pool| fleet.pool_info(pool)).collect(),
+        pools: pools.collect(),
         // Controller reports can mention any pool, so scoped tokens do not get them.
         controllers: if sees_all { (call.api.reports)() } else { Vec::new() },
         breakers: open_breakers.iter().map(line).chain(refusals(&call.api, fleet, now)).collect(),

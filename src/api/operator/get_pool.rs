@@ -12,18 +12,24 @@ pub(crate) async fn get_pool(
     request: GetPoolRequest,
 ) -> Result<Answer<GetPoolResponse>, Status> {
     let view = call.view().await?;
-    let pool = Some(pool_info(&view.fleet, &request.name)?);
+    let pool = Some(pool_info(&call, &view.fleet, &request.name)?);
     Ok(Answer { message: GetPoolResponse { pool }, index: view.index })
 }
 
+/// Returns the pool `name`, or a not-found error.
+pub(super) fn find_pool<'a>(fleet: &'a FleetState, name: &str) -> Result<&'a Pool, Status> {
+    fleet.pool(name).map(|pool| &**pool).ok_or_else(|| no_such_pool(name))
+}
+
+pub(super) fn no_such_pool(name: &str) -> Status {
+    Status::not_found(format!("there is no pool {name:?}; `navarch pool list` shows all pools"))
+}
+
 /// Returns the API message for the pool `name`, or a not-found error.
-pub(super) fn pool_info(fleet: &FleetState, name: &str) -> Result<PoolInfo, Status> {
-    match fleet.pool(name) {
-        Some(pool) => Ok(detailed_info(fleet, pool)),
-        None => Err(Status::not_found(format!(
-            "there is no pool {name:?}; `navarch pool list` shows all pools"
-        ))),
-    }
+pub(super) fn pool_info(call: &Call, fleet: &FleetState, name: &str) -> Result<PoolInfo, Status> {
+    let pool = find_pool(fleet, name)?;
+    let spares = crate::spares::info(fleet, &call.api.liveness, pool, call.now());
+    Ok(PoolInfo { spares, ..detailed_info(fleet, pool) })
 }
 
 /// Converts a pool to its API message. Adds the number of drifted instances and the name of the

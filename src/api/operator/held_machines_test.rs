@@ -1,20 +1,22 @@
-//! Tests of what the API reports about machines that maintenance or observe mode holds.
+//! Tests of what the API reports about machines that are spares, in maintenance or observed.
 
 use bytes::Bytes;
 use navarch_fleet::LogTime;
 use navarch_proto::{
-    api::RegisterNodeRequest,
+    api::{RegisterNodeRequest, ScalePoolRequest, SurplusInstance},
     fleet::{
-        ApplyFleetSpec, CordonNode, CreateOperation, FleetSpec, RecordPurchase, RegisterNode,
-        RequestInstance, SetLevel, TerminateInstance, proposal::Kind,
+        ApplyFleetSpec, CordonNode, CreateOperation, FleetSpec, PausePool, RecordPurchase,
+        RegisterNode, RequestInstance, ReserveSpare, ScalePool, SetLevel, TerminateInstance,
+        proposal::Kind,
     },
 };
 use navarch_store::{
     Author, FleetStore,
+    liveness::Liveness,
     testing::{TestGroup, propose},
 };
 
-use super::{long_maintenance::long_maintenance, observe_mode};
+use super::{long_maintenance::long_maintenance, observe_mode, scale_pool};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -97,4 +99,37 @@ async fn end_of_observe_mode_names_the_operations_and_terminations_that_follow()
     assert_eq!(released(&observing), [""; 0]);
     let line = "providers.cloud: ending observe mode terminates instance i1, which is terminating";
     assert_eq!(released(&spec("")), ["m2", line]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scaling_down_warns_if_observe_mode_or_a_pause_keeps_the_machines() {
+    let store = fleet();
+    let request = ScalePoolRequest { name: "a".to_owned(), nodes: 1, ..Default::default() };
+    let surplus = [SurplusInstance { instance_id: "i1".to_owned(), ..Default::default() }];
+    let now = LogTime::from_ms(store.log_time_ms());
+    let warning = || scale_pool::warning(&store.view().fleet, &request, &surplus, now);
+    assert_eq!(warning(), "");
+    apply(&store, spec(", mode: observe"));
+    assert_eq!(warning(), "provider cloud is in observe mode, in which nothing is terminated");
+    let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
+    accept(&store, Kind::PausePool(pause));
+    assert_eq!(warning(), "a paused pool does not shrink; run `navarch pool resume a`");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn silent_spare_is_not_reported_as_ready() {
+    let (store, mut spec) = (fleet(), spec(""));
+    (spec.pools[0].min_nodes, spec.pools[0].spares) = (1, 1);
+    apply(&store, spec);
+    accept(
+        &store,
+        Kind::ScalePool(ScalePool { pool: "a".to_owned(), target: 1, ..Default::default() }),
+    );
+    accept(&store, Kind::ReserveSpare(ReserveSpare { node_id: "m1".to_owned() }));
+    let (fleet, liveness) = (store.view().fleet, Liveness::default());
+    let now = fleet.log_time().plus_ms(1);
+    liveness.record_heartbeat(fleet.node("m1").unwrap().number, now.as_ms(), None, 10_000);
+    let ready =
+        |at| crate::spares::info(&fleet, &liveness, fleet.pool("a").unwrap(), at).unwrap().ready;
+    assert_eq!((ready(now), ready(now.plus_ms(HOUR_MS))), (1, 0));
 }

@@ -1,7 +1,7 @@
 use navarch_proto::api::{ListPoolsRequest, ListPoolsResponse};
 use tonic::Status;
 
-use super::get_pool::detailed_info;
+use super::get_pool::pool_info;
 use crate::call::{Answer, Call};
 
 /// Lists pools, sorted by name.
@@ -10,6 +10,7 @@ pub(crate) async fn list_pools(
     _: ListPoolsRequest,
 ) -> Result<Answer<ListPoolsResponse>, Status> {
     let view = call.view().await?;
-    let pools = view.fleet.pools().map(|pool| detailed_info(&view.fleet, pool)).collect();
+    let pools = view.fleet.pools().map(|pool| pool_info(&call, &view.fleet, pool.name.as_str()));
+    let pools = pools.collect::<Result<_, _>>()?;
     Ok(Answer { message: ListPoolsResponse { pools }, index: view.index })
 }

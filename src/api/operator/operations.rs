@@ -65,7 +65,7 @@ pub(crate) async fn list_operations(
 fn require_known(fleet: &FleetState, request: &ListOperationsRequest) -> Result<(), Status> {
     let ListOperationsRequest { pool, node_id, .. } = request;
     if !pool.is_empty() && fleet.nodes_in_pool(pool).next().is_none() {
-        super::get_pool::pool_info(fleet, pool)?;
+        super::get_pool::find_pool(fleet, pool)?;
     }
     match node_id.is_empty() || fleet.node(node_id).is_some() {
         true => Ok(()),

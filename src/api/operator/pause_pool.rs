@@ -28,7 +28,7 @@ pub(crate) async fn pause_pool(
         pool_revision: 0,
     };
     let committed = call.propose(Kind::PausePool(pause), &author).await?;
-    let pool = Some(pool_info(&call.api.store.view().fleet, &request.name)?);
+    let pool = Some(pool_info(&call, &call.api.store.view().fleet, &request.name)?);
     Ok(Answer { message: PausePoolResponse { pool }, index: committed.index })
 }
 

@@ -19,6 +19,6 @@ pub(crate) async fn retry_pool(
         instance_id: String::new(),
     };
     let committed = call.propose(Kind::RetryPool(retry), &author).await?;
-    let pool = Some(pool_info(&call.api.store.view().fleet, &request.name)?);
+    let pool = Some(pool_info(&call, &call.api.store.view().fleet, &request.name)?);
     Ok(Answer { message: RetryPoolResponse { pool }, index: committed.index })
 }

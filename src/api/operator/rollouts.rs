@@ -54,7 +54,7 @@ pub(crate) async fn list_rollouts(
     let matching = fleet.rollouts().rev().filter(|one| pool.is_empty() || one.has_pool(&pool));
     let matching: Vec<_> = matching.collect();
     if matching.is_empty() && !pool.is_empty() && fleet.node_count_in_pool(&pool) == 0 {
-        super::get_pool::pool_info(fleet, &pool)?;
+        super::get_pool::find_pool(fleet, &pool)?;
     }
     let listed = matching.into_iter().filter(|one| all || one.is_at_work());
     let rollouts = listed.map(|one| info(fleet, one, call.now())).collect();

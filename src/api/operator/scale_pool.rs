@@ -1,13 +1,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use navarch_fleet::{FleetState, Instance, Node};
+use navarch_fleet::{FleetState, Instance, LogTime, Node};
 use navarch_proto::{
     api::{ScalePoolRequest, ScalePoolResponse, SurplusInstance},
     fleet::{ScalePool, proposal::Kind},
     frame,
 };
-use navarch_scaling::{removal_order, surplus};
+use navarch_scaling::{can_be_surplus, removal_order, surplus};
 use tonic::Status;
 
 use super::get_pool::pool_info;
@@ -28,13 +28,10 @@ pub(crate) async fn scale_pool(
         let view = call.view().await?;
         let allowed = view.fleet.check_scale(&request.name, request.nodes);
         allowed.map_err(|rejection| from_rejection(&rejection))?;
-        let pool = pool_info(&view.fleet, &request.name)?;
+        let pool = pool_info(&call, &view.fleet, &request.name)?;
         let surplus = leaving(&call.api, &view.fleet, &request);
-        let message = ScalePoolResponse {
-            pool: Some(pool),
-            surplus,
-            warning: warning(&call, &view.fleet, &request).unwrap_or_default(),
-        };
+        let warning = warning(&view.fleet, &request, &surplus, call.now());
+        let message = ScalePoolResponse { pool: Some(pool), surplus, warning };
         return Ok(Answer { message, index: view.index });
     }
     let author = call.operator_once("ScalePool", &request);
@@ -47,21 +44,53 @@ pub(crate) async fn scale_pool(
     };
     let committed = call.propose(Kind::ScalePool(scale), &author).await?;
     let fleet = call.api.store.view().fleet;
-    let pool = Some(pool_info(&fleet, &request.name)?);
+    let pool = Some(pool_info(&call, &fleet, &request.name)?);
     let surplus = leaving(&call.api, &fleet, &request);
-    let warning = warning(&call, &fleet, &request).unwrap_or_default();
+    let warning = warning(&fleet, &request, &surplus, call.now());
     Ok(Answer { message: ScalePoolResponse { pool, surplus, warning }, index: committed.index })
 }
 
+/// Returns why the pool may not change as the response describes, or an empty string.
+pub(super) fn warning(
+    fleet: &FleetState,
+    request: &ScalePoolRequest,
+    surplus: &[SurplusInstance],
+    now: LogTime,
+) -> String {
+    let growth = growth_obstacle(fleet, request, now);
+    let growth = growth.map(|why| format!("the pool cannot add machines now: {why}"));
+    growth.or_else(|| removal_caveat(fleet, &request.name, surplus)).unwrap_or_default()
+}
+
+/// Returns why the instances in `surplus` may not be the ones that are terminated next.
+fn removal_caveat(fleet: &FleetState, name: &str, surplus: &[SurplusInstance]) -> Option<String> {
+    let pool = fleet.pool(name).filter(|_| !surplus.is_empty())?;
+    let mut instances = surplus.iter().filter_map(|one| fleet.instance(&one.instance_id));
+    if pool.paused {
+        Some(format!("a paused pool does not shrink; run `navarch pool resume {name}`"))
+    } else if fleet.adoption().is_some() {
+        Some("the fleet is in adopt mode, in which nothing is terminated".to_owned())
+    } else if let Some(one) = instances.find(|one| fleet.is_observed(one)) {
+        Some(format!(
+            "provider {} is in observe mode, in which nothing is terminated",
+            one.provider
+        ))
+    } else {
+        let text = "other machines may be chosen, because those that the scheduler reports as idle go first";
+        let notifier = fleet.notifier_of(Some(&pool.name))?;
+        (notifier.slurm.is_some() || notifier.kubernetes.is_some()).then(|| text.to_owned())
+    }
+}
+
 /// Returns what keeps the pool from growing to the requested size.
-fn warning(call: &Call, fleet: &FleetState, request: &ScalePoolRequest) -> Option<String> {
+fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime) -> Option<String> {
     let name = &request.name;
     let pool = fleet.pool(name).filter(|_| {
         fleet.pool_counts(name).size() < request.nodes + fleet.wanted_spares(name, request.nodes)
     })?;
     let budget = fleet.pool_spec(name)?.budget.as_ref().filter(|budget| budget.hold);
     match budget.map(|budget| budget.dollars_a_month) {
-        Some(dollars) if fleet.spent_this_month(name, call.now()) >= dollars => Some(
+        Some(dollars) if fleet.spent_this_month(name, now) >= dollars => Some(
             navarch_scaling::LaunchHold::CostBudgetSpent { pool: name.clone(), dollars }
                 .to_string(),
         ),
@@ -74,6 +103,7 @@ fn warning(call: &Call, fleet: &FleetState, request: &ScalePoolRequest) -> Optio
 fn leaving(api: &Api, fleet: &FleetState, request: &ScalePoolRequest) -> Vec<SurplusInstance> {
     let last_seen = |node: &Node| api.liveness.last_seen(fleet, node.number);
     let order = removal_order(fleet, &request.name, request.nodes, last_seen).into_iter();
+    let order = order.filter(|one| can_be_surplus(fleet, one));
     let line = |instance: &Arc<Instance>| {
         let node = fleet.node_of_instance(instance.id.as_str());
         SurplusInstance {

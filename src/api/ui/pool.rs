@@ -99,7 +99,10 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
         .sum();
     let spent = ctx.fleet.spent_this_month(name, ctx.now);
     let unpriced = crate::unpriced::count(ctx.fleet.instances_in_pool(name));
-    let spares = ctx.fleet.pool(name).and_then(|pool| ctx.fleet.spares_info(pool, ctx.now));
+    let spares = ctx
+        .fleet
+        .pool(name)
+        .and_then(|pool| crate::spares::info(&ctx.fleet, &ctx.api.liveness, pool, ctx.now));
     let budget = ctx.fleet.pool_spec(name).and_then(|spec| spec.budget.as_ref());
     html! {
         section class="card" id="costs" data-live {

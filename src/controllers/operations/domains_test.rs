@@ -112,6 +112,20 @@ async fn spares_of_other_racks_cover_a_dark_rack_whose_breaker_closes_when_it_re
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn distant_spare_is_preferred_to_a_near_one_that_has_missed_heartbeats() {
+    let mut fleet = racks(4, 12, |pool| pool.spares = 4).await;
+    let state = fleet.world.fleet();
+    let is_spare = |id: &String| state.node(id).unwrap().is_ready_spare();
+    let (spare, others): (Vec<_>, Vec<_>) =
+        (1..=4).map(|at| format!("m-i{at}")).partition(is_spare);
+    fleet.silent.extend(spare);
+    fleet.run(65).await;
+    fleet.cordon(&others[0], 0);
+    fleet.run(1).await;
+    assert_eq!(fleet.spare_racks(), ["0/leaf-0", "1/leaf-2", "1/leaf-3"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn spare_takes_over_only_within_its_nvlink_domain() {
     let mut fleet =
         racks(6, 20, |pool| (pool.spares, pool.spares_per_nvlink_domain) = (1, true)).await;

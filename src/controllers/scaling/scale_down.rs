@@ -7,7 +7,7 @@ use navarch_fleet::{
 use navarch_proto::fleet::{
     DrainNode, HoldScaleDown, PoolSpec, RefuseDrain, UncordonNode, proposal::Kind,
 };
-use navarch_scaling::{removal_order, surplus};
+use navarch_scaling::{can_be_surplus, removal_order, surplus};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
@@ -164,14 +164,11 @@ impl ScaleDown {
     }
 }
 
-/// Returns whether a machine is neither protected by maintenance or an outage of its domain, nor
-/// leaving for another cause.
+/// Returns whether a machine can be surplus and is not protected by maintenance.
 fn is_candidate(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
-    fleet.node_of_instance(instance.id.as_str()).is_none_or(|node| {
-        !fleet.is_protected_from_scale_down(node, LogTime::from_ms(now_ms))
-            && !fleet.leaves_unreplaced(node)
-            && (!fleet.is_in_outage(node) || fleet.is_retiring(instance.pool.as_str()))
-    })
+    let node = fleet.node_of_instance(instance.id.as_str());
+    can_be_surplus(fleet, instance)
+        && node.is_none_or(|one| !fleet.is_protected_from_scale_down(one, LogTime::from_ms(now_ms)))
 }
 
 /// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.

@@ -6,7 +6,7 @@ use navarch_proto::fleet::{ActivateSpare, ReserveSpare, proposal::Kind};
 use navarch_scaling::{nearest_spares, removal_order, spread_spares};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
-    liveness::Liveness,
+    liveness::{Liveness, interval_hint_ms},
 };
 
 use crate::{
@@ -32,8 +32,8 @@ impl Spares {
     fn next_step(&self, fleet: &FleetState, name: &str, now_ms: u64) -> Option<Kind> {
         let pool = fleet.pool(name).filter(|pool| !pool.paused)?;
         if fleet.vacancies(pool) > 0 {
-            let shared = || self.best_spare(fleet, fleet.shared_spare(pool)?.0, pool);
-            let node_id = self.best_spare(fleet, pool, pool).or_else(shared)?;
+            let shared = || self.best_spare(fleet, fleet.shared_spare(pool)?.0, pool, now_ms);
+            let node_id = self.best_spare(fleet, pool, pool, now_ms).or_else(shared)?;
             return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
         }
         if fleet.spares_to_reserve(pool) == 0 {
@@ -56,9 +56,19 @@ impl Spares {
 
     /// Returns the nearest of a pool's spares, and among those the one with the latest heartbeat,
     /// because the others may have failed together with the node being replaced.
-    fn best_spare(&self, fleet: &FleetState, owner: &Pool, pool: &Pool) -> Option<String> {
-        let spares = nearest_spares(fleet, owner, pool).into_iter();
-        let best = spares.max_by_key(|node| self.liveness.last_seen_ms(fleet, node.number))?;
+    fn best_spare(
+        &self,
+        fleet: &FleetState,
+        owner: &Pool,
+        pool: &Pool,
+        now_ms: u64,
+    ) -> Option<String> {
+        let seen_ms = |node: &Node| self.liveness.last_seen_ms(fleet, node.number);
+        let interval_ms = u64::from(interval_hint_ms(fleet.settings(), fleet.node_count()));
+        let is_overdue =
+            |node: &Node| seen_ms(node).max(node.registered_at.as_ms()) + 2 * interval_ms < now_ms;
+        let spares = nearest_spares(fleet, owner, pool, is_overdue).into_iter();
+        let best = spares.max_by_key(|node| seen_ms(node))?;
         Some(best.id.to_string())
     }
 }

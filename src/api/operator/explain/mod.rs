@@ -1,5 +1,4 @@
-//! Explains the state of a pool, node or instance. Uses only replicated state, so any replica can
-//! respond.
+//! Explains the state of a pool, node or instance. Any replica can respond.
 
 mod check_clearing;
 mod conditions;
@@ -44,7 +43,7 @@ pub(crate) async fn explain(
     let now = LogTime::from_ms(call.api.store.log_time_ms());
     let fleet = &view.fleet;
     let explained = match kind {
-        "pool" => pool::explain(fleet, id, &call.api.autoscalers, now),
+        "pool" => pool::explain(fleet, id, &call.api.autoscalers, &call.api.liveness, now),
         "node" => node::explain(fleet, id, now),
         "instance" => instance::explain(fleet, id, now),
         _ => Err(Status::invalid_argument(format!(

@@ -5,21 +5,22 @@ use navarch_proto::{
 };
 use navarch_provider::drift::Drift;
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
+use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use super::{breakers, finding, pool_launches, pool_operations, pool_workload, when};
-use crate::operator::get_pool::pool_info;
+use crate::operator::get_pool::no_such_pool;
 
 /// Explains a pool's size and target.
 pub(super) fn explain(
     fleet: &FleetState,
     name: &str,
     autoscalers: &Autoscalers,
+    liveness: &Liveness,
     now: LogTime,
 ) -> Result<ExplainResponse, Status> {
     let Some((pool, spec)) = fleet.pool(name).zip(fleet.pool_spec(name)) else {
-        // This returns the same not-found error as `GetPool`.
-        return pool_info(fleet, name).map(|_| ExplainResponse::default());
+        return Err(no_such_pool(name));
     };
     let counts = fleet.pool_counts(name);
     let mut findings = vec![finding("target", target(pool, now))];
@@ -28,12 +29,11 @@ pub(super) fn explain(
     findings.extend(gates(spec, pool, now));
     findings.extend(size(fleet, spec, pool, counts));
     findings.extend(
-        fleet
-            .spares_info(pool, now)
+        crate::spares::info(fleet, liveness, pool, now)
             .map(|info| finding("spares", navarch_fleet::spares_summary(&info))),
     );
     if !spec.spares_from.is_empty() {
-        let ready = fleet.ready_spares(&spec.spares_from).count();
+        let ready = crate::spares::ready(fleet, liveness, &spec.spares_from, now);
         findings.push(finding(
             "shared spares",
             format!("{ready} spare nodes are ready in pool {}", spec.spares_from),

@@ -88,7 +88,7 @@ pub(super) fn backoffs(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec
             _ => "did not launch",
         };
         let text = format!(
-            "{} {what} {key}, {times}; retrying {}, or immediately after `navarch \
+            "{} {what} {key}, {times}; the backoff ends {}, or immediately after `navarch \
              pool retry {}`{}",
             key.key.provider,
             when(backoff.until, now),

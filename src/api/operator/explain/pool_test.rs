@@ -9,6 +9,7 @@ use navarch_store::{
 };
 
 use super::*;
+use crate::operator::get_pool::detailed_info;
 
 /// Returns a fleet with one pool, `a`, of 1 to 3 instances at provider `cloud`.
 fn fleet() -> FleetStore {
@@ -92,7 +93,7 @@ async fn pool_explanation_lists_each_reason_that_blocks_scaling() {
                     ..FailInstance::default()
                 }),
             ],
-            "capacity: cloud had no capacity for h100 in \"eu\", once; retrying in 30 s, or \
+            "capacity: cloud had no capacity for h100 in \"eu\", once; the backoff ends in 30 s, or \
              immediately after `navarch pool retry a`",
         ),
         (
@@ -121,7 +122,9 @@ async fn pool_explanation_lists_each_reason_that_blocks_scaling() {
             accept(&store, kind);
         }
         let now = LogTime::from_ms(store.log_time_ms());
-        let explained = explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap();
+        let explained =
+            explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
+                .unwrap();
         let reported: Vec<_> =
             explained.findings.iter().map(|one| format!("{}: {}", one.topic, one.text)).collect();
         assert!(reported.iter().any(|one| one.starts_with(expected)), "{what}: {reported:#?}");
@@ -142,7 +145,9 @@ async fn pool_explanation_shows_an_open_circuit_breaker_and_why_it_opened() {
         }),
     );
     let now = LogTime::from_ms(store.log_time_ms());
-    let explained = explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap();
+    let explained =
+        explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
+            .unwrap();
     let reported = explained.findings.iter().find(|one| one.topic == "breaker").unwrap();
     let expected = "node replacement and lost-node detection are stopped by the circuit breaker of pool a, 0 s ago: 6 \
          of 9";
@@ -167,7 +172,8 @@ async fn explanation_shows_what_a_pool_removal_waits_for() {
     );
     let explained = || {
         let now = LogTime::from_ms(store.log_time_ms());
-        explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap()
+        explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
+            .unwrap()
     };
     let summary = || explained().summary;
     assert!(explained().findings.iter().any(|one| one.topic == "removal"));
@@ -218,12 +224,20 @@ async fn pool_explanation_recomputes_the_last_scaling_decision_from_its_recorded
         let store = fleet();
         accept(&store, decision(cause, "because", false));
         let now = LogTime::from_ms(store.log_time_ms());
-        let explained = explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap();
+        let explained =
+            explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
+                .unwrap();
         assert_eq!(explained.reproduced, Some(expected), "{cause}");
         assert!(explained.inputs.iter().any(|one| one.topic == "max_nodes" && one.text == "3"));
     }
-    let unknown = explain(&fleet().view().fleet, "b", &Autoscalers::default(), LogTime::from_ms(0))
-        .unwrap_err();
+    let unknown = explain(
+        &fleet().view().fleet,
+        "b",
+        &Autoscalers::default(),
+        &Liveness::default(),
+        LogTime::from_ms(0),
+    )
+    .unwrap_err();
     assert!(unknown.message().contains("no pool \"b\""), "{unknown:?}");
 }
 
@@ -269,7 +283,8 @@ async fn pool_explanation_recomputes_a_custom_autoscaler_decision_only_if_it_is_
         let store = fleet();
         accept(&store, decision("steady", decided, false));
         let now = LogTime::from_ms(store.log_time_ms());
-        let explained = explain(&store.view().fleet, "a", &here, now).unwrap();
+        let explained =
+            explain(&store.view().fleet, "a", &here, &Liveness::default(), now).unwrap();
         assert_eq!(explained.reproduced, expected, "{decided} {here:?}");
         let finding = explained.findings.iter().find(|one| one.topic == "autoscaler");
         let text = finding.map(|one| one.text.as_str());
@@ -278,7 +293,8 @@ async fn pool_explanation_recomputes_a_custom_autoscaler_decision_only_if_it_is_
             (text, reported) => text == reported,
         };
         assert!(fits, "{decided} {here:?}: {text:?}");
-        let pool = crate::operator::get_pool::pool_info(&store.view().fleet, "a").unwrap();
+        let fleet = store.view().fleet;
+        let pool = detailed_info(&fleet, fleet.pool("a").unwrap());
         assert_eq!(pool.autoscaler == "x-night", decided == night, "{}", pool.autoscaler);
     }
 }
@@ -289,10 +305,15 @@ fn explanation_reports_instances_that_drifted_from_the_configuration() {
     accept(&store, launch("i-1"));
     let fleet = store.view().fleet;
     let reported = |fleet: &FleetState| {
-        let explained =
-            explain(fleet, "a", &Autoscalers::default(), LogTime::from_ms(store.log_time_ms()))
-                .unwrap();
-        let drifted = pool_info(fleet, "a").unwrap().drifted;
+        let explained = explain(
+            fleet,
+            "a",
+            &Autoscalers::default(),
+            &Liveness::default(),
+            LogTime::from_ms(store.log_time_ms()),
+        )
+        .unwrap();
+        let drifted = detailed_info(fleet, fleet.pool("a").unwrap()).drifted;
         let finding = explained.findings.into_iter().find(|one| one.topic == "drift");
         (drifted, finding.map(|one| one.text))
     };
