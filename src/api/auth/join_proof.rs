@@ -64,6 +64,10 @@ pub(crate) fn apply_instance_identity(
 /// Returns whether the node's instance was launched with a join credential. Such a node cannot
 /// register with the shared agent token.
 pub(crate) fn has_launch_credential(fleet: &FleetState, node_id: &str) -> bool {
+    // A join credential always yields a secret, so this node may predate its pool's user data.
+    if fleet.node(node_id).is_some_and(|node| node.secret.is_none()) {
+        return false;
+    }
     let providers = fleet.spec().map_or(&[][..], |spec| &spec.providers).iter();
     let mut instances = providers.filter_map(|provider| {
         let instance = fleet.instance_by_ref(&provider.name, node_id)?;

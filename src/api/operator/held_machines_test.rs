@@ -1,4 +1,4 @@
-//! Tests of what the API reports about machines that are spares, in maintenance or observed.
+//! Tests of how the API treats launched machines whose pool or provider changes, or that are held.
 
 use bytes::Bytes;
 use navarch_fleet::LogTime;
@@ -17,6 +17,7 @@ use navarch_store::{
 };
 
 use super::{long_maintenance::long_maintenance, observe_mode, scale_pool};
+use crate::auth::join_proof::has_launch_credential;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -132,4 +133,20 @@ async fn silent_spare_is_not_reported_as_ready() {
     let ready =
         |at| crate::spares::info(&fleet, &liveness, fleet.pool("a").unwrap(), at).unwrap().ready;
     assert_eq!((ready(now), ready(now.plus_ms(HOUR_MS))), (1, 0));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_without_a_secret_keeps_the_shared_token_when_its_pool_gets_join_credentials() {
+    let (store, mut spec) = (fleet(), spec(""));
+    spec.pools[0].user_data = "TOKEN=${NAVARCH_JOIN}".to_owned();
+    apply(&store, spec);
+    let request = Some(RegisterNodeRequest {
+        node_id: "m2".to_owned(),
+        provider: "cloud".to_owned(),
+        secret_hash: vec![7; 32],
+        ..Default::default()
+    });
+    accept(&store, Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+    let needs_credential = |id| has_launch_credential(&store.view().fleet, id);
+    assert_eq!(["m1", "m2"].map(needs_credential), [false, true]);
 }
