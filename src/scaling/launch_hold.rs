@@ -102,7 +102,7 @@ impl fmt::Display for LaunchHold {
                  it: until the breaker closes, the pool is refilled only up to min_nodes",
             ),
             Self::AtMaxNodes => out.write_str(
-                "max_nodes is reached, counting instances whose termination is not confirmed yet",
+                "max_nodes is reached, counting instances that are being replaced or terminated",
             ),
             Self::RelaunchLimit { pool } => write!(
                 out,

@@ -31,6 +31,7 @@ mod pool_metrics;
 mod pools;
 mod properties;
 mod registrations;
+mod released;
 mod replacements;
 mod retention;
 mod retirement;

@@ -119,7 +119,7 @@ async fn distant_spare_is_preferred_to_a_near_one_that_has_missed_heartbeats() {
     let (spare, others): (Vec<_>, Vec<_>) =
         (1..=4).map(|at| format!("m-i{at}")).partition(is_spare);
     fleet.silent.extend(spare);
-    fleet.run(65).await;
+    fleet.run(25).await;
     fleet.cordon(&others[0], 0);
     fleet.run(1).await;
     assert_eq!(fleet.spare_racks(), ["0/leaf-0", "1/leaf-2", "1/leaf-3"]);

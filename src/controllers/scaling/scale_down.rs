@@ -107,13 +107,24 @@ impl ScaleDown {
         let name = pool.name.as_str();
         let surplus = surplus(fleet, name, pool.target);
         let mut choice = Choice::default();
-        if surplus == 0 || self.may_count_gone_machine(fleet, pool) {
+        if surplus == 0 {
             return choice;
         }
+        let may_be_gone = |one: &Instance| self.unconfirmed_node(fleet, one).is_some();
+        let mut uncertain = 0;
+        for one in fleet.instances_in_pool(name) {
+            match self.unconfirmed_node(fleet, one) {
+                Some(node) if !node.is_lost() => return choice,
+                Some(_) => uncertain += usize::from(is_protected(fleet, one, now_ms)),
+                None => {}
+            }
+        }
+        let surplus = surplus.saturating_sub(uncertain);
         let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
         let order = removal_order(fleet, name, pool.target, last_seen);
         let mut candidates = Vec::new();
-        for one in order.into_iter().filter(|one| is_candidate(fleet, one, now_ms)) {
+        let order = order.into_iter().filter(|one| can_be_surplus(fleet, one));
+        for one in order.filter(|one| !is_protected(fleet, one, now_ms)) {
             // An operator's removal of the pool overrides the scheduler's protection.
             let protector = view.filter(|_| !fleet.is_retiring(name));
             match protector.and_then(|view| view.scale_down_protection(fleet, one)) {
@@ -130,7 +141,10 @@ impl ScaleDown {
             |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
         // Idle machines are sorted first. If an idle machine's drain is being delayed after a
         // refusal, the pool waits instead of draining a busy machine.
-        candidates.sort_by_cached_key(|one| (occupation(one), is_held(one)));
+        candidates.sort_by_cached_key(|one| {
+            let occupation = occupation(one);
+            (occupation >= Occupation::Busy || !may_be_gone(one), occupation, is_held(one))
+        });
         for one in candidates.split_off(surplus.min(candidates.len())) {
             choice.kept.insert(one.id.as_str(), "another machine is removed instead".to_owned());
         }
@@ -138,17 +152,13 @@ impl ScaleDown {
         Choice { removed: candidates, ..choice }
     }
 
-    /// Returns whether the pool has a node from a restored snapshot that has neither sent a heartbeat
-    /// since nor been declared lost. Its machine may be gone, and its replacement would then look
-    /// like a surplus.
-    fn may_count_gone_machine(&self, fleet: &FleetState, pool: &Pool) -> bool {
-        let is_unconfirmed = |node: &Arc<Node>| {
-            let seen_ms = self.liveness.last_seen_ms(fleet, node.number);
-            seen_ms.max(node.registered_at.as_ms()) < fleet.restored_ms()
-                && !node.is_lost()
-                && fleet.instance_of(node).is_some_and(|one| one.state == InstanceState::Running)
-        };
-        fleet.restored_ms() > 0 && fleet.nodes_in_pool(pool.name.as_str()).any(is_unconfirmed)
+    /// Returns an instance's node if it is from a restored snapshot and has sent no heartbeat since.
+    /// Its machine may be gone, and its replacement would then look like a surplus.
+    fn unconfirmed_node<'a>(&self, fleet: &'a FleetState, one: &Instance) -> Option<&'a Node> {
+        let node = fleet.node_of_instance(one.id.as_str())?;
+        let seen_ms = self.liveness.last_seen_ms(fleet, node.number);
+        let is_silent = seen_ms.max(node.registered_at.as_ms()) < fleet.restored_ms();
+        (is_silent && one.state == InstanceState::Running).then_some(&**node)
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that
@@ -164,11 +174,9 @@ impl ScaleDown {
     }
 }
 
-/// Returns whether a machine can be surplus and is not protected by maintenance.
-fn is_candidate(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
+fn is_protected(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
     let node = fleet.node_of_instance(instance.id.as_str());
-    can_be_surplus(fleet, instance)
-        && node.is_none_or(|one| !fleet.is_protected_from_scale_down(one, LogTime::from_ms(now_ms)))
+    node.is_some_and(|one| fleet.is_protected_from_scale_down(one, LogTime::from_ms(now_ms)))
 }
 
 /// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.

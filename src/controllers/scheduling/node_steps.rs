@@ -66,7 +66,7 @@ pub(super) fn plan(
         seen.cordoned_by_us.as_deref().is_some_and(|reason| reason != node.reason());
     let (call, step) = match (is_out, is_held) {
         (true, false) if was_cordoned && node.spare_since.is_none() => {
-            (None, Some(resumed(node, scheduler)))
+            (None, Some(resumed(fleet, node, scheduler)))
         }
         (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
         // A lost node is restarted or replaced once it is idle, so no job may start on it. Resuming
@@ -118,10 +118,11 @@ fn drained(
 
 /// Builds the proposal for a node that an operator resumed in the scheduler. Like
 /// `navarch uncordon`, it ends the drain and clears the verdict.
-fn resumed(node: &Node, scheduler: &str) -> Kind {
+fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
+    let other = if fleet.restored_ms() > 0 { " or the group before the restore" } else { "" };
     Kind::UncordonNode(UncordonNode {
         node_id: node.id.as_str().to_owned(),
-        reason: format!("an operator resumed the node in {scheduler}"),
+        reason: format!("an operator{other} resumed the node in {scheduler}"),
         ..UncordonNode::default()
     })
 }

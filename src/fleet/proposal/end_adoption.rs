@@ -36,5 +36,22 @@ pub(super) fn apply(
             instance.adopted = adopted;
         });
     }
+    if state.level() >= 2 {
+        forget_outdated_cordons(state, adoption.restored_ms);
+    }
     Ok(Accepted::default())
+}
+
+/// The old group may have lifted a cordon in the scheduler after the snapshot. That must not
+/// override what the node has reported since the restore.
+fn forget_outdated_cordons(state: &mut FleetState, restored_ms: u64) {
+    let reported = state.tracked_nodes().filter(|node| {
+        node.scheduler.is_some()
+            && node.conditions().iter().any(|one| one.last_seen.as_ms() >= restored_ms)
+    });
+    for id in reported.map(|node| node.id.clone()).collect::<Vec<_>>() {
+        state.nodes.update(id.as_str(), |node| {
+            node.scheduler = node.scheduler.as_ref().and_then(|one| one.after_change(true));
+        });
+    }
 }

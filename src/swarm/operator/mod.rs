@@ -16,7 +16,7 @@ use navarch_store::View;
 use crate::{
     SwarmError,
     control_plane::ControlPlane,
-    scenario::{Command, Maintenance, Remedy},
+    scenario::{Command, Defect, Maintenance, Remedy},
     setup::{Workloads, pool_name},
     time::{HOUR, MINUTE, NEVER, after},
     world::{Hold, Machine, Request, World},
@@ -149,8 +149,10 @@ impl Context<'_> {
     /// Raises the feature level. The new level is not blamed for the faults that the old one has
     /// forgotten, or for the steps that it has counted as failed.
     fn raise_level(&mut self) -> Result<(), SwarmError> {
-        let fleet = self.plane.fleet();
+        let (fleet, now) = (self.plane.fleet(), self.world.now);
         for machine in &mut self.world.machines {
+            // Level 1 takes every notice as final, and only the agent can correct that.
+            machine.has_stale_record |= !machine.notices.is_empty() && !machine.has_live_agent(now);
             machine.attempts_not_run = 0;
             // Level 1 keeps only the first finding of each rule.
             let kept = fleet.node(&machine.id).is_some_and(|node| node.health.latched);
@@ -178,9 +180,11 @@ impl Context<'_> {
                 self.propose(Kind::CordonNode(cordon)) && self.hold(number, hold, lasts, work)
             }
             Command::SchedulerCordon { lasts, work } => {
-                let is_up = self.world.scheduler_down_until <= now;
+                let defect = self.world.join_defect(&self.world.machines[number]);
+                let is_listed =
+                    self.world.scheduler_down_until <= now && defect != Some(Defect::NeverJoins);
                 let hold = Hold { is_in_scheduler: true, ..hold };
-                self.world.has_scheduler() && is_up && self.hold(number, hold, lasts, work)
+                self.world.has_scheduler() && is_listed && self.hold(number, hold, lasts, work)
             }
             Command::Drain { lasts, deadline } => {
                 let drain_deadline = deadline.map(|deadline| after(now, deadline));

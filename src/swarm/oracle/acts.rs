@@ -172,7 +172,13 @@ impl Case<'_> {
             && self.world.pools[self.machine.pool].scaled_at >= hold.since;
         // Navarch learns of a cordon in the scheduler only while the scheduler responds.
         let is_known = !hold.is_in_scheduler || self.world.scheduler_down_until < hold.since;
+        // Resuming a rollout tries the machines again on which its program has failed.
+        let rollout = self.world.pools[self.machine.pool].rollout.as_ref();
+        let is_retried = self.machine.awaits_reboot
+            && self.rollout_order().is_some()
+            && rollout.is_some_and(|one| one.resumed_at > hold.since);
         let is_exempt = self.act == Act::Evict
+            || is_retried
             || self.is_requested()
             || is_scaled_down
             || (self.act == Act::Terminate && self.is_leaving(0));
@@ -305,7 +311,11 @@ impl Case<'_> {
     fn is_escalated_early(&self) -> bool {
         let machine = self.machine;
         let needs = machine.faults.iter().map(|fault| fault.fixed_by).chain(machine.crash).max();
+        let lacks_repair = self.failure == FailureKind::NodeUnhealthy
+            && !machine.faults.is_empty()
+            && (!self.world.setup.agent_repairs || self.pool.repairs.is_empty());
         (1..ATTEMPTS).contains(&machine.attempts_not_run)
+            && !lacks_repair
             && needs.is_none_or(|remedy| remedy <= Remedy::Reboot)
     }
 }

@@ -16,6 +16,8 @@ use crate::{
 pub(super) struct Availability {
     /// The machines whose nodes are out of service, except spares.
     out: BTreeSet<usize>,
+    /// The spares whose turn has begun, and which therefore cannot be activated.
+    reserved: BTreeSet<usize>,
     /// The most registered machines that the pool has had, as far as it still wants them.
     size: usize,
     /// How many of those are gone.
@@ -44,7 +46,7 @@ impl Oracle {
             let Some(rollout) = &controls.rollout else { continue };
             let before = self.availability.remove(&pool).unwrap_or_default();
             let now = availability(world, fleet, pool, before.size);
-            let new = now.out.difference(&before.out);
+            let new = now.out.difference(&before.out).filter(|one| !before.reserved.contains(*one));
             let taken = new.filter(|one| is_in_turn(&world.machines[**one], fleet)).count();
             let total =
                 taken + now.out.intersection(&before.out).count() + now.missing.min(before.missing);
@@ -66,11 +68,16 @@ fn availability(world: &World, fleet: &FleetState, pool: usize, size: usize) -> 
     });
     // An orphan's node belongs to no pool.
     let nodes: Vec<(usize, &Node)> = nodes.filter(|(_, node)| node.pool.is_some()).collect();
-    let registered = nodes.iter().filter(|(_, node)| node.instance_id.is_some()).count();
+    let members = nodes.iter().filter(|(number, _)| !world.machines[*number].is_orphan);
+    let registered = members.filter(|(_, node)| node.instance_id.is_some()).count();
     let size = size.max(registered).min(wanted(world, fleet, pool));
     let is_out = |node: &Node| node.status() != NodeStatus::Active && node.spare_since.is_none();
     let out = nodes.iter().filter(|(_, node)| is_out(node)).map(|(number, _)| *number).collect();
-    Availability { out, size, missing: size.saturating_sub(registered) }
+    let is_reserved = |node: &Node| {
+        node.spare_since.is_some() && node.operation().is_some_and(|one| one.rollout.is_some())
+    };
+    let reserved = nodes.iter().filter(|(_, node)| is_reserved(node)).map(|one| one.0).collect();
+    Availability { out, reserved, size, missing: size.saturating_sub(registered) }
 }
 
 /// Finds a running rollout that works on no node, although its whole pool is sound and in service.

@@ -54,6 +54,7 @@ impl Oracle {
                 || self.surplus_at.get(&pool).is_some_and(|at| *at >= active_at)
                 || machine.disk_full_until > 0
                 || !machine.notices.is_empty()
+                || is_in_turn(machine, fleet)
                 || super::rollouts::was_taken_over(machine, fleet)
                 || is_parked(machine, world);
             !machine.faults.is_empty()
@@ -77,7 +78,10 @@ fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Findin
 }
 
 fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding> {
-    let is_new = machine.job_until.is_some() && machine.job_since == world.now;
+    // Slurm has one drain per node, so Navarch can set its own only after an operator's has ended.
+    let is_new = machine.job_until.is_some()
+        && machine.job_since == world.now
+        && machine.held_at + REACTION < world.now;
     let mut faults = machine.faults.iter().filter(|fault| is_new && !fault.is_overridden);
     let fault =
         faults.find(|fault| fault.reported_at.is_some_and(|at| at + REACTION <= world.now))?;
@@ -183,11 +187,11 @@ fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
 /// Finds a machine that a pool above its minimum keeps although no job can use it.
 fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
     // A machine may stand in for one whose job is about to lose its node, and a spare for one that an
-    // operator holds.
+    // operator holds or that has a fault.
     let has_spares = world.setup.pools[machine.pool].spares > 0;
     let is_covered = |one: &Machine| {
         (one.job_until.is_some() && !world.accepts_work(one, fleet))
-            || (has_spares && one.hold.is_some())
+            || (has_spares && (one.hold.is_some() || !one.faults.is_empty()))
     };
     let is_kept = follows_queue(world, fleet, machine.pool)
         && !world.members(machine.pool).any(is_covered)

@@ -68,7 +68,7 @@ pub(crate) struct Machine {
     pub(crate) reachable_at: u64,
     /// How many attempts in a row to repair or check the machine could not run.
     pub(crate) attempts_not_run: u32,
-    /// Whether a restore brought back or lost a state in which Navarch was acting on the machine.
+    /// Whether a restore or an upgrade left Navarch with an outdated reason to act on the machine.
     pub(crate) has_stale_record: bool,
     /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still holds against
     /// the machine.

@@ -164,7 +164,7 @@ impl World {
             let due = |notice: &&mut Notice| notice.is_active(now) && notice.at <= now;
             if let Some(notice) = machine.notices.iter_mut().filter(due).find(|one| !one.has_begun)
             {
-                notice.has_begun = true;
+                (notice.has_begun, machine.silent_at) = (true, now);
                 match notice.kind {
                     NoticeKind::Reclaim => machine.terminate(now),
                     _ => machine.reboot_unseen(now + MAINTENANCE_WINDOW),

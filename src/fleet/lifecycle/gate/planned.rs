@@ -73,8 +73,10 @@ impl Request<'_> {
             return (!self.operation.has_acted()).then_some(reason);
         }
         let Some(ahead) = ahead else {
-            // Faults since the node's turn began come first.
-            let takes_out = self.step == Step::Drain && !self.operation.holds_node();
+            // Faults since the node's turn began come first. A spare is out of service already.
+            let takes_out = self.step == Step::Drain
+                && !self.operation.holds_node()
+                && self.node.spare_since.is_none();
             return (takes_out && load.total() - load.waiting >= limit).then(at_limit);
         };
         match rollout.spec.max_surge {

@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 use super::{Member, Rollout};
 use crate::{
     ids::{NodeId, PoolName},
+    lifecycle::Step,
     model::{Instance, InstanceState, Node},
     state::FleetState,
 };
@@ -87,7 +88,12 @@ impl FleetState {
             load.waiting += usize::from(operation.is_some_and(|one| !one.holds_node()));
             counted_missing += usize::from(self.has_left(id) && successor.is_none());
             counted.insert(id);
-            counted.extend(successor.and_then(|one| one.node_id.as_ref()));
+            // A replacement that fails after its verification counts like any other node.
+            if !operation
+                .is_some_and(|one| one.has_done(Step::LaunchReplacement) && !one.holds_node())
+            {
+                counted.extend(successor.and_then(|one| one.node_id.as_ref()));
+            }
         }
         let tracked = self.tracked_nodes().filter(|node| !node.wants_attention());
         let mut paired = 0;
