@@ -14,8 +14,8 @@ const REGRESSIONS: &[u64] = &[
 
 /// Seeds that once failed with their zones and racks.
 const REGRESSIONS_WITH_SITE: &[u64] = &[
-    1881, 2126, 2981, 3554, 3588, 4674, 5302, 5718, 6083, 6725, 6771, 7200, 7390, 7707, 7808, 7981,
-    8271, 8687, 8847, 8909, 9202, 9406, 9616,
+    187, 1531, 1881, 2126, 2770, 2981, 3554, 3588, 4674, 5302, 5718, 6083, 6725, 6771, 7200, 7390,
+    7707, 7808, 7981, 8271, 8687, 8847, 8909, 9202, 9406, 9616,
 ];
 
 /// As many seeds as run in three minutes in a debug build, together with the other tests here.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use navarch_fleet::{Cause, ConditionSource, FleetState, Instance, Node};
+use navarch_fleet::{ConditionSource, FleetState, Instance, Node};
 use navarch_proto::fleet::{LearnedShapes, PoolSpec, not_ready::Verdict};
 use navarch_provider::{catalogue::abstract_type, drift::Drift};
 use navarch_scheduler::{SchedulerNode, learn};
@@ -121,12 +121,11 @@ impl SchedulerView {
             let is_broken = node.health.latched
                 && !node.is_only_held()
                 && node.conditions().iter().all(|one| one.source != ConditionSource::Scheduler);
-            let awaits_cloud = node.operation().is_some_and(|one| one.cause == Cause::Interruption);
             match (seen, not_ready) {
                 (Some(seen), _) if !seen.work.is_empty() => usage.busy += 1,
-                _ if is_cordoned || is_by_hand(fleet, node) => usage.held += 1,
-                _ if is_broken && is_stuck && awaits_cloud => usage.unusable += 1,
-                _ if is_broken && is_stuck => usage.held += 1,
+                _ if is_cordoned || is_by_hand(fleet, node) || (is_broken && is_stuck) => {
+                    usage.held += 1;
+                }
                 // The pool launches another machine after this one has failed, with a backoff.
                 (_, Some(one)) if one.is_joining || one.verdict() == Verdict::FailedLaunch => {
                     usage.joining += 1;

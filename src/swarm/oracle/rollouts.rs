@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use navarch_fleet::{FleetState, MemberState, Node, RolloutState};
+use navarch_fleet::{Cause, FleetState, MemberState, Node, RolloutState};
 use navarch_proto::api::NodeStatus;
 
 use super::{Finding, Invariant, Oracle, wanted};
@@ -48,8 +48,15 @@ impl Oracle {
             let now = availability(world, fleet, pool, before.size);
             let new = now.out.difference(&before.out).filter(|one| !before.reserved.contains(*one));
             let taken = new.filter(|one| is_in_turn(&world.machines[**one], fleet)).count();
-            let total =
-                taken + now.out.intersection(&before.out).count() + now.missing.min(before.missing);
+            // A scale-down can take a node in the same step in which it has returned to service.
+            let stayed = now.out.intersection(&before.out).filter(|one| {
+                let operation =
+                    fleet.node(&world.machines[**one].id).and_then(|node| node.operation());
+                operation.is_none_or(|one| {
+                    one.cause != Cause::ScaleDown || one.created_at.as_ms() < world.now
+                })
+            });
+            let total = taken + stayed.count() + now.missing.min(before.missing);
             let limit = rollout.order.max_unavailable as usize;
             if taken > 0 && total > limit && fleet.restored_ms() == 0 {
                 let name = pool_name(pool);

@@ -191,6 +191,8 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
     let has_spares = world.setup.pools[machine.pool].spares > 0;
     let is_covered = |one: &Machine| {
         (one.job_until.is_some() && !world.accepts_work(one, fleet))
+            // Without replacements, it also stands in for one that the cloud is about to interrupt.
+            || (!world.setup.pools[one.pool].auto_replace && is_interrupted(one, world.now))
             || (has_spares && (one.hold.is_some() || !one.faults.is_empty()))
     };
     let is_kept = follows_queue(world, fleet, machine.pool)
