@@ -79,6 +79,7 @@ impl SledEngine {
         if path.exists() && !closed {
             rewrite(&path)?;
         }
+        remove_partial_snapshots(directory)?;
         let config = sled::Config::new()
             .path(directory)
             .segment_size(options.segment_bytes)
@@ -148,6 +149,19 @@ fn open_when_unlocked(directory: &Path, config: &sled::Config) -> Result<sled::D
             opened => return opened.map_err(engine_error("open", directory)),
         }
     }
+}
+
+/// Removes the recovery snapshots that an interrupted start left unfinished. sled 0.34.7 writes
+/// `snap.N.generating` and renames it, but reads such a file as its latest snapshot and reports
+/// corruption (`Config::get_snapshot_files`). It deletes the previous snapshot only after the rename.
+fn remove_partial_snapshots(directory: &Path) -> Result<(), StoreError> {
+    for entry in fs::read_dir(directory).map_err(StoreError::io("list", directory))? {
+        let path = entry.map_err(StoreError::io("list", directory))?.path();
+        if path.extension().is_some_and(|extension| extension == "generating") {
+            fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
+        }
+    }
+    Ok(())
 }
 
 fn rewrite(path: &PathBuf) -> Result<(), StoreError> {

@@ -27,6 +27,21 @@ fn read_all(log: &SledLog) -> Vec<Entry> {
 }
 
 #[test]
+fn log_opens_after_a_start_that_was_killed_while_sled_wrote_its_recovery_snapshot() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = open(directory.path(), small_sled());
+    for (round, written) in [(0, &[][..]), (1, &[7; 100][..])] {
+        log.append(&entries(2, round * 10..round * 10 + 10, 100)).unwrap();
+        log.sync().unwrap();
+        let before = read_all(&log);
+        drop(log);
+        fs::write(directory.path().join("log/snap.7FFFFFFFFFFFFFFF.generating"), written).unwrap();
+        log = open(directory.path(), small_sled());
+        assert_eq!(read_all(&log), before);
+    }
+}
+
+#[test]
 fn reopened_log_matches_synced_state() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
@@ -73,7 +88,7 @@ fn commit_index_beyond_end_of_log_is_ignored() {
 /// A large membership must not push a multi-entry group past one record, which would prevent
 /// truncation.
 #[test]
-fn log_can_be_truncated_around_a_large_membership_entry() {
+fn log_truncated_before_or_after_a_large_membership_entry_is_unchanged_by_reopening() {
     let directory = tempfile::tempdir().unwrap();
     let options = small_sled();
     let room = options.record_bytes_max();
@@ -235,7 +250,7 @@ fn append_with_index_gap_is_rejected() {
 }
 
 #[test]
-fn purge_deletes_a_bounded_number_of_keys_per_step() {
+fn purged_log_records_are_deleted_from_disk_in_bounded_batches() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     for index in 0..600 {
