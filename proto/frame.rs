@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_frames_are_decoded_or_refused() {
+    fn fuzz_grpc_frame_decoding_never_panics() {
         let gpu = api::GpuInfo { uuid: "GPU-1".to_owned(), index: 1, ..Default::default() };
         let node = api::NodeInfo {
             node_id: "m0".to_owned(),

@@ -19,7 +19,8 @@
 
 pub mod frame;
 mod gpu_metrics;
-mod provider_spec;
+mod instance_types;
+mod spec;
 pub mod timestamp;
 
 /// The `navarch` protobuf package. Modules are nested like the protobuf packages, because the
@@ -41,12 +42,14 @@ pub mod navarch {
     }
 }
 
+#[doc(hidden)]
+pub use instance_types::InstanceTypeNames;
 pub use navarch as api;
 pub use navarch::fleet::v1 as fleet;
 pub use navarch::peer::v1 as peer;
 
-// `ProviderSpec` implements `Eq` and `Hash` and contains hosts. `Eq` is sound because the
-// configuration rejects a NaN price.
+// `ProviderSpec` implements `Eq` and `Hash`, so its `StaticHost` entries must too. `Eq` is sound
+// because the configuration rejects a NaN price.
 impl Eq for fleet::StaticHost {}
 
 impl std::hash::Hash for fleet::StaticHost {

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 
-/// A fleet is millions of small pieces. A pass of all controllers over 130,000 nodes takes half of
-/// the time that it takes on glibc's allocator, which walks its free lists when many pieces go at
-/// once.
+/// The fleet state consists of millions of small allocations. With mimalloc, a pass of all
+/// controllers over 130,000 nodes takes half as long as with glibc's allocator, which walks its
+/// free lists when many allocations are freed at once.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

@@ -262,7 +262,7 @@ fn no_workspace_crate_depends_on_the_top_level_navarch_crate() {
 }
 
 #[test]
-fn restricted_libraries_are_used_only_by_their_crates() {
+fn restricted_third_party_libraries_are_used_only_by_allowlisted_crates() {
     for package in packages().iter().filter(|package| package.short_name() != "testing") {
         for (library, users) in LIBRARY_USERS {
             let is_used = package.normal_dependencies().any(|used| used == *library);
@@ -281,7 +281,7 @@ fn fleet_crate_has_no_async_runtime_network_or_randomness_dependency() {
 
 /// The reason for this rule is documented in `tests/support/Cargo.toml`.
 #[test]
-fn testing_crate_lists_every_library_of_the_workspace() {
+fn test_support_crate_declares_every_third_party_dependency_of_the_workspace() {
     let libraries = |package: &Package| -> BTreeSet<(String, Vec<String>)> {
         let used = package.dependencies.iter().filter(|one| one.kind.as_deref() != Some("build"));
         let used = used.filter(|one| !one.name.starts_with("navarch"));

@@ -89,7 +89,7 @@ fn same_seed_gives_same_event_log_and_other_seed_differs() {
 }
 
 #[test]
-fn failed_assertion_exits_with_code_1_and_appears_in_reports() {
+fn failed_scenario_assertion_causes_exit_code_1_and_appears_in_the_html_and_json_reports() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("tiny.yaml");
     let wrong = "[{machines_bought: 3}, {at: 0s, within: 1m, pool: {name: training, size: 2}}]";
@@ -222,7 +222,7 @@ fn failures(rate: u32) -> String {
 }
 
 #[test]
-fn strategy_comparison_injects_identical_failures_and_spare_nodes_reduce_waiting_time() {
+fn compared_repair_strategies_get_identical_failures_and_spare_nodes_reduce_job_downtime() {
     let compared = training("240h", &format!("{}spares: 2", failures(50)), &["--compare"]);
     let [by_hand, replacement, repair, spares] = &compared["runs"].as_array().unwrap()[..] else {
         panic!("{compared}")
@@ -307,7 +307,7 @@ fn traced(spares: u32) -> String {
 }
 
 #[test]
-fn trace_is_replayed_under_each_strategy_and_invisible_faults_wait_for_the_operator() {
+fn fault_trace_replay_gives_every_repair_strategy_the_same_failures_and_detection_time() {
     let output = replay(&traced(1), "run", &["--compare", "-o", "json"]);
     let summary = "6 (GPU 3, check 1, unreachable 1, invisible 1); outages: 5";
     assert!(text(&output.stderr).contains(summary), "{}", text(&output.stderr));
@@ -332,7 +332,7 @@ fn trace_is_replayed_under_each_strategy_and_invisible_faults_wait_for_the_opera
 }
 
 #[test]
-fn without_a_free_host_every_strategy_waits_as_long_as_the_recorded_repairs() {
+fn without_a_free_host_jobs_wait_for_the_full_hardware_repair_under_every_strategy() {
     let compared = json(&replay(&traced(0), "run", &["--compare", "-o", "json"]));
     let runs = compared["runs"].as_array().unwrap();
     assert_eq!(runs.len(), 3, "{compared:#}");
@@ -344,11 +344,11 @@ fn without_a_free_host_every_strategy_waits_as_long_as_the_recorded_repairs() {
 }
 
 #[test]
-fn spare_sweep_prints_the_number_with_the_lowest_sum_of_lost_and_paid_gpu_hours() {
+fn sweep_spares_flag_prints_the_spare_count_with_the_lowest_total_gpu_hour_cost() {
     let output = replay(&traced(1), "run", &["--sweep-spares", "3,0,1"]);
     let table = text(&output.stdout);
     assert!(table.ends_with("cheapest number of spares: 1\n"), "{table}{}", text(&output.stderr));
-    // A spare has 8 GPUs, and the job runs for 100 hours less a boot.
+    // A spare has 8 GPUs, and the job runs for 100 hours minus the boot time.
     let paid = table.lines().skip(2).take(3).map(|row| row.split_whitespace().nth(2).unwrap());
     assert_eq!(paid.collect::<Vec<_>>(), ["0", "799", "2398"], "{table}");
     let output = navarch(&["sim", "run", "basic-fleet", "--sweep-spares"]);
@@ -357,7 +357,7 @@ fn spare_sweep_prints_the_number_with_the_lowest_sum_of_lost_and_paid_gpu_hours(
 }
 
 #[test]
-fn documented_trace_scenario_is_valid_and_a_pool_smaller_than_the_trace_is_rejected() {
+fn documented_fault_trace_scenario_is_valid_but_is_rejected_if_its_pool_is_too_small() {
     let page = include_str!("../docs/gpu-hours.md");
     let documented = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     let output = replay(documented, "validate", &[]);
@@ -369,7 +369,7 @@ fn documented_trace_scenario_is_valid_and_a_pool_smaller_than_the_trace_is_rejec
 }
 
 #[test]
-fn trace_above_the_size_limit_is_rejected() {
+fn fault_trace_file_larger_than_16_mib_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("replay.yaml");
     fs::write(&file, traced(0)).unwrap();

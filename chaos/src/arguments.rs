@@ -49,10 +49,10 @@ pub(crate) enum Command {
         /// Path of the history file
         file: PathBuf,
     },
-    /// Run a share of the agents for `navarch-chaos agents`, until standard input closes
+    /// Run some of the agents for `navarch-chaos agents`, until standard input closes
     #[command(hide = true)]
     AgentLoad {
-        /// The generator's directory, which holds its plan
+        /// Directory that contains this process's plan.json, which describes the agents to run
         directory: PathBuf,
     },
     #[command(flatten)]
@@ -120,8 +120,8 @@ pub(crate) enum BinaryCommand {
         #[arg(long)]
         judge: bool,
     },
-    /// Measure what agents with their own TLS connections cost the replicas, optionally during a
-    /// fault or compared with another build, Nomad and etcd
+    /// Measure the load that agents, each with its own TLS connection, put on the replicas,
+    /// optionally during a fault or compared with another build, Nomad and etcd
     Agents(runs::AgentsOptions),
     /// Measure elections, memory and CPU time of an idle group
     #[command(visible_alias = "idle")]
@@ -143,7 +143,7 @@ pub(crate) enum BinaryCommand {
         /// Cloud API used to launch instances
         #[arg(long, value_enum, default_value_t)]
         cloud: CloudApi,
-        /// Test only the steps of these kinds of operation, without churn and cloud faults
+        /// Test only these kinds of node operation, without random fleet changes or cloud faults
         #[arg(long, value_delimiter = ',', value_parser = runs::operation_names())]
         operation: Vec<String>,
     },

@@ -30,7 +30,7 @@ pub(crate) async fn call<R: Rpc>(
     Ok(answer.map_err(ChaosError::call(what))?.message)
 }
 
-/// Builds the event of an XID on the first GPU.
+/// Builds a health event that reports XID `code` on the first GPU.
 pub(crate) fn xid(code: u32) -> api::HealthEvent {
     api::HealthEvent {
         event_type: api::HealthEventType::Xid.into(),
@@ -40,8 +40,8 @@ pub(crate) fn xid(code: u32) -> api::HealthEvent {
     }
 }
 
-/// Builds a notice that the cloud takes the machine in half an hour, which is near enough for a
-/// drain.
+/// Builds a notice that the cloud will reclaim the machine in half an hour, which is soon enough to
+/// trigger a drain.
 pub(crate) fn near_notice(host: &Host) -> api::HealthEvent {
     let at = host.clock.wall_ms() / 1_000 + 1_800;
     let metrics = [("notice", "reclaim".to_owned()), ("notice_at", at.to_string())];
@@ -100,7 +100,7 @@ pub(crate) async fn running_nodes<const N: usize>(
     .await
 }
 
-/// Starts or stops the agent of a machine of the fake cloud at `cloud`. A start is a new boot.
+/// Starts or stops a machine's agent in the fake cloud at `cloud`. Starting simulates a new boot.
 pub(crate) async fn set_agent_running(
     host: &Host,
     cloud: &str,

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn p99_of_small_sample_includes_slowest_duration() {
+    fn p99_of_50_durations_is_the_longest_duration() {
         let durations: Vec<_> = (1..=50).rev().map(Duration::from_millis).collect();
         let spread = Spread::of(&durations);
         assert_eq!((spread.p50_ms, spread.p99_ms, spread.max_ms), (25.0, 50.0, 50.0));

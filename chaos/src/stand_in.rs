@@ -29,7 +29,7 @@ pub(crate) struct StandIn {
 }
 
 impl StandIn {
-    /// Stops the node's own agent at the fake cloud `cloud`, and takes over.
+    /// Stops the node's own agent in the fake cloud at `cloud`, and starts acting as that agent.
     pub(crate) async fn start(
         host: &Host,
         client: &Client,
@@ -46,7 +46,7 @@ impl StandIn {
         Ok(Self { host, client, node_id, _heartbeats: guard })
     }
 
-    /// Waits for the command of the repair `action`, and returns its ID.
+    /// Waits for the command that performs the repair `action`, and returns the command's ID.
     pub(crate) async fn receive(&self, action: &str) -> Result<String, ChaosError> {
         until(&self.host, &format!("delivery of the {action} command"), DELIVERY_LIMIT, || async {
             let request = api::PollCommandsRequest { node_id: self.node_id.clone() };
@@ -73,7 +73,7 @@ impl StandIn {
 async fn send_heartbeats(host: Host, client: Client, node_id: String) {
     loop {
         let request = api::HeartbeatRequest { node_id: node_id.clone(), ..Default::default() };
-        // Like an agent, the harness does not retry a failed heartbeat.
+        // A failed heartbeat is ignored, because the next one follows soon.
         let _ = client.call::<Heartbeat>(request, &CallOptions::within(HEARTBEAT_LIMIT)).await;
         host.clock.sleep(HEARTBEAT_INTERVAL).await;
     }

@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn is_loopback_accepts_only_loopback_host_and_port() {
+    fn is_loopback_is_true_only_for_a_loopback_host_with_a_valid_port() {
         for (address, expected) in [
             ("127.0.0.1:7000", true),
             ("127.9.8.7:7000", true),

@@ -97,7 +97,7 @@ pub enum StopReason {
     NotFormed(String),
 }
 
-/// The parts of a [`Context`] that differ between replicas.
+/// The caller-supplied values from which a [`Context`] is built.
 pub(crate) struct ContextParts {
     pub(crate) config: ReplicaConfig,
     pub(crate) store_id: String,
@@ -151,7 +151,7 @@ impl Context {
         });
     }
 
-    /// Subscribes to the first leader contact after each silence longer than one lease.
+    /// Subscribes to notifications that a leader message arrived after a gap longer than one lease.
     pub(crate) fn leader_returns(&self) -> watch::Receiver<Option<Instant>> {
         self.leader_seen.subscribe()
     }
@@ -256,7 +256,8 @@ impl Context {
             .collect()
     }
 
-    /// Builds the envelope for a message to replica `to` with store `store_id`.
+    /// Builds the envelope (sender and recipient IDs) for a message to replica `to`, whose store ID
+    /// is `store_id`.
     pub(crate) fn envelope(&self, to: u64, store_id: &str) -> peer::Envelope {
         peer::Envelope {
             from: Some(self.identity()),

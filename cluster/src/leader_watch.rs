@@ -46,7 +46,8 @@ pub(crate) async fn watch_leadership(context: Arc<Context>) {
             },
             _ = handing_over.changed() => {}
             _ = leader_returns.changed() => {}
-            // A new leader must serve from its first acknowledgment, without waiting for the timer.
+            // A new leader must start serving at its first quorum acknowledgment, not at the next
+            // timer tick.
             _ = all.changed(), if leads && !now.local => {}
             () = context.clock.sleep(check_interval(&context)) => {}
         }

@@ -1,5 +1,5 @@
-//! Limits the log in bytes. openraft counts only entries, and a log of few, large entries would
-//! grow to gigabytes before its first snapshot.
+//! Limits the size of the Raft log in bytes. openraft counts only entries, so a log of a few large
+//! entries would grow to gigabytes before its first snapshot.
 
 use std::sync::{
     Arc,
@@ -11,10 +11,10 @@ use tokio::sync::Notify;
 
 use crate::group::Group;
 
-/// The size of the applied entries at which a snapshot is taken.
+/// A snapshot is taken once this many bytes of entries have been applied since the last one.
 const SNAPSHOT_BYTES: usize = 128 << 20;
 
-/// The size of the entries that were applied since the last snapshot.
+/// Tracks the total size of the log entries that were applied since the last snapshot.
 #[derive(Default)]
 pub(crate) struct LogGrowth {
     bytes: AtomicUsize,
@@ -33,8 +33,8 @@ impl LogGrowth {
         self.bytes.store(0, Ordering::Relaxed);
     }
 
-    /// Takes a snapshot whenever the limit is reached, until Raft stops. The entries since the
-    /// previous snapshot stay, for replicas that were briefly offline.
+    /// Takes a snapshot whenever `SNAPSHOT_BYTES` is reached, until Raft stops. The entries after
+    /// the previous snapshot are kept, so that replicas that were briefly offline can catch up.
     pub(crate) async fn compact(self: Arc<Self>, raft: Group) {
         loop {
             self.exceeded.notified().await;

@@ -87,8 +87,9 @@ impl Membership {
         Ok(ReplicaId(id))
     }
 
-    /// Replaces the entry of member `id`. Every call names the store that it is meant for, so no
-    /// other replica can vote in its place, unless that runs on a copy of the data directory.
+    /// Updates the addresses of member `id`. Every peer call names the store ID of its recipient,
+    /// so no other replica can vote in the member's place, unless it runs on a copy of the member's
+    /// data directory.
     async fn readdress(
         &self,
         running: &Running,
@@ -295,8 +296,8 @@ impl Membership {
             // A removed voter leaves the group instead of becoming a learner.
             let keep_removed = false;
             let result = async {
-                // A new leader may change the membership only after its first entry is committed. If
-                // this wait for that fails, the change fails too, and reports why.
+                // A new leader may change the membership only after its first entry is committed,
+                // so this call waits for that. If it fails, the change fails too and reports why.
                 let _ = running.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
                 running.raft.change_membership_if(change, keep_removed, [unchanged]).await
             };

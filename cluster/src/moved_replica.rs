@@ -1,11 +1,10 @@
-//! Distinguishes a replica that has moved from a copy of it.
+//! Checks that a replica at a new address has really moved, and is not a copy of the original.
 
 use std::sync::Arc;
 
 use openraft::{
-    RaftNetworkFactory as _, RaftNetworkV2 as _,
+    RaftNetworkFactory as _,
     async_runtime::watch::WatchReceiver as _,
-    network::RPCOption,
     raft::{AppendEntriesRequest, AppendError},
 };
 
@@ -35,9 +34,9 @@ pub(crate) async fn require_current_log(
     let prev_log_id = progress.get(&id).copied().flatten();
     let heartbeat =
         AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
-    let mut peer = NetworkFactory::new(Arc::clone(context)).new_heartbeat_client(id, new).await;
+    let peer = NetworkFactory::new(Arc::clone(context)).new_heartbeat_client(id, new).await;
     let (name, address) = (new.name.clone(), new.address.clone());
-    match peer.append_entries(heartbeat, RPCOption::new(context.lease())).await {
+    match peer.append(&heartbeat).await {
         Ok(Ok(_) | Err(AppendError::HigherVote(_))) => Ok(()),
         Ok(Err(AppendError::Conflict { .. })) => {
             let reason = "its data directory is an outdated copy, which lacks acknowledged writes; \
@@ -50,8 +49,8 @@ pub(crate) async fn require_current_log(
     }
 }
 
-/// Fails if another process still serves the replica's store at the `old` address. One process
-/// that is reachable at both addresses advertises the same one at each.
+/// Fails if another process still serves the replica's store at the `old` address. If both
+/// addresses report the same advertised address, they reach the same process, which is allowed.
 pub(crate) async fn require_moved(
     context: &Context,
     old: &ReplicaInfo,

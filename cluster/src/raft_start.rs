@@ -157,8 +157,8 @@ impl GroupStart {
     async fn initialize(&self, raft: &Group, plan: &Plan) -> Result<(), StartError> {
         formation::invite_all(&self.context, plan).await;
         raft.initialize(plan.members.clone()).await.map_err(raft_error)?;
-        // openraft returns before the membership is on disk. It writes its first vote after it, and
-        // reports only votes that are synced.
+        // openraft returns before the membership is on disk. It writes its first vote after the
+        // membership and reports only synced votes, so a reported vote proves that both are synced.
         let synced = raft.wait(None);
         let synced = synced.metrics(|now| now.vote.leader_id.term > 0, "the first vote is synced");
         synced.await.map_err(raft_error)?;
@@ -257,8 +257,8 @@ fn raft_config(config: &ReplicaConfig, identity: &GroupIdentity) -> Config {
         enable_pre_vote: Some(true),
         // A restarted leader may not have applied its whole log, so it must win a new election.
         enable_leader_restore: Some(false),
-        // A leader that can send but not receive pauses periodically, so that the followers can
-        // elect a replacement.
+        // A leader that can send but not receive periodically stops sending heartbeats, so that the
+        // followers can elect a replacement.
         quorum_loss_probe_interval: Some(millis(timings.election_max * 2)),
         // The backoff starts short to reconnect quickly, and grows to limit attempts to reach a
         // dead replica.

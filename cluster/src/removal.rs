@@ -91,7 +91,7 @@ mod tests {
 
     /// A snapshot from before a replica was added must not look like its removal.
     #[test]
-    fn raft_membership_can_show_removal_only_of_replicas_added_before_its_log_index() {
+    fn replica_is_not_considered_removed_by_a_raft_membership_that_predates_its_addition() {
         let at = |index: Option<u64>| {
             let log_id = index.map(|index| LogId::new(LeaderId::new(1, 1), index));
             StoredMembership::new(log_id, Membership::default())

@@ -99,7 +99,7 @@ impl Replica {
         self.inner.relay.relay(body, deadline, Urgency::Immediate).await
     }
 
-    /// Like [`Replica::relay`], but the call may wait up to 50 ms to share a message with others.
+    /// Like [`Replica::relay`], but the call may wait up to 50 ms to be batched with other calls.
     pub async fn relay_batched(&self, body: Bytes, deadline: Instant) -> Result<Bytes, RelayError> {
         let deadline = self.inner.context.local_deadline(deadline);
         self.inner.relay.relay(body, deadline, Urgency::Batched).await
@@ -175,8 +175,8 @@ impl Replica {
         known.is_none_or(|known| context.clock.now().since(known) > context.leader_wait_limit())
     }
 
-    /// Queries the build of every replica, including learners. Each query has the peer call
-    /// timeout.
+    /// Queries the build of every replica, including learners. Each query times out after
+    /// `timings.peer_call`.
     pub async fn ask_builds(&self) -> Vec<ReplicaBuild> {
         query_builds(&self.inner.context).await
     }

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batched_responses_reach_live_callers_when_other_callers_or_runtimes_are_gone() {
+    fn dropped_caller_or_runtime_does_not_block_delivery_of_the_other_responses_in_a_batch() {
         let runtimes = [(); 3].map(|()| Builder::new_current_thread().build().unwrap());
         let channels =
             (0..9).map(|number| runtimes[number % 3].block_on(async { Responder::channel() }));

@@ -24,7 +24,8 @@ use crate::{
     transport::{Channels, Inbox, PeerPort, PeerPortService},
 };
 
-/// The capacity of the invitation queue. It is small because only the leader sends invitations.
+/// The capacity of the queue of invitations to join a group. It is small because only the leader
+/// sends them.
 const INVITATIONS: usize = 4;
 
 /// The components that serve a replica's callers.

@@ -115,7 +115,7 @@ async fn data_directory_is_locked_until_store_is_closed() {
 }
 
 #[tokio::test]
-async fn log_copied_from_another_store_fails_to_open() {
+async fn raft_log_copied_from_another_data_directory_fails_to_open() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     for directory in [&one, &two] {
         let storage = open(directory.path()).await.unwrap();

@@ -17,18 +17,19 @@ pub struct Vitals {
     pub certificate_ends: i64,
 }
 
-/// What the last response of another replica showed about its clock and certificate files.
+/// A peer's clock offset and certificate file errors, taken from its last response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerReport {
-    /// How far its wall clock is ahead of this replica's, beyond the duration of the call.
+    /// How far the peer's wall clock is ahead of this replica's. An offset that the call's latency
+    /// can explain is not counted.
     pub clock_ahead_ms: i64,
-    /// Why it cannot use its changed certificate files.
+    /// The reasons why the peer cannot load its changed certificate files.
     pub certificate_problems: Vec<String>,
 }
 
 impl PeerReport {
-    /// Evaluates the response to a call that ended at `now_ms`.
+    /// Builds the report from a peer's hello response, which arrived at `now_ms`.
     pub(crate) fn new(hello: &peer::HelloResponse, now_ms: u64, took: Duration) -> Self {
         let sent_ms = now_ms.saturating_sub(took.as_millis().try_into().unwrap_or(u64::MAX));
         let nearest_ms = hello.wall_clock_ms.clamp(sent_ms, now_ms);
@@ -39,8 +40,8 @@ impl PeerReport {
     }
 }
 
-/// A round-trip time is the shortest of this many samples, because one may include a handshake or
-/// a busy moment.
+/// The number of samples whose minimum is reported as the round-trip time. A single sample may be
+/// inflated by a handshake or a load spike.
 const ROUND_TRIP_SAMPLES: usize = 3;
 
 /// This replica's vitals, and the latest vitals and round-trip times of each peer.

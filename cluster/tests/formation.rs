@@ -7,7 +7,8 @@ use std::{collections::BTreeSet, time::Duration};
 use common::{ReplicaSetup, TestReplica, leader, setups, start_all, wipe, within};
 use navarch_cluster::{InitialReplica, MemoryDisk, StartError, StorageKind};
 
-/// The number of formation attempts with kills. The release check runs the full set.
+/// The number of times that the test forms a group while killing replicas. The release check runs
+/// the full set.
 const ROUNDS: u64 = 15;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -44,7 +45,7 @@ async fn exactly_one_raft_group_forms_when_replicas_are_killed_during_bootstrap(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group_survives_a_kill_right_after_its_bootstrap_on_a_slow_disk() {
+async fn replica_killed_right_after_bootstrap_on_a_slow_disk_becomes_leader_after_restart() {
     let (setup, disk) = (ReplicaSetup::new("solo"), MemoryDisk::default());
     let mut config = setup.config();
     (config.bootstrap, config.storage) = (true, StorageKind::Memory(disk.clone()));

@@ -101,7 +101,7 @@ async fn leadership_transfer_is_fast_and_loses_no_responses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn relayed_calls_reach_the_leader_or_return_an_error() {
+async fn calls_forwarded_by_a_follower_reach_the_leader_or_return_a_delivery_error() {
     let setups = setups(&["a", "b", "c"]);
     let mut replicas = start_all(&setups).await;
     within(Duration::from_secs(10), "500 calls did not reach the same leader", async || {

@@ -93,7 +93,7 @@ async fn new_leader_skips_log_probing_for_voters_whose_logs_match_its_own() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_leader_accepts_relayed_calls_before_its_first_quorum_ack() {
+async fn new_leader_accepts_forwarded_calls_before_a_quorum_has_acknowledged_its_leadership() {
     let setups = setups(&["a", "b", "c"]);
     let replicas = start_all(&setups).await;
     let mut answered = 0;

@@ -20,7 +20,7 @@ use navarch_host::Clock;
 
 const KILLS: usize = 5;
 const WRITERS: usize = 4;
-/// The writes that each leader acknowledges before it is killed.
+/// The number of writes that each leader acknowledges before it is killed.
 const WRITES_PER_LEADER: usize = 20;
 
 /// The replica handles that writers use. A slot is empty from a kill until the restart.

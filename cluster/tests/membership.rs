@@ -176,7 +176,7 @@ async fn new_replica_catches_up_by_snapshot_after_log_purge() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn few_large_entries_cause_a_snapshot() {
+async fn snapshot_is_triggered_by_total_log_size_even_if_the_log_has_few_entries() {
     let setup = ReplicaSetup::new("solo");
     let mut config = setup.config();
     config.bootstrap = true;
@@ -193,7 +193,7 @@ async fn few_large_entries_cause_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replica_that_is_added_again_at_a_new_address_keeps_its_id_and_its_vote() {
+async fn replica_added_again_at_a_new_address_keeps_its_id_and_remains_a_voter() {
     let mut setups = setups(&["a", "b", "c"]);
     let mut replicas = start_all(&setups).await;
     let index = (leader(&replicas).await + 1) % 3;
@@ -214,7 +214,7 @@ async fn replica_that_is_added_again_at_a_new_address_keeps_its_id_and_its_vote(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replica_is_not_moved_to_a_copy_of_its_data_directory() {
+async fn leader_refuses_to_add_a_replica_that_runs_on_a_stale_copy_of_a_members_data_directory() {
     let setups = setups(&["a", "b", "c"]);
     let mut replicas = start_all(&setups).await;
     let index = (leader(&replicas).await + 1) % 3;
@@ -241,4 +241,43 @@ async fn replica_is_not_moved_to_a_copy_of_its_data_directory() {
     original.replica.clone().shutdown().await;
     original.kill();
     assert!(refusal().await.contains("outdated copy"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_treats_a_follower_restarted_from_an_outdated_data_directory_as_unresponsive() {
+    let setups = setups(&["a", "b", "c"]);
+    let mut replicas = start_all(&setups).await;
+    let index = (leader(&replicas).await + 1) % 3;
+    let (setup, follower) = (&setups[index], replicas.remove(index));
+    let stop = async |follower: TestReplica| {
+        follower.read().await;
+        follower.replica.clone().shutdown().await;
+        follower.kill();
+    };
+    let id = follower.id();
+    stop(follower).await;
+    let mut copy = ReplicaSetup::new(&setup.name);
+    copy.address.clone_from(&setup.address);
+    let paths = [setup.dir.path().join("."), copy.dir.path().to_owned()];
+    assert!(std::process::Command::new("cp").arg("-a").args(paths).status().unwrap().success());
+    let follower = setup.restart_with(setup.config()).await;
+    let leading = &replicas[leader(&replicas).await];
+    let written = Some(leading.write("after the copy").await);
+    let status = || leading.replica.status().replicas.into_iter().find(|one| one.id == id).unwrap();
+    within(Duration::from_secs(10), "the follower did not acknowledge the write", async || {
+        (status().matched >= written).then_some(())
+    })
+    .await;
+    stop(follower).await;
+    let outdated = copy.restart_with(copy.config()).await;
+    within(Duration::from_secs(10), "the leader did not reach the copy", async || {
+        outdated.replica.status().leader_contact.map(drop)
+    })
+    .await;
+    leading.write("without the copy").await;
+    within(Duration::from_secs(10), "the outdated follower counts as responding", async || {
+        (status().last_contact? > Duration::from_secs(2)).then_some(())
+    })
+    .await;
+    leading.write("the leader still works").await;
 }

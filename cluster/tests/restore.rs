@@ -94,7 +94,7 @@ async fn exported_snapshot_restores_into_an_independent_raft_group() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn probe_identifies_replicas_and_damaged_snapshot_files_are_rejected() {
+async fn peer_probe_returns_replica_names_and_opening_a_damaged_snapshot_file_fails() {
     let setups = setups(&["a"]);
     let replicas = start_all(&setups).await;
     leader(&replicas).await;

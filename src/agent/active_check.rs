@@ -63,7 +63,8 @@ pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagno
         program.run_check(&shared.clock, limit.min(own_limit), &command.command_id, &environment);
     tokio::select! {
         outcome = ran => outcome.unwrap_or_else(|| match limit <= own_limit {
-            // A collective hangs if a link is dead.
+            // A timeout is a failure, because a collective operation (as in NCCL) hangs on a dead
+            // link.
             true => Outcome::failed(format!("the program did not end within {limit:?}")),
             false => Outcome::could_not_run(format!(
                 "the program was killed after {own_limit:?}; raise the agent's --diagnostic-timeout to the check's timeout"
@@ -78,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_addresses_and_numbers_reach_the_program() {
+    fn active_check_parameters_must_be_valid_hosts_and_numbers() {
         let read = |peers: &str, rank: &str| {
             let parameters =
                 [("peers", peers), ("rank", rank), ("port", "29500"), ("timeout_ms", "9")];

@@ -8,9 +8,9 @@ use std::{
     path::Path,
 };
 
-/// As many as fit into a label.
+/// The maximum number of GUIDs, which is as many as fit into one node label.
 const MAX_GUIDS: usize = 48;
-/// A GUID has 19 characters.
+/// The read limit for a `node_guid` file. A GUID has 19 characters.
 const MAX_FILE_BYTES: u64 = 64;
 
 /// Returns the node GUIDs of the InfiniBand adapters under `sys`, separated by commas.
@@ -19,7 +19,7 @@ pub(super) fn read(sys: &Path) -> String {
     let guids = adapters.filter_map(|adapter| {
         let file = fs::File::open(adapter.path().join("node_guid")).ok()?;
         let text = io::read_to_string(file.take(MAX_FILE_BYTES)).ok()?;
-        // A virtual function that has not been given a GUID has zeros.
+        // A virtual function without an assigned GUID reports all zeros.
         u64::from_str_radix(&text.trim().replace(':', ""), 16).ok().filter(|guid| *guid > 0)
     });
     let guids = guids.collect::<BTreeSet<_>>().into_iter().take(MAX_GUIDS);
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guids_are_sorted_and_unset_ones_left_out() {
+    fn infiniband_adapter_guids_are_sorted_and_all_zero_guids_are_omitted() {
         let sys = tempfile::tempdir().unwrap();
         for (name, guid) in [
             ("a", "0C42:a103:0000:0002\n"),

@@ -4,8 +4,9 @@ use tokio::sync::Notify;
 
 /// Lets other loops request a report of the health checks, and delay it after a repair.
 ///
-/// The group verifies a repair with the first check results after its acknowledgment. They must
-/// therefore follow the events that show whether the fault is still there.
+/// The group verifies a repair with the first check results that arrive after the repair is
+/// acknowledged. Those results must therefore be sent after the health events that show whether the
+/// fault remains.
 #[derive(Default)]
 pub(super) struct CheckRequests {
     state: Mutex<State>,
@@ -38,8 +39,8 @@ impl CheckRequests {
         std::mem::take(&mut self.lock().is_requested)
     }
 
-    /// Requests a report of the cloud notices. It has no check results, because every failed check
-    /// counts toward `unhealthy_after`.
+    /// Requests a health report that lists only the cloud notices. It omits check results, because
+    /// every reported check failure counts toward `unhealthy_after`.
     pub(super) fn request_notices(&self) {
         self.lock().has_notice_change = true;
         self.changed.notify_one();
@@ -50,14 +51,15 @@ impl CheckRequests {
         std::mem::take(&mut self.lock().has_notice_change)
     }
 
-    /// Delays check results until [`Self::polled_after`] is called for this repair, and waits for
-    /// those that are being sent.
+    /// Delays check results until [`Self::polled_after`] is called for this repair. Returns once
+    /// any results that are already in flight have been sent.
     pub(super) async fn hold_for_repair(&self) {
         self.lock().repair += 1;
         drop(self.sending.lock().await);
     }
 
-    /// Sets the time from which a fault shows that the current repair did not help, if it is known.
+    /// Sets the time at which the current repair took effect, if known. A later fault shows that
+    /// the repair did not help.
     pub(super) fn set_repaired_ms(&self, repaired_ms: Option<u64>) {
         self.lock().repaired_ms = repaired_ms;
     }
@@ -66,7 +68,7 @@ impl CheckRequests {
         self.lock().repaired_ms
     }
 
-    /// Sends check results, unless a repair after number `repair` has made them outdated.
+    /// Sends check results, unless a repair newer than number `repair` has made them outdated.
     pub(super) async fn send_unless_held(&self, repair: u64, send: impl Future) {
         let _sending = self.sending.lock().await;
         if self.repair() == repair {

@@ -210,7 +210,7 @@ mod tests {
     #[case(Some(0), Some(HealthStatus::Unknown))]
     #[case(Some(599), Some(HealthStatus::Unknown))]
     #[case(Some(600), None)]
-    fn failed_sample_is_unknown_only_during_the_first_ten_minutes_of_timeouts(
+    fn gpu_health_is_unknown_only_during_the_first_ten_minutes_of_driver_timeouts(
         #[case] hung_seconds: Option<u64>,
         #[case] status: Option<HealthStatus>,
     ) {
@@ -224,7 +224,7 @@ mod tests {
     #[case(DriverFaultKind::VersionMismatch, 0, false, HealthStatus::Degraded)]
     #[case(DriverFaultKind::NotRunning, 8, true, HealthStatus::Degraded)]
     #[case(DriverFaultKind::NotRunning, 8, false, HealthStatus::Unhealthy)]
-    fn missing_driver_is_unhealthy_only_after_boot_when_gpus_are_expected(
+    fn missing_gpu_driver_is_unhealthy_only_on_a_gpu_node_that_has_finished_booting(
         #[case] kind: DriverFaultKind,
         #[case] expected_gpus: usize,
         #[case] is_booting: bool,

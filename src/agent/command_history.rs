@@ -23,8 +23,8 @@ pub(super) struct Outcome {
     pub(super) succeeded: bool,
     pub(super) output: String,
     pub(super) error: String,
-    /// Marks a failure that says nothing about the machine. Agents of earlier releases do not
-    /// record this field.
+    /// Whether the command failed to run, which does not indicate a machine fault. Agents of
+    /// earlier releases do not record this field.
     #[serde(default)]
     pub(super) could_not_run: bool,
 }
@@ -111,8 +111,9 @@ impl CommandHistory {
         })
     }
 
-    /// Returns whether the delivered command may have run without a record. A command is
-    /// acknowledged before the next one starts, so that applies only to the first after a loss.
+    /// Returns whether the delivered command may have run already although a corrupt file lost its
+    /// record. Each command is acknowledged before the next one starts, so this is true only for
+    /// the first command delivered after the loss.
     pub(super) fn take_loss(&mut self) -> bool {
         std::mem::take(&mut self.is_lost)
     }
@@ -198,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn outcome_that_an_earlier_release_recorded_is_loaded() {
+    fn command_history_file_written_by_an_earlier_release_is_loaded() {
         let directory = tempfile::tempdir().unwrap();
         let text = r#"[{"command_id":"a","outcome":{"succeeded":false,"output":"","error":"e"}}]"#;
         fs::write(directory.path().join("commands.json"), text).unwrap();

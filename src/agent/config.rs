@@ -92,8 +92,8 @@ impl AgentConfig {
         let programs: Vec<_> = names.filter(|name| RepairAction::named(name).is_none()).collect();
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let runs_checks = if programs.is_empty() { "" } else { "true" }.to_owned();
-        // These only enable rollouts and active checks, so they must not make a registration exceed a
-        // limit.
+        // These labels only enable rollouts and active checks, so they are omitted if they would
+        // make the registration exceed a label limit.
         for (key, value) in [
             (AGENT_LABEL, version),
             (PROGRAMS_LABEL, programs.join(",")),

@@ -15,7 +15,7 @@ const ID_VARIABLE: &str = "NAVARCH_COMMAND_ID";
 /// secret.
 const KEPT_VARIABLES: [&str; 6] = ["PATH", "HOME", "LANG", "LC_ALL", "TZ", "LD_LIBRARY_PATH"];
 
-/// The output of an active check that is read. `NCCL_DEBUG=INFO` prints a few megabytes.
+/// Maximum bytes of output read from an active check. `NCCL_DEBUG=INFO` prints a few megabytes.
 const MAX_CHECK_OUTPUT: usize = 64 << 20;
 
 /// A program that a `run_diagnostic` command may run. No part of the command becomes an argument,
@@ -82,8 +82,9 @@ impl Diagnostic {
         }
     }
 
-    /// Runs the program of an active check with further environment variables. Its result comes last,
-    /// so the end of a long output is kept too. Returns `None` if it was killed at the time limit.
+    /// Runs an active check's program with extra environment variables. The program prints its
+    /// result last, so the end of a long output is kept too. Returns `None` if the program was
+    /// killed at the time limit.
     pub(super) async fn run_check(
         &self,
         clock: &Clock,
@@ -125,7 +126,7 @@ impl Diagnostic {
 }
 
 fn check_outcome(mut ended: ProgramEnd) -> Outcome {
-    // The part that was dropped may report wrong values.
+    // Truncated output cannot count as a pass, because the dropped part may report data errors.
     if ended.status.success() && ended.output.len() > MAX_CHECK_OUTPUT {
         return Outcome::could_not_run(format!(
             "the program printed more than {} MiB; make it print less, for example with a lower NCCL_DEBUG",
@@ -143,9 +144,10 @@ fn check_outcome(mut ended: ProgramEnd) -> Outcome {
     outcome(&ended)
 }
 
-/// Shortens an output to a quarter from its start and the rest from its end.
+/// Cuts the middle out of a long output. A quarter of what is kept is from the start, and the rest
+/// is from the end.
 fn keep_both_ends(output: &mut Vec<u8>) {
-    // Invalid UTF-8 grows when it is replaced, as it may be at the cuts.
+    // Leave a margin, because a cut can split a UTF-8 character, whose replacement is longer.
     const ROOM: usize = MAX_TEXT - 256;
     if output.len() > ROOM {
         let middle = ROOM / 4..output.len() - ROOM / 4 * 3;
@@ -198,14 +200,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_output_is_truncated_without_blocking_the_program() {
+    async fn large_diagnostic_output_is_truncated_without_blocking_the_diagnostic_process() {
         let outcome = shell("head -c 1000000 /dev/zero | tr '\\0' x; exit 0", LONG).await;
         assert!(outcome.succeeded, "{}", outcome.error);
         assert_eq!(outcome.output.len(), MAX_TEXT);
     }
 
     #[tokio::test]
-    async fn active_check_keeps_the_start_and_the_end_of_a_long_output() {
+    async fn long_health_check_output_is_truncated_in_the_middle() {
         let script = "echo $NAVARCH_RANK; yes log | head -c 1000000; echo result";
         let arguments = vec!["-c".to_owned(), script.to_owned()];
         let check = Diagnostic { program: PathBuf::from("/bin/sh"), arguments };
@@ -223,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn diagnostic_could_not_run_if_its_failure_says_nothing_about_the_machine() {
+    async fn diagnostic_failure_unrelated_to_machine_health_is_marked_as_could_not_run() {
         for (script, could_not_run) in [
             ("exit 75", true),
             ("/no/such/program", true),
@@ -280,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn active_check_keeps_its_last_line_up_to_the_output_limit_and_has_no_result_above_it() {
+    fn health_check_output_keeps_its_last_line_unless_it_exceeds_the_size_limit() {
         for (size, is_read) in
             [(MAX_TEXT / 2, true), (MAX_CHECK_OUTPUT, true), (MAX_CHECK_OUTPUT + 1, false)]
         {

@@ -71,7 +71,7 @@ impl Reporter {
         if shared.check_requests.take_notice_request() {
             let request =
                 ReportHealthRequest { notices: shared.notice_set(), ..Default::default() };
-            // If this fails, the next report of the checks lists the notices.
+            // If this fails, the notices are sent with the next health check results.
             let _ = report(shared, request, None).await;
         }
         let released = shared.check_requests.released_repair();
@@ -101,7 +101,8 @@ impl Reporter {
             () = shared.clock.sleep_until(next.unwrap_or(now)), if next.is_some() => {}
             () = shared.check_requests.changed() => {}
             () = shared.outbox.added() => shared.clock.sleep(COALESCE).await,
-            // With a fresh heartbeat, the node counts as healthy until its problems arrive.
+            // Report unsent problems now, because a node that sends heartbeats again counts as
+            // healthy until the group receives them.
             () = shared.outage.recovered() => {
                 self.pace(shared, true);
                 if self.has_unsent_problem {
@@ -111,8 +112,8 @@ impl Reporter {
         }
     }
 
-    /// Reports the events since the latest repair, and all others that have been collected so far.
-    /// Returns `false` if a report failed.
+    /// Resends the events that occurred after the latest repair, and then reports all queued
+    /// events. Returns `false` if a report failed.
     async fn report_all_events(&mut self, shared: &Shared) -> bool {
         let repaired_ms = shared.check_requests.repaired_ms();
         let events = repaired_ms.map(|at| self.recent.after(at)).unwrap_or_default();
@@ -174,9 +175,9 @@ async fn report_events(shared: &Shared, recent: &mut RecentEvents) -> bool {
     }
 }
 
-/// Runs the health checks and reports the results and the cloud notices under a new request ID.
-/// The results are discarded if a repair after number `repair` has ended meanwhile. Returns whether
-/// a problem could not be reported.
+/// Runs the health checks and reports the results and the cloud notices under a new request ID. The
+/// results are discarded if a repair newer than number `repair` has ended meanwhile. Returns
+/// whether the checks found a problem that could not be reported.
 async fn report_checks(shared: &Shared, repair: u64) -> bool {
     if shared.is_resetting_gpus() {
         return false;
@@ -255,7 +256,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn first_heartbeat_after_an_outage_ends_the_wait_of_problems_but_not_of_passed_checks() {
+    async fn health_checks_rerun_immediately_after_an_outage_only_if_a_problem_is_unreported() {
         let clock = Clock::fake(FakeClock::new(0));
         let shared = crate::heartbeat::tests::node(&clock, &Default::default());
         let (now, later) = (clock.now(), clock.now() + BACKOFF_RANGE.1);

@@ -102,7 +102,8 @@ fn longest_try(failures: u32) -> Duration {
 /// is ready. Handshakes are slow when a whole fleet returns, and would use up the heartbeat's timeout.
 async fn call_options(shared: &Shared, failures: u32) -> CallOptions {
     let timeout = (shared.settings().heartbeat / 10).min(LONGEST_PROBE);
-    // With a short interval, a probe would get no more time than the heartbeat itself.
+    // Skip the readiness probe if a short heartbeat interval would give it no more time than the
+    // heartbeat itself.
     let is_ready =
         failures > 0 && timeout > LONGEST_CALL && shared.client().find_ready_replica(timeout).await;
     let attempt_timeout = if is_ready { LONGEST_CALL } else { longest_try(failures) };

@@ -151,7 +151,7 @@ async fn heartbeats_follow_the_configured_interval_and_missed_heartbeats_are_not
 
 /// A node whose replica is down or frozen must switch replicas before it is declared lost.
 #[tokio::test(flavor = "current_thread")]
-async fn agent_tries_all_replicas_for_the_heartbeat_that_follows_a_failed_heartbeat() {
+async fn after_a_failed_heartbeat_the_agent_tries_every_replica_for_the_next_heartbeat() {
     let fake = FakeClock::new(0);
     let (clock, stop) = (Clock::fake(Arc::clone(&fake)), CancellationToken::new());
     let blackhole = Arc::new(BlackholeNetwork::default());

@@ -6,8 +6,8 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-/// The estimated dates of notices for which the cloud names none. They are saved in the state
-/// directory, because a restart of the agent must not postpone the drain.
+/// The estimated dates of interruption and maintenance notices that the cloud sends without a date.
+/// They are saved in the state directory, because an agent restart must not postpone the drain.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct NoticeDates {
     #[serde(skip)]

@@ -19,7 +19,7 @@ const GCP_MAINTENANCE_MS: u64 = 3_600_000;
 /// The kinds of notice, as reported in the metric `notice`. Each has its own endpoint.
 const RECLAIM: &str = "reclaim";
 const MAINTENANCE: &str = "maintenance";
-/// Google's endpoint for maintenance that is days away, and how it says that there is none yet.
+/// Google's endpoint for advance maintenance notices. `NONE_YET` is its response if there are none.
 /// Source: "Monitor and plan for a host maintenance event", Compute Engine.
 const UPCOMING: &str = "upcoming-maintenance?alt=json";
 const NONE_YET: &str = "no notifications have been received";
@@ -96,7 +96,7 @@ impl NoticeReader {
         Ok(id.trim().to_owned())
     }
 
-    /// Reads every endpoint and returns the problems. An endpoint that fails keeps its notices.
+    /// Reads every endpoint and returns any errors. A failed endpoint keeps its previous notices.
     pub(super) async fn poll(&mut self, now_ms: u64) -> Vec<String> {
         let mut problems = Vec::new();
         for (position, kind) in [RECLAIM, MAINTENANCE].into_iter().enumerate() {
@@ -258,7 +258,7 @@ fn scheduled_notice(entry: &Value) -> Result<Option<Notice>, String> {
     }))
 }
 
-/// Converts Google's `UpcomingMaintenance`, which the metadata service spells in two ways.
+/// Parses Google's `UpcomingMaintenance`, whose field names may be in camel case or snake case.
 fn upcoming_notice(text: Option<&str>) -> Result<Option<Notice>, String> {
     let text = text.unwrap_or_default().trim().trim_matches('"');
     if ["", "NONE", "{}", "null"].contains(&text) {

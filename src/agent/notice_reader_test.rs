@@ -94,7 +94,7 @@ async fn aws_spot_interruptions_and_scheduled_events_are_parsed_from_instance_me
 }
 
 #[tokio::test]
-async fn failing_endpoint_keeps_its_notices_and_does_not_hide_the_other_endpoint() {
+async fn failure_of_one_aws_metadata_endpoint_loses_no_spot_or_maintenance_notices() {
     let (answers, url) = service().await;
     let mut reader = reader(Cloud::Aws, &url, NoticeDates::default());
     let spot = "spot interruption (terminate)".to_owned();
@@ -107,7 +107,7 @@ async fn failing_endpoint_keeps_its_notices_and_does_not_hide_the_other_endpoint
 }
 
 #[tokio::test]
-async fn malformed_entry_keeps_its_earlier_notice_and_does_not_hide_other_entries() {
+async fn malformed_aws_scheduled_event_keeps_its_last_valid_value_and_other_events_are_parsed() {
     let (answers, url) = service().await;
     let mut reader = reader(Cloud::Aws, &url, NoticeDates::default());
     let first = r#"[{"EventId": "1", "Code": "a", "NotBefore": "21 Jan 2027 09:00:43 GMT"},
@@ -121,7 +121,7 @@ async fn malformed_entry_keeps_its_earlier_notice_and_does_not_hide_other_entrie
 }
 
 #[tokio::test]
-async fn date_of_gcp_notice_is_stable_across_polls_errors_and_agent_restarts() {
+async fn gcp_maintenance_time_is_unchanged_by_repeated_polls_errors_and_agent_restarts() {
     let (answers, url) = service().await;
     let directory = tempfile::tempdir().unwrap();
     let start = |boot: &str| {
@@ -146,7 +146,7 @@ async fn date_of_gcp_notice_is_stable_across_polls_errors_and_agent_restarts() {
 }
 
 #[test]
-fn googles_upcoming_maintenance_is_a_notice_at_the_start_of_its_window() {
+fn gcp_upcoming_maintenance_notice_uses_the_start_time_of_the_maintenance_window() {
     let at = |text| upcoming_notice(text).map(|notice| notice.map(|one| one.at_ms));
     for text in [
         r#"{"windowStartTime": "1970-01-01T00:01:00Z", "maintenanceStatus": "PENDING"}"#,
@@ -161,7 +161,7 @@ fn googles_upcoming_maintenance_is_a_notice_at_the_start_of_its_window() {
 }
 
 #[tokio::test]
-async fn oversized_response_withdraws_no_notice() {
+async fn oversized_cloud_metadata_response_does_not_clear_a_known_preemption_notice() {
     let (answers, url) = service().await;
     let mut reader = reader(Cloud::Gcp, &url, NoticeDates::default());
     for (text, problems) in [("TRUE", 0), (&*"x".repeat(MAX_RESPONSE_BYTES + 1).leak(), 1)] {

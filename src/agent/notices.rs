@@ -53,7 +53,7 @@ impl NoticeSource {
 }
 
 /// Polls for notices until the agent stops. Each notice is reported once as an event, which leaders
-/// of earlier releases need, and the current set is attached to every report of the checks.
+/// of earlier releases need, and all current notices are sent with every report of check results.
 pub(super) async fn run(shared: &Shared) {
     let Some(NoticeSource { cloud, url }) = &shared.notices else { return };
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
@@ -76,8 +76,8 @@ pub(super) async fn run(shared: &Shared) {
             tracing::warn!(url, error = problems.join("; "), "failed to read cloud notices");
         }
         let current: BTreeSet<Notice> = reader.notices().cloned().collect();
-        // The set changes first. A report with the old set would withdraw a notice that was just
-        // reported as an event.
+        // Update the list of current notices before queuing the events. A report with the old list
+        // would withdraw a notice that was just reported as an event.
         if reader.is_complete() && listed.as_ref() != Some(&current) {
             let events = current.iter().map(|notice| event(notice, now_ms)).collect();
             shared.set_notice_set(NoticeSet { events });

@@ -1,5 +1,5 @@
-//! Leaves reconnecting after an outage to the heartbeats, which are spread over a whole interval.
-//! Polls and reports that retried on their own would triple the first rate of TLS handshakes.
+//! After an outage, lets heartbeats reconnect first, because they are spread over a whole interval.
+//! If polls and reports retried on their own, the initial rate of TLS handshakes would triple.
 
 use std::time::Duration;
 
@@ -8,9 +8,11 @@ use tokio::sync::{Notify, watch};
 
 use super::shared::jittered;
 
-/// One failed heartbeat is normal during an election.
+/// The number of consecutive failed heartbeats that indicates an outage. One failure is normal
+/// during an election.
 const LEAST_FAILURES: u32 = 2;
-/// Other calls have longer timeouts, and may succeed although every heartbeat fails.
+/// The longest time that other calls wait for a successful heartbeat. They have longer timeouts,
+/// and may succeed although every heartbeat fails.
 const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
 /// Whether the latest heartbeats have failed.
@@ -28,7 +30,7 @@ impl Outage {
         }
     }
 
-    /// Completes once after a heartbeat has succeeded that followed a failed one.
+    /// Waits for the first successful heartbeat after a failure. Completes once per recovery.
     pub(super) async fn recovered(&self) {
         self.recovered.notified().await;
     }
@@ -55,7 +57,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn wait_begins_with_the_second_failure_and_ends_with_a_heartbeat_or_in_time() {
+    async fn agent_delays_calls_after_two_failed_heartbeats_until_a_heartbeat_succeeds_or_timeout()
+    {
         let (fake, outage) = (FakeClock::new(0), Outage::default());
         let clock = Clock::fake(Arc::clone(&fake));
         outage.record(1);

@@ -1,4 +1,5 @@
-//! Long polls for commands. Heartbeats, not pings, show whether the polled replica is still alive.
+//! Long polls for commands. The agent detects a dead replica by its heartbeats, not by HTTP/2
+//! pings.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -22,7 +23,8 @@ const POLLS_BEFORE_GROWTH: u32 = 100;
 /// balancer may choose the same replica every time.
 const INTERVALS_BETWEEN_MOVES: u32 = 4;
 
-/// Ends the current poll when heartbeats show that its connection may be the wrong one.
+/// Ends the current command poll when a heartbeat fails or is answered by a different replica,
+/// because the poll may then be waiting on the wrong connection.
 #[derive(Default)]
 pub(super) struct PollRoute {
     changed: Notify,
@@ -62,7 +64,8 @@ pub(super) fn reconnect(shared: &Shared) {
     }
 }
 
-/// Polls for as long as the path to the replica allows. Many proxies end a call after 60 s.
+/// Sends long polls, adapting their length to any proxy timeout. Many proxies end a call after
+/// 60 s.
 pub(super) struct Poller {
     limit: Duration,
     /// The number of polls that succeeded since the limit last changed.
@@ -127,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn polls_shrink_to_fit_a_proxy_timeout_and_grow_again_without_it() {
+    fn long_poll_duration_shrinks_after_proxy_timeouts_and_grows_after_successful_polls() {
         let mut poller = Poller::new();
         poller.failed_after(Duration::from_secs(1));
         assert_eq!(poller.limit, LONGEST, "a refused connection says nothing about timeouts");
@@ -140,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn poll_ends_when_a_heartbeat_fails_or_reaches_another_replica() {
+    fn long_poll_for_commands_is_canceled_when_a_heartbeat_fails_or_switches_replicas() {
         let route = PollRoute::default();
         for (endpoint, ends) in [
             (Some("a"), false),

@@ -115,8 +115,8 @@ async fn wait_for_turn(shared: &Shared, last: Instant) -> bool {
 
 async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut Backoff) {
     let mut wait = backoff.next_delay(rand::random());
-    // An agent that lost its secret is admitted when its node's heartbeats time out. It must not
-    // back off past that time, because the machine of a lost node is restarted.
+    // An agent that lost its secret may register once its node's heartbeats time out. It must not
+    // back off past that time, because the group restarts the machine of a lost node.
     if let Failure::Call(error) = failure
         && let Some(admitted_after) = error.retry_after()
         && error.code() == Code::AlreadyExists

@@ -34,7 +34,7 @@ pub(super) async fn check_gpus(shared: &Shared, command: &NodeCommand) -> Outcom
     loop {
         let links = shared.probe.links().await.unwrap_or_default();
         let Some(why) = missing_links(&links) else { return Outcome::succeeded(gpus) };
-        // The links come up after the driver, once the fabric manager has started.
+        // Allow time after boot, because NVLinks come up only once the fabric manager has started.
         if uptime(&shared.config.proc_dir).is_none_or(|uptime| uptime >= DRIVER_GRACE) {
             return Outcome::failed(why);
         }

@@ -7,13 +7,14 @@ use navarch_proto::api::{HealthStatus, ReportHealthRequest};
 /// An unchanged report is still sent once in this many health check intervals.
 const SEND_EVERY: u32 = 5;
 
-/// The last report of a healthy node, and how often it was left out since.
+/// Tracks a healthy node's last report, so that unchanged reports can be skipped.
 pub(super) struct RepeatedReports(Mutex<State>);
 
 struct State {
     /// The last report's summary, and the `health_version` with which the group acknowledged it.
     known: Option<(ReportHealthRequest, u64)>,
-    /// Counts the checks from a random start, so that nodes that start together spread out.
+    /// Counts check intervals from a random offset, so that nodes that start together report at
+    /// different times.
     turn: u32,
     /// Whether the next report is sent even during an outage.
     is_required: bool,
@@ -34,7 +35,8 @@ impl RepeatedReports {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether `report` can be left out. During an outage, any report without a problem can.
+    /// Returns whether `report` can be skipped. During an outage, a healthy report can be skipped
+    /// even if it has changed.
     pub(super) fn skips(&self, report: &ReportHealthRequest, is_outage: bool) -> bool {
         let mut state = self.lock();
         state.turn = (state.turn + 1) % SEND_EVERY;
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn required_report_is_sent_during_an_outage() {
+    fn health_report_marked_as_required_is_not_skipped_during_a_control_plane_outage() {
         let reports = RepeatedReports::default();
         for _ in 0..SEND_EVERY {
             reports.require_next();
@@ -117,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn outage_holds_back_passed_checks_but_no_problem() {
+    fn during_an_outage_the_agent_skips_most_healthy_reports_but_no_degraded_report() {
         for (status, expected) in [(HealthStatus::Healthy, 2), (HealthStatus::Degraded, 10)] {
             let reports = RepeatedReports::default();
             assert_eq!((0..10).filter(|_| !reports.skips(&report(status), true)).count(), expected);
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn only_healthy_results_that_the_group_already_knows_are_left_out() {
+    fn agent_skips_a_health_report_only_if_it_is_healthy_and_the_server_already_has_it() {
         let healthy = report(HealthStatus::Healthy);
         assert_eq!(sent(&healthy, [7, 7], &healthy), 2);
         for versions in [[0, 0], [7, 0], [7, 9]] {

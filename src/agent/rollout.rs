@@ -22,15 +22,15 @@ pub(super) fn is_program(command: &NodeCommand) -> bool {
     has(command, "for", "rollout") && !is_wait(command)
 }
 
-/// Waits until no process uses the GPUs. If their processes cannot be listed, the word of a workload
-/// system that has drained the node is enough.
+/// Waits until no process uses the GPUs. If the processes cannot be listed, it is enough that the
+/// workload system has reported the node as drained.
 pub(super) async fn await_idle(
     shared: &Shared,
     command: &NodeCommand,
     elapsed: Duration,
 ) -> Outcome {
     if has(command, "drained", "true") && shared.probe.processes().await.is_err() {
-        return Outcome::succeeded("the node is drained, and its GPUs' processes are unknown");
+        return Outcome::succeeded("the node is drained; its GPU processes cannot be listed");
     }
     match repair::until_idle(shared, command, elapsed).await {
         true => Outcome::succeeded("the GPUs are idle, or the drain's deadline has passed"),
@@ -52,10 +52,10 @@ pub(super) async fn run(
     let limit = shared.config.diagnostic_timeout;
     let mut outcome = program.run(name, &shared.clock, limit, &command.command_id).await;
     outcome.could_not_run &= program_is_retried(&outcome.error);
-    // The program is no repair, so it clears no fault.
+    // A rollout's program is not a repair, so it clears no faults.
     shared.check_requests.set_repaired_ms(None);
     repair::resume_driver(shared);
-    // A new driver may not work before the reboot.
+    // Skip the GPU check if a reboot follows, because a new driver may not work until then.
     match has(command, "then_reboot", "true") {
         true => outcome,
         false => repair::with_gpu_check(shared, command, outcome).await,

@@ -83,7 +83,8 @@ impl SecretFiles {
     }
 
     /// Reads a secret file. A secret truncated by a full disk is treated as missing, which is safe
-    /// because it was never sent to the group. So is a corrupt one, which the group would refuse.
+    /// because it was never sent to the group. A corrupt secret is also treated as missing, because
+    /// the group would reject it.
     fn read(&self, name: &str) -> io::Result<Option<String>> {
         match fs::read(self.0.join(name)) {
             Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned())

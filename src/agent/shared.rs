@@ -170,7 +170,7 @@ impl Shared {
         self.lock().clone()
     }
 
-    /// Applies the settings from a registration response, and requests a report of the checks.
+    /// Applies the settings from a registration response, and requests a health check report.
     pub(super) fn registered(&self, config: &NodeConfig, gpus: usize) {
         let mut settings = self.lock();
         settings.heartbeat = seconds(config.heartbeat_interval_seconds);

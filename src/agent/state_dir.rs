@@ -16,7 +16,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 const TRY_EVERY: Duration = Duration::from_millis(50);
 /// The file with the node ID and the boot ID with which the directory was last used.
 const OWNER: &str = "owner.json";
-/// The files that are true of only one node.
+/// The state files that belong to one node and must not be reused by another.
 const NODE_FILES: [&str; 8] = [
     "commands.json",
     "events.queue",
@@ -55,9 +55,10 @@ impl StateDir {
         }
     }
 
-    /// Records the directory's node, and sets aside another machine's state. An image of a running
-    /// machine would otherwise give its faults and its secret to every copy. A node ID that changes
-    /// within a boot is still the same machine. Source: hashicorp/nomad#1240.
+    /// Records which node owns the directory, and renames state files that belong to another
+    /// machine. Otherwise every clone of a running machine's image would inherit its faults and its
+    /// secret. If only the node ID has changed and the boot ID has not, it is the same machine.
+    /// Source: hashicorp/nomad#1240.
     pub(super) fn assign(&self, node_id: &str, boot_id: &str) -> Result<(), AgentError> {
         let file = self.path.join(OWNER);
         let owner = serde_json::from_slice::<[String; 2]>(&fs::read(&file).unwrap_or_default());
@@ -76,7 +77,8 @@ impl StateDir {
                 }
             }
         }
-        // The agent must start on a full disk. An incomplete file names no owner.
+        // A write error is only logged, because the agent must start even on a full disk. An
+        // incomplete file is read as having no owner.
         if let Err(error) = fs::write(file, serde_json::json!([node_id, boot_id]).to_string()) {
             tracing::warn!(%error, "cannot record the node ID in --state-dir");
         }
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn state_is_set_aside_only_if_both_node_and_boot_differ() {
+    async fn agent_sets_aside_existing_state_files_only_if_both_node_id_and_boot_id_have_changed() {
         let directory = tempfile::tempdir().unwrap();
         let state = StateDir::claim(directory.path(), &Clock::system()).await.unwrap();
         let files = NODE_FILES.map(|name| state.path().join(name));

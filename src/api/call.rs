@@ -163,7 +163,8 @@ impl Api {
         let _ = self.auth.identity.set(providers);
     }
 
-    /// Sets what the agents of new machines are given. Only the first call has an effect.
+    /// Sets the group address and credentials that are passed to the agents of new machines. Only
+    /// the first call has an effect.
     #[doc(hidden)]
     pub fn set_delivery(&self, delivery: AgentDelivery) {
         let _ = self.delivery.set(delivery);
@@ -212,8 +213,8 @@ impl Api {
         Builder::from_unix_timestamp_millis(self.clock().wall_ms(), &random).into_uuid().to_string()
     }
 
-    /// Returns the gate for `view` at the current time. One response uses one gate, because a gate
-    /// scans each pool once.
+    /// Returns the evaluator that decides whether operations may proceed, for `view` at the current
+    /// time. Use one per response, because each evaluator scans a pool only once.
     pub(super) fn gate<'a>(&self, view: &'a View) -> Gate<'a> {
         view.fleet.gate(LogTime::from_ms(self.store.log_time_ms()))
     }
@@ -228,32 +229,13 @@ impl Api {
             region: placement.region.to_owned(),
             zone: placement.zone.to_owned(),
             instance_type: placement.instance_type.to_owned(),
-            silent: !node.is_gone()
-                && seen.is_some_and(|seen| is_silent(fleet, node, seen.at, now)),
+            silent: !node.is_gone() && self.liveness.is_silent(fleet, node, now),
             conditions: fleet.conditions_info(node, now),
             holds: fleet.holds_info(node, now),
             operation: node.operation().map(|operation| fleet.operation_info(operation, gate)),
             ..node.to_info(seen)
         }
     }
-}
-
-/// Returns whether a node's heartbeat at `seen` and its registration are both too long ago.
-pub(super) fn is_silent(
-    fleet: &navarch_fleet::FleetState,
-    node: &Node,
-    seen: LogTime,
-    now: LogTime,
-) -> bool {
-    seen.max(node.registered_at).plus_ms(silence_limit_ms(fleet)) < now
-}
-
-/// Returns the age from which any replica may show a heartbeat as overdue.
-fn silence_limit_ms(fleet: &navarch_fleet::FleetState) -> u64 {
-    use navarch_store::liveness::{interval_hint_ms, timeout_ms};
-    /// The maximum delay before a follower learns of a heartbeat through a liveness digest.
-    const DIGEST_MS: u64 = 10_000;
-    timeout_ms(fleet.settings(), interval_hint_ms(fleet.settings(), fleet.node_count())) + DIGEST_MS
 }
 
 /// The consistency level of a read.

@@ -29,9 +29,9 @@ mod operator;
 mod other_replicas;
 mod paging;
 mod placement;
+mod pool_info;
 #[doc(hidden)]
 pub mod redundancy;
-mod spares;
 mod ui;
 mod unpriced;
 

@@ -1,4 +1,5 @@
-//! Where a node runs. What its agent does not state comes from the node's instance.
+//! A node's provider, region, zone and instance type. Values that its agent does not report come
+//! from the node's instance.
 
 use navarch_fleet::{FleetState, Instance, Node};
 

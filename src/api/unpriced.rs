@@ -1,4 +1,4 @@
-//! Machines without a price, which costs and cost budgets leave out.
+//! Reports machines without a known price, which are excluded from costs and cost budgets.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ pub(crate) fn count<'a>(instances: impl Iterator<Item = &'a Arc<Instance>>) -> u
     billed.filter(|one| one.price_per_hour <= 0.0).count()
 }
 
-/// Says that a sum leaves out `count` machines.
+/// Returns a clause stating that a cost total excludes `count` machines without a price.
 pub(crate) fn left_out(count: usize) -> String {
     match count {
         1 => "leaves out 1 machine that has no price".to_owned(),

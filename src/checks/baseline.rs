@@ -5,14 +5,22 @@ use std::collections::BTreeMap;
 
 use navarch_proto::api::{CheckRun, CheckRunState, Measurement, Sweep};
 
-/// The nodes that must have a measurement before any counts as slow.
+/// The minimum number of nodes with a measurement before any node can count as slower than its
+/// peers.
 const LEAST_NODES: usize = 8;
-/// A slow run is this many percent, and this many median deviations, below the median.
+/// A run is slow if it is below the median by more than this percentage, and by more than
+/// `DEVIATIONS_BELOW` median absolute deviations.
 const PERCENT_BELOW: u128 = 10;
 const DEVIATIONS_BELOW: u64 = 5;
 
+/// Returns the kind of a node's machine, by node ID.
+type KindOf<'a> = &'a dyn Fn(&str) -> Option<&'a str>;
+
 /// The latest measurement of each node.
-pub(crate) struct Baseline<'a>(BTreeMap<&'a str, Measurement>);
+pub(crate) struct Baseline<'a> {
+    latest: BTreeMap<&'a str, Measurement>,
+    kind_of: KindOf<'a>,
+}
 
 /// The median of comparable measurements, and their median deviation from it.
 #[derive(Clone, Copy)]
@@ -46,28 +54,42 @@ pub(crate) fn bandwidth(bytes_per_second: u64) -> String {
 }
 
 impl<'a> Baseline<'a> {
-    /// Combines the nodes' earlier measurements with those of the sweep. Suspects are over-represented
-    /// in later rounds, so only their passed runs count.
+    /// Combines the nodes' earlier measurements with those of the sweep. After the first round,
+    /// only passed runs count, because later rounds mostly retest suspect nodes.
     pub(crate) fn new(
         earlier: impl Iterator<Item = (&'a str, Measurement)>,
         sweep: &'a Sweep,
+        kind_of: KindOf<'a>,
     ) -> Self {
-        let mut latest: BTreeMap<_, _> = earlier.collect();
+        let mut baseline = Self { latest: earlier.collect(), kind_of };
         for run in &sweep.runs {
             let counts = run.round == 1 || run.state() == CheckRunState::Passed;
-            if let Some(measurement) = run.measurement.filter(|_| counts) {
-                latest.extend(run.node_ids.iter().map(|id| (id.as_str(), measurement)));
+            if let Some(measurement) =
+                run.measurement.filter(|_| counts && baseline.kind(run).is_some())
+            {
+                baseline.latest.extend(run.node_ids.iter().map(|id| (id.as_str(), measurement)));
             }
         }
-        Self(latest)
+        baseline
     }
 
-    fn norm(&self, size_bytes: u64, distance: Option<u32>) -> Option<Norm> {
+    /// Returns the kind of a run's machines, or `None` if they differ.
+    fn kind(&self, run: &CheckRun) -> Option<&'a str> {
+        let mut kinds = run.node_ids.iter().map(|id| (self.kind_of)(id));
+        let first = kinds.next()?;
+        first.filter(|_| kinds.all(|other| other == first))
+    }
+
+    fn norm(&self, kind: &str, size_bytes: u64, distance: Option<u32>) -> Option<Norm> {
+        let alike = self.latest.iter().filter(|(id, _)| (self.kind_of)(id) == Some(kind));
         let is_comparable = |one: &&Measurement| {
             one.size_bytes == size_bytes && distance.is_none_or(|own| own == one.distance)
         };
-        let rates: Vec<_> =
-            self.0.values().filter(is_comparable).map(|one| one.bytes_per_second).collect();
+        let rates: Vec<_> = alike
+            .map(|(_, one)| one)
+            .filter(is_comparable)
+            .map(|one| one.bytes_per_second)
+            .collect();
         (rates.len() >= LEAST_NODES).then(|| {
             let middle = median(rates.clone());
             let deviation = median(rates.iter().map(|rate| rate.abs_diff(middle)).collect());
@@ -75,7 +97,8 @@ impl<'a> Baseline<'a> {
         })
     }
 
-    /// Judges measured runs. `was_slow` says whether a run retests a node that was slow before.
+    /// Classifies measured runs as passed, slow or inconclusive. `was_slow` returns whether a run
+    /// retests a node that was slow before.
     pub(crate) fn judge(
         &self,
         runs: &[&CheckRun],
@@ -83,14 +106,14 @@ impl<'a> Baseline<'a> {
         was_slow: impl Fn(&CheckRun) -> bool,
     ) -> Vec<CheckRun> {
         let mut norms = BTreeMap::new();
-        let mut norm = |size, distance| {
-            *norms.entry((size, distance)).or_insert_with(|| self.norm(size, distance))
+        let mut norm = |kind: Option<&'a str>, size, distance| {
+            *norms.entry((kind, size, distance)).or_insert_with(|| self.norm(kind?, size, distance))
         };
         let judge = |run: &&CheckRun| {
             let Measurement { bytes_per_second: rate, size_bytes, distance } =
                 run.measurement.unwrap_or_default();
-            let shown = bandwidth(rate);
-            let (state, message) = match norm(size_bytes, Some(distance)) {
+            let (shown, kind) = (bandwidth(rate), self.kind(run));
+            let (state, message) = match norm(kind, size_bytes, Some(distance)) {
                 _ if rate < minimum => (
                     CheckRunState::Slow,
                     format!("{shown}, below the minimum of {}", bandwidth(minimum)),
@@ -106,9 +129,11 @@ impl<'a> Baseline<'a> {
                         format!("{shown}, where the pool's median is {}", bandwidth(norm.median)),
                     )
                 }
-                // A partner that is farther away may explain a low rate, so it proves nothing.
+                // A low rate is inconclusive here, because a more distant partner node may be the
+                // cause.
                 None if was_slow(run)
-                    && norm(size_bytes, None).map_or(minimum == 0, |any| any.is_slow(rate)) =>
+                    && norm(kind, size_bytes, None)
+                        .map_or(minimum == 0 || kind.is_none(), |any| any.is_slow(rate)) =>
                 {
                     (CheckRunState::NoResult, format!("{shown}, with no comparable runs"))
                 }

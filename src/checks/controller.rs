@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, LogTime};
+use navarch_fleet::{EventKind, FleetState, LogTime, Node};
 use navarch_proto::{
     api::{CheckVerdict, Sweep, SweepState},
     fleet::{AdvanceSweep, proposal::Kind},
@@ -16,8 +16,8 @@ use crate::{
 
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const IDLE_PERIOD: Duration = Duration::from_secs(30);
-/// The most changes of one sweep that follow each other at once: results, their judgment, verdicts,
-/// the next pass, new runs and their start.
+/// The maximum number of consecutive steps of one sweep per reconciliation: record results,
+/// evaluate them, set verdicts, begin the next pass, create runs and start them.
 const STEPS_AT_ONCE: usize = 6;
 
 /// The controller that starts and advances the sweeps of active checks.
@@ -25,6 +25,12 @@ pub struct Checks(Box<dyn Workload>);
 
 fn running(fleet: &FleetState) -> impl Iterator<Item = &Sweep> {
     fleet.sweeps().map(|one| &**one).filter(|one| one.state() == SweepState::Running)
+}
+
+/// Identifies the machines that should be equally fast.
+fn kind(fleet: &FleetState, node: &Node) -> String {
+    let settings = fleet.instance_of(node).and_then(|instance| fleet.settings_of(instance));
+    format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
 }
 
 impl Checks {
@@ -52,7 +58,8 @@ impl Checks {
             let due = spec.active_checks.iter().filter_map(|check| {
                 Some((check.nodes, routine::due(fleet, pool, check, &*self.0, now)?))
             });
-            // A machine passes its own checks before it is anyone's partner.
+            // For the same trigger, single-node checks run before checks that pair a node with
+            // another.
             let first = due.min_by_key(|(nodes, sweep)| (sweep.trigger, *nodes));
             steps.extend(first.map(|(_, sweep)| Kind::StartSweep(sweep)));
         }
@@ -94,6 +101,7 @@ impl Checks {
             let last = node.last_check(&check.name);
             Candidate {
                 id: node.id.as_str(),
+                kind: kind(fleet, node),
                 domain: node.nearest_domain(),
                 obstacle: fleet.check_obstacle(node, check, now),
                 is_idle: self.0.is_idle(fleet, node, now),

@@ -7,12 +7,14 @@
 //! | `baseline` | what counts as slow |
 //! | `standing` | what the runs so far say about each node |
 //! | `pairs` | which nodes run together next |
+//! | `control` | the run that shows that the check can pass at all |
 //! | `search` | a sweep's next step between two rounds |
 //! | `runs` | the start and the result of a run |
 //! | `routine` | the checks that are due without a request |
 //! | `controller` | the leader's control loop |
 
 mod baseline;
+mod control;
 mod controller;
 mod pairs;
 mod routine;
@@ -26,7 +28,7 @@ mod search_test;
 pub use controller::Checks;
 use navarch_fleet::{FleetState, LogTime, Node, PoolName};
 
-/// What the leader knows about the work on nodes.
+/// The leader's knowledge of the workloads that run on nodes.
 pub trait Workload: Send + Sync {
     /// Returns whether the node is known to be alive and to run no work.
     fn is_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> bool;

@@ -19,8 +19,8 @@ fn run(nodes: &[&Candidate<'_>], failures: usize) -> CheckRun {
     }
 }
 
-/// Pairs nodes by the circle method, which gives each node another partner in each pass. Returns the
-/// node that is left over, if any.
+/// Pairs nodes by round-robin scheduling (the circle method), which gives each node a different
+/// partner in each pass. Returns the node that is left over, if any.
 fn circle<'a, 'b>(
     mut nodes: Vec<&'a Candidate<'b>>,
     pass: u32,
@@ -38,19 +38,19 @@ impl Search<'_> {
         self.standings.get(node.id)
     }
 
-    /// Returns the idle members that need a run.
+    /// Returns the sweep's idle nodes that still need a run.
     fn waiting(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.open_members().filter(|node| node.is_available())
     }
 
-    /// Pairs the members that have not run yet, within their nearest domains.
+    /// Pairs the members that have not run yet, within their nearest domains and kinds.
     pub(crate) fn first_round(&self) -> Vec<CheckRun> {
         let untested = self.waiting().filter(|node| self.standing(node).is_untested());
         if self.nodes_per_run() == 1 {
             return untested.map(|node| run(&[node], 0)).collect();
         }
-        let mut domains = BTreeMap::<Option<Domain<'_>>, Vec<_>>::new();
-        untested.for_each(|node| domains.entry(node.domain).or_default().push(node));
+        let mut domains = BTreeMap::<(Option<Domain<'_>>, &str), Vec<_>>::new();
+        untested.for_each(|node| domains.entry((node.domain, &node.kind)).or_default().push(node));
         let mut runs = Vec::new();
         for nodes in domains.into_values() {
             circle(nodes, self.sweep.pass, &mut runs);
@@ -58,7 +58,7 @@ impl Search<'_> {
         runs
     }
 
-    /// Gives each member that needs a run a partner that has passed.
+    /// Pairs each node that needs another run with a node that has passed the check.
     pub(crate) fn later_round(&self) -> Vec<CheckRun> {
         if self.nodes_per_run() == 1 {
             return self
@@ -76,7 +76,7 @@ impl Search<'_> {
         if runs.is_empty() { self.without_trusted_partners() } else { runs }
     }
 
-    /// While no node has passed, members that have not failed run with any idle node.
+    /// Pairs the nodes that have not failed with any idle node. Used while no node has passed yet.
     fn without_trusted_partners(&self) -> Vec<CheckRun> {
         let fresh: Vec<_> =
             self.waiting().filter(|node| self.standing(node).failed.is_empty()).collect();
@@ -93,14 +93,16 @@ impl Search<'_> {
         runs
     }
 
-    /// A node that is not a member counts as good if its last check passed.
+    /// Returns whether a node is a known-good partner. A node outside the sweep qualifies if its
+    /// last check passed.
     fn is_trusted(&self, node: &Candidate<'_>) -> bool {
         let standing = self.standing(node);
         let is_outside = || self.member(node.id).is_none() && standing.failed.is_empty();
         standing.passed.is_some() || (node.has_passed && is_outside())
     }
 
-    /// Removes and returns the nearest partner with which the node has not failed.
+    /// Removes and returns the nearest partner with which the node has not failed, preferring one of
+    /// the same kind.
     fn take_partner<'a, 'b>(
         &self,
         node: &Candidate<'_>,
@@ -113,7 +115,8 @@ impl Search<'_> {
         let fresh = partners.iter().enumerate().filter(|(_, one)| !has_met(&standing.failed, one));
         let (index, _) = fresh.min_by_key(|(_, one)| {
             let distance = (self.distance)(node.id, one.id);
-            (has_met(&standing.without_result, one), distance, self.standing(one).failed.len())
+            let has_tried = has_met(&standing.without_result, one);
+            (has_tried, one.kind != node.kind, distance, self.standing(one).failed.len())
         })?;
         Some(partners.remove(index))
     }

@@ -1,4 +1,4 @@
-//! Finds the checks that are due without a request.
+//! Finds the active checks that are due to start automatically.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -11,12 +11,13 @@ use navarch_proto::{
 use crate::Workload;
 
 const HOUR_MS: u64 = 3_600_000;
-/// The pause after a check that gave no verdict.
+/// The delay before a check that gave no verdict is retried.
 const RETRY_MS: u64 = 6 * HOUR_MS;
-/// The pause between the checks of a suspect.
+/// The minimum interval between checks of a node that is suspected to be faulty.
 const SUSPECT_MS: u64 = 24 * HOUR_MS;
 const WEEK_MS: u64 = 7 * 24 * HOUR_MS;
-/// The share of a pool that checks which give way to jobs take at a time, in percent.
+/// The percentage of a pool's nodes that a low-priority sweep, which yields to jobs, uses at a
+/// time.
 const AT_ONCE_PERCENT: usize = 5;
 
 /// Returns whether a sweep ends as soon as jobs are waiting.
@@ -46,7 +47,7 @@ fn trigger(
         return Some(SweepTrigger::Repair);
     }
     let is_due = |trigger: &SweepTrigger| match trigger {
-        SweepTrigger::Repair => is_repaired,
+        SweepTrigger::Repair => is_repaired || (is_retry && node.repaired_at().is_some()),
         SweepTrigger::Launch => last.is_none(),
         SweepTrigger::Suspicion => is_older(SUSPECT_MS) && (is_suspect || has_weak_port()),
         SweepTrigger::Weekly => is_older(WEEK_MS) || is_retry,
@@ -55,7 +56,7 @@ fn trigger(
     check.when().filter(is_due).min()
 }
 
-/// Returns the sweep that a pool without a running one should start.
+/// Returns the sweep of `check` that is due in a pool, if any. The pool must have no running sweep.
 pub(crate) fn due(
     fleet: &FleetState,
     pool: &Pool,

@@ -26,7 +26,7 @@ pub(crate) fn is_open(run: &CheckRun) -> bool {
     matches!(run.state(), CheckRunState::Preparing | CheckRunState::Running)
 }
 
-/// Returns what has changed about the sweep's open runs, if anything.
+/// Returns the state changes of the sweep's unfinished runs, if there are any.
 pub(crate) fn advance(
     fleet: &FleetState,
     sweep: &Sweep,
@@ -59,8 +59,8 @@ pub(crate) fn advance(
     (change != AdvanceSweep::default()).then_some(change)
 }
 
-/// Returns a node of an open run, or the run's outcome if it cannot continue. What a run measures
-/// during a mass failure says nothing about its nodes.
+/// Returns a node of an unfinished run, or the run's outcome if it cannot continue. An open breaker
+/// ends the run, because measurements during a mass failure are not evidence about its nodes.
 fn participant<'a>(
     fleet: &'a FleetState,
     id: &str,
@@ -68,14 +68,17 @@ fn participant<'a>(
 ) -> Result<&'a Arc<Node>, Outcome> {
     let why = match fleet.node(id) {
         Some(node) if node.is_lost() => "sends no heartbeats",
-        Some(node) if fleet.stopped_by(node, now).is_some() => "is behind an open circuit breaker",
+        Some(node) if fleet.stopped_by(node, now).is_some() => {
+            "is affected by an open circuit breaker"
+        }
         Some(node) if node.is_being_checked() => return Ok(node),
         _ => "was needed for something else",
     };
     Err(no_result(format!("node {id} {why}")))
 }
 
-/// A job may have started just before the cordon. It is left alone.
+/// Starts a run once all its cordoned nodes are confirmed idle. If a job started just before the
+/// cordon, the job keeps running and the run has no result.
 fn preparation(
     fleet: &FleetState,
     run: &CheckRun,
@@ -102,7 +105,8 @@ fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Opti
         let operation = node.operation()?;
         let command = operation.command.as_ref().and_then(|id| fleet.command(id.as_str()));
         match command {
-            // The partner would only wait for this node until its timeout.
+            // End the run now, because the other node would only wait for this one until it times
+            // out.
             _ if !operation.message.is_empty() => {
                 return Some(no_result(format!(
                     "could not run on {}: {}",
@@ -110,7 +114,10 @@ fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Opti
                 )));
             }
             None => {
-                return Some(no_result(format!("the command of {} is no longer known", node.id)));
+                return Some(no_result(format!(
+                    "the record of the command sent to {} no longer exists",
+                    node.id
+                )));
             }
             Some(command) => commands.push(&**command),
         }
@@ -152,7 +159,7 @@ fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> Ou
             (CheckRunState::Passed, "the program succeeded".to_owned(), None)
         }
         (None, None) => no_result(
-            "the program printed neither a table of nccl-tests nor a line of JSON with `busbw`"
+            "the program printed neither an nccl-tests result table nor a JSON line with `busbw`"
                 .to_owned(),
         ),
     }

@@ -1,5 +1,5 @@
-//! Decides what a sweep does while none of its runs is open. A failed pair does not show which of its
-//! nodes is faulty, so each is tested again with nodes that have passed.
+//! Decides a sweep's next step when none of its runs is in progress. A failed pair does not show
+//! which of its nodes is faulty, so each is tested again with nodes that have passed.
 
 use navarch_fleet::{Domain, LogTime, limits::MAX_SWEEP_RUNS};
 use navarch_proto::{
@@ -13,8 +13,8 @@ use crate::{
     standing::{ROUNDS, Standings, current_runs, has_failed},
 };
 
-/// How long a sweep waits for busy nodes after its last run. A node's utilization shows its own check
-/// until the next heartbeat, and a new leader must first read the scheduler.
+/// How long a sweep waits for busy nodes after its last run. A node looks busy from the check's own
+/// GPU load until its next heartbeat, and a new leader must first query the scheduler.
 const PATIENCE_MS: u64 = 120_000;
 const NOT_IDLE: &str =
     "the node is not known to be idle; run the check again when it has no jobs and no GPU load";
@@ -22,13 +22,15 @@ const NOT_IDLE: &str =
 /// A node of the sweep's pool.
 pub(crate) struct Candidate<'a> {
     pub(crate) id: &'a str,
+    /// The machine's provider, type and settings. Only nodes of one kind are compared.
+    pub(crate) kind: String,
     pub(crate) domain: Option<Domain<'a>>,
-    /// Why the node cannot take part, apart from its work.
+    /// The reason why the node cannot be checked, other than running a workload.
     pub(crate) obstacle: Option<String>,
     pub(crate) is_idle: bool,
-    /// Whether the node passed the last time that it had this check.
+    /// Whether the node passed its most recent run of this check.
     pub(crate) has_passed: bool,
-    /// The measurement of that check.
+    /// The measurement from the node's most recent run of this check.
     pub(crate) measurement: Option<Measurement>,
 }
 
@@ -40,7 +42,7 @@ impl Candidate<'_> {
 
 pub(crate) struct Search<'a> {
     pub(crate) sweep: &'a Sweep,
-    /// Sorted by ID.
+    /// The nodes of the sweep's pool, sorted by ID.
     pub(crate) nodes: &'a [Candidate<'a>],
     pub(crate) distance: &'a dyn Fn(&str, &str) -> u32,
     pub(crate) standings: Standings<'a>,
@@ -56,7 +58,11 @@ impl Search<'_> {
         self.sweep.nodes.get(index.ok()?)
     }
 
-    /// Returns the members that need another run.
+    pub(crate) fn node(&self, id: &str) -> Option<&Candidate<'_>> {
+        self.nodes.get(self.nodes.binary_search_by(|one| one.id.cmp(id)).ok()?)
+    }
+
+    /// Returns the sweep's nodes that need another run.
     pub(crate) fn open_members(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.nodes.iter().filter(|node| {
             self.member(node.id).is_some_and(|member| member.verdict() != CheckVerdict::Faulty)
@@ -67,7 +73,8 @@ impl Search<'_> {
     /// Returns the sweep's next change, or `None` while it waits for busy nodes.
     pub(crate) fn next(&self, now: LogTime) -> Option<AdvanceSweep> {
         let nothing = AdvanceSweep::default();
-        // The first round comes before any judgment, because it provides the baseline.
+        // Finish the first round before evaluating any run, because that round provides the
+        // baseline.
         let prepare = self.first_round();
         if !prepare.is_empty() {
             return Some(AdvanceSweep { prepare, ..nothing });
@@ -77,7 +84,9 @@ impl Search<'_> {
             return Some(AdvanceSweep { results, ..nothing });
         }
         if let Some(message) = self.mass_failure() {
-            let verdicts = self.undecided(|_| "too many runs failed to blame any node".to_owned());
+            let verdicts = self.undecided(|_| {
+                "too many runs failed, so no single node can be identified as faulty".to_owned()
+            });
             return Some(AdvanceSweep {
                 verdicts,
                 end: SweepState::Stopped.into(),
@@ -85,7 +94,10 @@ impl Search<'_> {
                 ..nothing
             });
         }
-        let (verdicts, prepare) = (self.new_verdicts(), self.later_round());
+        let (verdicts, mut prepare) = (self.new_verdicts(), self.later_round());
+        if prepare.is_empty() {
+            prepare.extend(self.control_round());
+        }
         if !verdicts.is_empty() || !prepare.is_empty() {
             return Some(AdvanceSweep { verdicts, prepare, ..nothing });
         }
@@ -112,10 +124,11 @@ impl Search<'_> {
             failed.any(|run| run.state() == CheckRunState::Slow)
         };
         let minimum = self.sweep.check.as_ref().map_or(0, |check| check.min_bytes_per_second);
-        Baseline::new(earlier, self.sweep).judge(&runs, minimum, was_slow)
+        let kind_of = |id: &str| self.node(id).map(|node| &*node.kind);
+        Baseline::new(earlier, self.sweep, &kind_of).judge(&runs, minimum, was_slow)
     }
 
-    /// Describes a first round in which most runs failed. One failure alone is never that.
+    /// Returns a message if most runs of the first round failed. At least two must have failed.
     fn mass_failure(&self) -> Option<String> {
         let first = || current_runs(self.sweep).filter(|run| run.round == 1);
         let failed: Vec<_> = first().filter(|run| has_failed(run)).collect();
@@ -134,7 +147,7 @@ impl Search<'_> {
             let (verdict, run, reason) = match (standing.passed, standing.failed.last()) {
                 _ if member.verdict() == CheckVerdict::Faulty => return None,
                 (Some(run), _) => (CheckVerdict::Passed, run, run.message.clone()),
-                (None, Some(run)) if standing.is_faulty() => {
+                (None, Some(run)) if standing.is_faulty() && self.can_pass(&member.node_id) => {
                     let how = if self.nodes_per_run() == 1 {
                         "runs"
                     } else {
@@ -159,7 +172,8 @@ impl Search<'_> {
         let times = self.sweep.runs.iter().filter_map(|run| run.finished_at.as_ref());
         let last_ms = times.chain(&self.sweep.created_at).map(to_unix_ms).max().unwrap_or(0);
         now.as_ms() < last_ms.saturating_add(PATIENCE_MS)
-            && self.open_members().any(|node| node.obstacle.is_none())
+            && (self.in_need_of_control().next().is_some()
+                || self.open_members().any(|node| node.obstacle.is_none()))
             && self.nodes.iter().any(|node| node.obstacle.is_none() && !node.is_idle)
     }
 
@@ -170,7 +184,8 @@ impl Search<'_> {
             && current_runs(self.sweep).any(|run| run.state() == CheckRunState::Passed)
     }
 
-    /// Returns the verdicts of the members that have none, or have failed since they passed.
+    /// Returns an `Unknown` verdict for each node of the sweep that has no verdict, or that has
+    /// failed since it passed.
     fn undecided(&self, reason: impl Fn(&str) -> String) -> Vec<SweepNode> {
         let members = self.sweep.nodes.iter().filter(|member| {
             let standing = self.standings.get(&member.node_id);
@@ -190,19 +205,22 @@ impl Search<'_> {
 
     fn why_undecided(&self, id: &str) -> String {
         let standing = self.standings.get(id);
-        let index = self.nodes.binary_search_by(|one| one.id.cmp(id));
-        let why = match (index.ok().map(|index| &self.nodes[index]), standing.without_result.last())
-        {
+        if standing.is_faulty() {
+            return self.why_not_blamed(id);
+        }
+        let why = match (self.node(id), standing.without_result.last()) {
             (None, _) => "the node has left the pool".to_owned(),
             (Some(Candidate { obstacle: Some(obstacle), .. }), _) => obstacle.clone(),
             (_, Some(run)) => format!("no result: {}", run.message),
             (Some(node), None) if !node.is_idle => NOT_IDLE.to_owned(),
             _ if standing.failed.is_empty() => "no idle partner was available".to_owned(),
-            _ => "no further partner that has passed was available".to_owned(),
+            _ => "no other partner node that passed the check was available".to_owned(),
         };
         match standing.failed.len() {
             0 => why,
-            failed => format!("failed {failed} of the {ROUNDS} runs that show a fault; {why}"),
+            failed => {
+                format!("failed {failed} of the {ROUNDS} runs needed to confirm a fault; {why}")
+            }
         }
     }
 

@@ -31,16 +31,28 @@ fn sweep(count: usize, nodes: u32) -> Sweep {
     }
 }
 
-/// Plays a sweep to its end. A rack has the nodes whose IDs differ only in the last digit. Each round
-/// takes a second.
-fn play(mut sweep: Sweep, mut measure: impl FnMut(&[usize]) -> Outcome) -> (Sweep, u64) {
-    let ids: Vec<_> = sweep.nodes.iter().map(|one| one.node_id.clone()).collect();
-    let nodes = ids.iter().map(|id| Candidate {
+/// Simulates a sweep to its end. Nodes whose IDs differ only in the last digit share a rack. Each
+/// round takes a second.
+fn play(sweep: Sweep, measure: impl FnMut(&[usize]) -> Outcome) -> (Sweep, u64) {
+    let kinds = "a".repeat(sweep.nodes.len());
+    play_in_pool(sweep, &kinds, measure)
+}
+
+/// Like `play`, in a pool that has one node for each letter of `kinds`. The nodes after the sweep's
+/// members have passed earlier.
+fn play_in_pool(
+    mut sweep: Sweep,
+    kinds: &str,
+    mut measure: impl FnMut(&[usize]) -> Outcome,
+) -> (Sweep, u64) {
+    let ids: Vec<_> = (0..kinds.len()).map(|number| format!("{number:03}")).collect();
+    let nodes = ids.iter().enumerate().map(|(number, id)| Candidate {
         id,
+        kind: kinds[number..=number].to_owned(),
         domain: Some(Domain::Switch(&id[..2])),
         obstacle: None,
         is_idle: true,
-        has_passed: false,
+        has_passed: number >= sweep.nodes.len(),
         measurement: None,
     });
     let (nodes, mut rounds) = (nodes.collect::<Vec<_>>(), 0);
@@ -83,7 +95,7 @@ fn with_verdict(sweep: &Sweep, verdict: CheckVerdict) -> Vec<usize> {
 }
 
 #[test]
-fn one_slow_node_among_128_is_found_in_three_rounds() {
+fn pairwise_bandwidth_test_finds_one_slow_node_among_128_in_three_rounds() {
     for slow in [0, 77, 127] {
         let rate = |nodes: &[usize]| {
             Ok(if nodes.contains(&slow) { 180 } else { 355 + nodes[0] as u64 % 9 })
@@ -96,7 +108,7 @@ fn one_slow_node_among_128_is_found_in_three_rounds() {
 }
 
 #[test]
-fn fewer_than_one_in_100_sweeps_blames_a_good_node_if_2_percent_of_good_runs_fail() {
+fn healthy_node_is_marked_faulty_in_under_1_percent_of_sweeps_with_2_percent_flaky_runs() {
     const SWEEPS: usize = 1_000;
     let (dice, mut unjust) = (SharedRng::seeded(1), 0);
     for _ in 0..SWEEPS {
@@ -116,7 +128,7 @@ fn fewer_than_one_in_100_sweeps_blames_a_good_node_if_2_percent_of_good_runs_fai
 }
 
 #[test]
-fn slow_node_is_found_in_the_smallest_pool_with_a_baseline_and_among_an_odd_number() {
+fn slow_node_is_found_in_pools_of_eight_and_nine_nodes() {
     for (count, slow) in [(8, 3), (9, 4), (9, 0)] {
         let (sweep, _) =
             play(sweep(count, 2), |nodes| Ok(if nodes.contains(&slow) { 1 } else { 4 }));
@@ -126,7 +138,7 @@ fn slow_node_is_found_in_the_smallest_pool_with_a_baseline_and_among_an_odd_numb
 }
 
 #[test]
-fn few_nodes_are_slow_only_against_a_minimum() {
+fn slow_node_in_a_very_small_pool_is_detected_only_if_a_minimum_bandwidth_is_configured() {
     let rate = |nodes: &[usize]| Ok(if nodes.contains(&5) { 100 } else { 300 });
     assert_eq!(with_verdict(&play(sweep(6, 2), rate).0, CheckVerdict::Faulty), [0; 0]);
     let mut strict = sweep(6, 2);
@@ -135,7 +147,7 @@ fn few_nodes_are_slow_only_against_a_minimum() {
 }
 
 #[test]
-fn no_node_is_blamed_if_most_runs_fail_or_none_has_a_result() {
+fn no_node_is_marked_faulty_if_most_check_runs_fail_or_none_returns_a_result() {
     let (broken, _) =
         play(sweep(20, 2), |nodes| if nodes[0] < 2 { Ok(9) } else { Err(CheckRunState::Failed) });
     assert_eq!(broken.state(), SweepState::Stopped);
@@ -146,22 +158,23 @@ fn no_node_is_blamed_if_most_runs_fail_or_none_has_a_result() {
 }
 
 #[test]
-fn failed_pair_without_other_partners_has_no_verdict() {
+fn two_nodes_that_fail_a_pairwise_check_get_no_verdict_if_no_third_node_is_available() {
     let (sweep, _) = play(sweep(2, 2), |_| Err(CheckRunState::Failed));
     assert_eq!(with_verdict(&sweep, CheckVerdict::Unknown), [0, 1]);
     assert!(sweep.nodes[0].reason.starts_with("failed 1 of the 3 runs"), "{:?}", sweep.nodes[0]);
 }
 
 #[test]
-fn slow_uplink_blames_no_node_of_a_rack_that_has_only_suspects() {
-    // The last rack has two nodes. Their one run was slow by chance, and all other partners are far.
+fn suspect_nodes_that_can_only_be_retested_across_a_slow_uplink_get_no_verdict() {
+    // The last rack has two nodes. Their run together was slow by chance, and all other partners
+    // are in other racks.
     let rate = |nodes: &[usize]| Ok(if nodes.iter().any(|one| *one >= 20) { 150 } else { 300 });
     let (sweep, _) = play(sweep(22, 2), rate);
     assert_eq!(with_verdict(&sweep, CheckVerdict::Unknown), [20, 21]);
 }
 
 #[test]
-fn single_node_is_faulty_after_three_failures_and_cleared_by_one_pass() {
+fn single_node_check_marks_a_node_faulty_only_after_three_consecutive_failures() {
     let mut runs_of_two = 0;
     let (sweep, _) = play(sweep(5, 1), |nodes| {
         runs_of_two += usize::from(nodes == [2]);
@@ -172,7 +185,7 @@ fn single_node_is_faulty_after_three_failures_and_cleared_by_one_pass() {
 }
 
 #[test]
-fn burn_in_gives_each_node_another_partner_in_each_pass() {
+fn burn_in_test_pairs_each_node_with_a_different_node_in_every_pass() {
     let burn_in = Sweep { until: Some(from_unix_ms(9_000)), ..sweep(10, 2) };
     let (sweep, _) = play(burn_in, |_| Ok(300));
     let mut pairs: Vec<_> = sweep.runs.iter().map(|run| run.node_ids.clone()).collect();
@@ -180,4 +193,37 @@ fn burn_in_gives_each_node_another_partner_in_each_pass() {
     pairs.sort();
     pairs.dedup();
     assert_eq!((sweep.pass, pairs.len()), (9, 45));
+}
+
+#[test]
+fn node_tested_alone_is_marked_faulty_only_if_the_same_check_passes_on_other_nodes() {
+    for per_run in [1, 2] {
+        let play = |kinds, is_broken: bool| {
+            let mut strict = sweep(1, per_run);
+            strict.check.as_mut().unwrap().min_bytes_per_second = 150 * GB;
+            let rate =
+                |nodes: &[usize]| Ok(if is_broken || nodes.contains(&0) { 100 } else { 300 });
+            play_in_pool(strict, kinds, rate).0.nodes.remove(0)
+        };
+        assert_eq!(play("aaaaa", false).verdict(), CheckVerdict::Faulty);
+        let spared = play("aaaaa", true);
+        assert_eq!(spared.verdict(), CheckVerdict::Unknown);
+        assert!(spared.reason.contains("run without the node also failed"), "{spared:?}");
+        for without_peers in ["a", "baaaa"] {
+            assert_eq!(play(without_peers, false).verdict(), CheckVerdict::Unknown);
+        }
+    }
+}
+
+#[test]
+fn node_bandwidth_is_compared_only_with_nodes_of_the_same_machine_type() {
+    let kinds = format!("{}bbb", "a".repeat(16));
+    for per_run in [1, 2] {
+        let rate = |nodes: &[usize]| {
+            Ok(if nodes.iter().any(|one| *one >= 16 || *one == 3) { 100 } else { 300 })
+        };
+        let (sweep, _) = play_in_pool(sweep(19, per_run), &kinds, rate);
+        assert_eq!(sweep.message, "18 passed, 1 faulty, 0 without a verdict");
+        assert_eq!(with_verdict(&sweep, CheckVerdict::Faulty), [3]);
+    }
 }

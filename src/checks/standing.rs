@@ -1,19 +1,19 @@
-//! What the runs of a sweep's current pass say about each node.
+//! Groups the runs of a sweep's current pass by node and outcome.
 
 use std::collections::BTreeMap;
 
 use navarch_proto::api::{CheckRun, CheckRunState, Sweep};
 
-/// The failed runs, each with another partner, that make a node faulty. With 2 % of good runs
-/// failing, two would blame a good node in one of eight sweeps of 128 nodes.
+/// The number of failed runs, each with a different partner, that marks a node as faulty. If 2% of
+/// good runs fail, a threshold of two would blame a good node in one of eight sweeps of 128 nodes.
 pub(crate) const ROUNDS: usize = 3;
-/// The runs without a result after which a node is given up.
+/// The number of runs without a result after which a node is no longer retested.
 const ATTEMPTS: usize = 3;
 
 /// One node's runs.
 #[derive(Default)]
 pub(crate) struct Standing<'a> {
-    /// The first run that passed. It clears the node for this pass.
+    /// The node's first passed run. With it, the node counts as good for this pass of the sweep.
     pub(crate) passed: Option<&'a CheckRun>,
     pub(crate) failed: Vec<&'a CheckRun>,
     pub(crate) without_result: Vec<&'a CheckRun>,
@@ -34,7 +34,7 @@ impl Standing<'_> {
     }
 }
 
-/// The standing of every node that has run.
+/// The run outcomes of every node that has run in the current pass.
 pub(crate) struct Standings<'a> {
     known: BTreeMap<&'a str, Standing<'a>>,
     none: Standing<'a>,
@@ -50,7 +50,8 @@ pub(crate) fn has_failed(run: &CheckRun) -> bool {
 }
 
 impl<'a> Standings<'a> {
-    /// A run that is not judged yet counts as one without a result.
+    /// Groups the current pass's runs by node. A run that is not evaluated yet counts as having no
+    /// result.
     pub(crate) fn of(sweep: &'a Sweep) -> Self {
         let mut known = BTreeMap::<_, Standing<'_>>::new();
         for run in current_runs(sweep) {

@@ -54,7 +54,7 @@ pub(crate) struct AgentArguments {
     /// Switches above this machine, from the top level to the nearest, such as spine-1/leaf-4
     #[arg(long, value_name = "PATH", value_parser = |text: &str| check_path(text).map(|()| text.to_owned()))]
     topology: Option<String>,
-    /// NVLink domain of this machine, if NVML reports none or another
+    /// NVLink domain of this machine; use it if NVML reports no domain or the wrong one
     #[arg(long, value_name = "NAME", value_parser = |text: &str| check_domain_name(text).map(|()| text.to_owned()))]
     nvlink_domain: Option<String>,
     /// External IP address of this node

@@ -33,12 +33,12 @@ pub(crate) struct CheckArguments {
     /// `driver=580.*`; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
     expect: Vec<(String, String)>,
-    /// Directory in which runs remember the ports that have worked and the values of counters
+    /// Directory that stores previously active ports and counter values between runs
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
 }
 
-/// A plugin's status, from best to worst.
+/// A monitoring plugin's status, from best to worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Status {
@@ -132,7 +132,8 @@ impl CheckArguments {
         let report = report.map_err(|error| format!("cannot check the machine: {error}"))?;
         let mut checks: Vec<Row> = report.results.into_iter().map(Row::from).collect();
         checks.sort_by_key(|row| std::cmp::Reverse(row.status));
-        // Many healthy cards have counters that cannot be read.
+        // `port-counters` does not affect the status, because many healthy cards have unreadable
+        // counters.
         let decisive = checks.iter().filter(|row| row.check != "port-counters");
         let status = decisive.map(|row| row.status).max().unwrap_or(Status::Ok);
         Ok(Output { status, checks, facts: report.facts })

@@ -34,7 +34,8 @@ pub(crate) struct ChangeOptions {
     #[arg(long)]
     dry_run: bool,
     /// Remove pools and providers that are missing from the file even if they have instances; the
-    /// instances are drained and terminated first
+    /// instances are drained and terminated first. Also allow changes after which a provider may no
+    /// longer find its machines
     #[arg(long)]
     force: bool,
 }
@@ -145,7 +146,7 @@ fn print(
 }
 
 fn drift_text(drift: &api::PoolDrift, dry_run: bool) -> String {
-    let api::PoolDrift { pool, machines, newly, is_replaced } = drift;
+    let api::PoolDrift { pool, machines, newly, is_replaced, obstacle } = drift;
     let verb = if dry_run { "would be" } else { "are" };
     let remedy = match (is_replaced, dry_run) {
         (true, true) => "an automatic rollout would replace them".to_owned(),
@@ -156,8 +157,10 @@ fn drift_text(drift: &api::PoolDrift, dry_run: bool) -> String {
             )
         }
     };
+    let but = if obstacle.is_empty() { "" } else { ", but not while " };
     format!(
-        "pool {pool}: {machines} of its machines {verb} drifted, {newly} because of this change; {remedy}"
+        "pool {pool}: {machines} of its machines {verb} drifted, {newly} because of this change; \
+         {remedy}{but}{obstacle}"
     )
 }
 

@@ -116,7 +116,8 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
     let effect = if open {
         "stop"
     } else {
-        "resume where no other breaker is open; heartbeat timeouts restart now"
+        "resume, unless another open breaker applies; if this breaker was open, heartbeat timeouts \
+         restart now"
     };
     let text = format!(
         "the circuit breaker of {} is forced {} until {until}: node loss detection and node \

@@ -30,7 +30,7 @@ impl From<NodeStatusChoice> for api::NodeStatus {
             NodeStatusChoice::Draining => Self::Draining,
             NodeStatusChoice::Unhealthy => Self::Unhealthy,
             NodeStatusChoice::Terminated => Self::Terminated,
-            // The API has no filter for these.
+            // The API cannot filter by spare or degraded.
             NodeStatusChoice::Spare | NodeStatusChoice::Degraded => Self::Unknown,
         }
     }
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn flag_values_match_enum_names_shown_in_tables() {
+    fn cli_flags_accept_the_same_status_state_and_type_names_that_tables_display() {
         for choice in NodeStatusChoice::value_variants() {
             let status = api::NodeStatus::from(*choice);
             let value = choice.to_possible_value().unwrap();

@@ -80,7 +80,9 @@ impl Example {
 async fn get(request: api::GetConfigRequest, invocation: &mut Invocation) -> Result<(), Failure> {
     let answer = invocation.call::<GetConfig>("read the configuration", request).await?;
     for warning in &answer.warnings {
-        message(&format!("warning: this file does not apply unchanged: {warning}"));
+        message(&format!(
+            "warning: applying this file as is would fail or change the fleet: {warning}"
+        ));
     }
     if invocation.printer.format() != Format::Json {
         return invocation.printer.text(&answer.yaml);

@@ -4,7 +4,7 @@ use clap::{Args, builder::FalseyValueParser};
 
 use crate::{failure::Failure, output::message, snapshot::blocking};
 
-/// The number of names that a question lists.
+/// Maximum number of names listed in a confirmation prompt.
 const NAMED: usize = 5;
 
 /// The flags of a command that can change many machines.
@@ -19,13 +19,13 @@ pub(crate) struct Confirmation {
 }
 
 impl Confirmation {
-    /// Returns whether a released command asks before it changes `count` things. It does not without
-    /// a terminal, so that scripts keep working.
+    /// Returns whether to prompt for confirmation before changing `count` resources. Without a
+    /// terminal there is no prompt, so that scripts written for earlier releases keep working.
     pub(crate) fn asks(self, count: usize) -> bool {
         count > 1 && !self.yes && io::stdin().is_terminal()
     }
 
-    /// Asks whether to do `what` to the things that are named, if [`Self::asks`].
+    /// Prompts for confirmation of the action `what` on the resources `names`, if [`Self::asks`].
     pub(crate) async fn ask(self, what: &str, names: &[String]) -> Result<(), Failure> {
         if !self.asks(names.len()) {
             return Ok(());

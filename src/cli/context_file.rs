@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn selected_context_inherits_top_level_keys() {
+    fn selected_cli_context_inherits_unset_settings_from_the_top_level_of_the_context_file() {
         let text = "timeout: 5s\ncurrent_context: a\ncontexts:\n  a: {server: a:1}\n  b: {server: b:1, timeout: 9s}\n";
         let file = ContextFile::parse(text).unwrap();
         let select = |name| file.clone().select(name).map(|one| (one.server, one.timeout));

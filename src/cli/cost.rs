@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gpu_time_of_checks_is_shown_for_pools_that_used_any() {
+    fn cost_output_shows_gpu_hours_spent_on_active_health_checks_only_if_nonzero() {
         let used = [("c", 5_400), ("b", 0), ("a", 20)].map(|(pool, used)| (pool.to_owned(), used));
         let expected = [
             "active checks of a: less than 0.1 GPU-hours since the pool was created",

@@ -46,7 +46,8 @@ pub(crate) struct DrainArguments {
 
 impl DrainArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let jobs = jobs_text(self.deadline);
+        let jobs = jobs_text(self.deadline)
+            + " (without a workload system, a drain neither waits for jobs nor ends them)";
         if self.confirmation.dry_run {
             let (nodes, failures) = self.nodes.read(invocation).await?;
             invocation.printer.list(&nodes, "no nodes")?;
@@ -84,7 +85,10 @@ impl DrainArguments {
     }
 }
 
-/// Says what a drain with this `--deadline` does to jobs.
+/// The caveat for commands that disrupt a machine after draining it.
+pub(crate) const UNSEEN_JOBS: &str = "without a workload system, the drain does not wait for jobs";
+
+/// Describes what a drain with this `--deadline` does to the jobs of a workload system.
 pub(crate) fn jobs_text(deadline: Option<Duration>) -> String {
     match deadline.map_or(3_600_000, duration::millis) {
         0 => "and waits for their jobs".to_owned(),

@@ -15,7 +15,7 @@ use super::{
     output::{Cell, CellStyle, Column, Format, message, render},
 };
 
-/// The most nodes that a row names, unless the output is wide.
+/// Maximum number of node IDs listed in one table row, unless the output is wide.
 const NAMED: usize = 5;
 const COLUMNS: [Column; 6] = [
     Column::always("Pool"),
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn minority_is_named_within_its_pool_and_an_unknown_version_is_none() {
+    fn drift_command_groups_nodes_by_version_and_marks_the_most_common_version_in_each_pool() {
         let node = |(id, pool, bios): (&str, &str, &str)| NodeInfo {
             node_id: id.to_owned(),
             pool: pool.to_owned(),

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_is_refused_only_above_its_limit() {
+    fn input_file_is_rejected_only_if_it_exceeds_the_size_limit() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for (size, is_read) in [(1 << 20, true), ((1 << 20) + 1, false)] {
             file.as_file().set_len(size).unwrap();

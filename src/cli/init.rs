@@ -78,7 +78,8 @@ impl InitArguments {
                 one.name
             ))
             .help(
-                "each uses its port and the next one; choose ports such as 50051, 50061 and 50071",
+                "each replica uses two consecutive ports; choose ports such as 50051, 50061 and \
+                 50071",
             ));
         }
         navarch_config::parse(&self.configuration(0), "--hosts").map_err(Failure::invalid_file)?;

@@ -36,7 +36,7 @@ impl CommandRequest {
         short(kind.as_str_name(), "NODE_COMMAND_TYPE")
     }
 
-    /// Fails if a leader of an earlier release could ignore one of the parameters.
+    /// Fails if a parameter needs a higher feature level, because an older leader could ignore it.
     pub(crate) async fn require_level(&self, invocation: &Invocation) -> Result<(), Failure> {
         let has = |name: &str| self.parameters.contains_key(name);
         let what = match self.kind {

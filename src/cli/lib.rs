@@ -90,6 +90,7 @@ mod signals;
 mod sim;
 mod snapshot;
 mod status;
+mod suspension;
 pub mod telemetry;
 mod terminate;
 mod tls;
@@ -131,7 +132,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 }
 
 fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
-    // To a monitoring system, the exit code of a usage error would mean that the machine is broken.
+    // Monitoring systems run `agent check`, and would read a usage error's exit code as a fault.
     let is_plugin = arguments.windows(2).any(|words| words == ["agent", "check"]);
     let parsed = listing::definition().try_get_matches_from(arguments);
     let parsed = parsed.and_then(|matches| Ok((Arguments::from_arg_matches(&matches)?, matches)));

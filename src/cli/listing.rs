@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_list_accepts_watch_and_csv_but_not_both() {
+    fn every_list_command_supports_watch_and_csv_output_but_not_both_together() {
         for list in LISTS {
             for (flag, has_csv) in [("", true), ("--watch", false), ("-w", false)] {
                 let node = if matches!(list, "get" | "command list") { "n" } else { "" };

@@ -47,7 +47,8 @@ fn parse_check(text: &str) -> Result<(String, Diagnostic), String> {
 }
 
 impl MachineArguments {
-    /// Returns a path flag's value. A simulated machine reads nothing of the real one by default.
+    /// Returns a path flag's value or `default`. With `--fake-gpus` there is no default, so that
+    /// the real machine's state is not read.
     fn path(&self, given: Option<&PathBuf>, default: &str) -> Option<PathBuf> {
         match given {
             Some(path) => Some(path.clone()).filter(|path| path.as_os_str() != "none"),
@@ -55,7 +56,7 @@ impl MachineArguments {
         }
     }
 
-    /// Checks that a kernel log that is named exists.
+    /// Checks that the path given with `--kmsg` exists.
     pub(crate) fn check_kernel_log(&self) -> Result<(), String> {
         match self.kmsg.as_ref().filter(|one| one.as_os_str() != "none" && !one.exists()) {
             Some(path) => Err(format!(

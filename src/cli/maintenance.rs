@@ -10,9 +10,13 @@ use super::{
     rows::dollars,
 };
 
-/// Notes on stderr that `count` cordoned or drained nodes are now left alone, if the group's feature
-/// level has maintenance.
+/// Prints to stderr that `count` cordoned or drained nodes are in maintenance (exempt from
+/// automatic repair), if the feature level supports that. Also warns if the scheduler will not get
+/// the change.
 pub(crate) async fn note(count: usize, invocation: &Invocation) {
+    if count > 0 {
+        crate::suspension::warn(invocation).await;
+    }
     let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
     if count > 0 && shows_text && level::is_reached(LIFECYCLE_LEVEL, invocation).await {
         let (subject, object) =
@@ -64,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn status_shows_the_cost_of_long_maintenance_and_counts_unlisted_nodes() {
+    fn status_shows_the_cost_of_nodes_in_maintenance_over_24_hours_and_how_many_are_omitted() {
         let since = Some(prost_types::Timestamp::default());
         let hold = Some(NodeHold { name: "ada".to_owned(), since, ..NodeHold::default() });
         let info =

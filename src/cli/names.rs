@@ -28,7 +28,7 @@ pub(crate) fn suggestion<'a>(name: &str, known: impl IntoIterator<Item = &'a str
 pub(crate) async fn check_pools(flags: &ArgMatches, invocation: &Invocation) {
     let values = |id| flags.try_get_many::<String>(id).ok().flatten();
     let Some(named) = values("pool").or_else(|| values("pools")) else { return };
-    // The command itself reports a group that cannot be reached.
+    // Errors are ignored here, because the command itself reports an unreachable group.
     let Ok(client) = invocation.client() else { return };
     let options = CallOptions::within(TIMEOUT.min(invocation.settings.timeout));
     let Ok(answer) = client.call::<ListPools>(Default::default(), &options).await else { return };

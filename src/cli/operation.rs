@@ -115,13 +115,17 @@ async fn cancel(id: String, reason: String, invocation: &mut Invocation) -> Resu
     let operation = present(answer.operation, &what)?;
     let api::OperationInfo { id, node_id, cause, message, .. } = &operation;
     let text = match cause.as_str() {
-        "operator" => format!("operation {id} on node {node_id} is canceled: {message}"),
+        "operator" | "check" => format!("operation {id} on node {node_id} is canceled: {message}"),
         "planned" => {
             format!("operation {id} is canceled, and its rollout skips node {node_id}: {message}")
         }
+        "scale-down" => format!(
+            "operation {id} is canceled, and node {node_id} is in maintenance: {message}; the pool \
+             removes another machine instead, unless you raise its target with `navarch pool scale`"
+        ),
         _ => format!(
-            "operation {id} is canceled, and node {node_id} is in maintenance; `navarch uncordon \
-             {node_id}` returns it to service"
+            "operation {id} is canceled, and node {node_id} is in maintenance: {message}; \
+             `navarch uncordon {node_id}` returns it to service"
         ),
     };
     print(&text, &operation, invocation)

@@ -229,7 +229,7 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
 /// Formats the notice that a restored fleet is in adopt mode.
 fn adopt_mode_line(mode: &api::AdoptMode) -> Cell {
     let mut text = format!(
-        "launches, terminations and scaling are paused because the fleet was restored from a \
+        "launches, terminations, scaling and changes in Slurm and Kubernetes are paused because the fleet was restored from a \
          snapshot (index {}); {} machines adopted",
         mode.snapshot_index, mode.adopted
     );

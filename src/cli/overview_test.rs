@@ -81,7 +81,7 @@ fn status_first_line_shows_that_launches_are_paused_while_adopting_existing_mach
     });
     let text = overview.render(0, false, Screen::default());
     assert!(
-        text.starts_with("Adopt mode: launches, terminations and scaling are paused"),
+        text.starts_with("Adopt mode: launches, terminations, scaling and changes in Slurm"),
         "{text}"
     );
     let counts = "3 machines adopted; 1 unregistered agents are sending heartbeats (old-1)";

@@ -212,7 +212,8 @@ async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Res
     invocation.printer.result(&retried(&pool), &pool.name, &value)
 }
 
-/// Describes a pool whose launch backoffs were cleared. A budget or a breaker may still hold it.
+/// Describes a pool whose launch backoffs were cleared. A cost budget or a breaker may still block
+/// its launches.
 fn retried(pool: &api::PoolInfo) -> String {
     let name = &pool.name;
     let wanted = pool.target + pool.spares.map_or(0, |spares| spares.wanted);
@@ -275,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retry_counts_missing_spares_and_names_a_pause() {
+    fn pool_retry_output_counts_spares_among_the_machines_needed_and_says_if_pool_is_paused() {
         let spares = Some(api::SparesInfo { wanted: 2, ..Default::default() });
         let pool = api::PoolInfo { target: 3, size: 3, spares, ..Default::default() };
         assert!(retried(&pool).ends_with("it needs 2 more machines"));

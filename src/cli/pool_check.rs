@@ -55,7 +55,8 @@ fn held(config: &Config, pool: &PoolSpec, context: &BuildContext) -> Option<Stri
         // ignored too.
         let in_pod =
             kind == Some(ProviderType::Kubernetes) && !spec.options.contains_key("kubeconfig");
-        // Google's default credentials are a file of the replica.
+        // Google's default credentials are in a file on the replica's host, which may not exist
+        // here.
         let has_default_file = kind == Some(ProviderType::Gcp)
             && !["credentials", "credentials_file"]
                 .iter()

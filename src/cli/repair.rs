@@ -30,8 +30,8 @@ pub(crate) struct RepairArguments {
     /// Reason to record on the node and in the event log
     #[arg(long, default_value = "")]
     reason: String,
-    /// For several nodes: how many nodes of their pools may be out of service [default: 10%, or one
-    /// more than are already]
+    /// When repairing several nodes: maximum number of unavailable nodes in their pools [default:
+    /// 10%, or one more than are already unavailable]
     #[arg(long, value_name = "N|N%", value_parser = crate::rollout::parse_unavailable)]
     max_unavailable: Option<String>,
     #[command(flatten)]
@@ -64,7 +64,8 @@ impl From<RepairChoice> for RepairAction {
 /// How the selected nodes are repaired.
 #[derive(Default)]
 struct Division {
-    /// The nodes that are repaired at once, because that takes at most one node out of service.
+    /// The nodes repaired immediately, without a rollout. This takes at most one node out of
+    /// service.
     direct: Vec<String>,
     /// The rollout for the other nodes, with its plan.
     rollout: Option<(api::StartRolloutRequest, api::RolloutPlan)>,
@@ -97,7 +98,7 @@ impl RepairArguments {
             }
             None => Vec::new(),
         };
-        // An earlier leader would ignore the request's `dry_run`.
+        // A leader of an earlier release would ignore the request's `dry_run`.
         let is_sent = !dry_run || level::read(invocation).await?.level >= LIFECYCLE_LEVEL;
         for node_id in direct {
             match self.repair(node_id, is_sent, invocation).await {
@@ -114,12 +115,13 @@ impl RepairArguments {
         Failure::of_many(failures, ids.len())
     }
 
-    /// Says what the command does to nodes and jobs.
+    /// Describes what the command does to nodes and jobs.
     fn summary(&self, direct: usize, planned: usize) -> String {
         let at_once = format!(
             "on {} at once, and ends any job that outlasts the drain's deadline (1h, or the pool's \
-             drain_deadline)",
-            counted(direct, "node")
+             drain_deadline; {})",
+            counted(direct, "node"),
+            crate::drain::UNSEEN_JOBS
         );
         let (action, later) =
             (self.action(), format!("on {} in a rollout", counted(planned, "node")));
@@ -157,7 +159,8 @@ impl RepairArguments {
             ..api::StartRolloutRequest::default()
         };
         let mut plan = request_plan(&request, invocation).await?;
-        // Nodes that stay out of service would otherwise keep the repairs from ever starting.
+        // The default limit is raised if nodes that stay unavailable would block the repairs
+        // forever.
         let repaired =
             out.iter().filter(|node| node.status() == api::NodeStatus::Unhealthy).count();
         let staying = plan.unavailable.saturating_sub(repaired.try_into().unwrap_or(u32::MAX));
@@ -191,7 +194,8 @@ impl RepairArguments {
             true => invocation.call::<RepairNode>(&what, request).await?,
             false => {
                 let next = format!(
-                    "{action} would be requested; below feature level 2, this is not checked"
+                    "{action} would be requested; a dry run cannot validate the request below \
+                     feature level 2"
                 );
                 api::RepairNodeResponse { next, ..Default::default() }
             }
@@ -223,7 +227,7 @@ async fn start(
             "rollout {id} has started, with --max-unavailable {max_unavailable}; see `navarch \
              rollout status {id} --watch`"
         ));
-        (next, rollout_id) = (format!("{action} follows when its turn comes in rollout {id}"), id);
+        (next, rollout_id) = (format!("{action} is queued in rollout {id}"), id);
     }
     let response = api::RepairNodeResponse { next, rollout_id, ..Default::default() };
     let of_node = |node_id| line(&action, &api::RepairNodeResponse { node_id, ..response.clone() });

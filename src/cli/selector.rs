@@ -77,7 +77,8 @@ impl Selectors {
         Ok((nodes, warning))
     }
 
-    /// Like [`Selectors::list`], for a command that changes the nodes: a warning is an error.
+    /// Like [`Selectors::list`], but treats the warning as an error, for commands that change
+    /// nodes.
     pub(crate) async fn targets(
         &self,
         request: ListNodesRequest,
@@ -104,7 +105,8 @@ impl Selectors {
 }
 
 impl Selector {
-    /// Also accepts a `key=value` that is no valid selector, because a node may have such a label.
+    /// Parses a selector. Any `key=value` is accepted even if it is not valid selector syntax,
+    /// because a node may have such a label.
     fn or_label(text: &str) -> Result<Self, String> {
         if text.len() > MAX_BYTES {
             return Err(format!(
@@ -160,7 +162,8 @@ fn requirement(text: &str) -> Option<Requirement> {
     let (key, values, is_negated) = if let Some((key, value)) = text.split_once('=') {
         let negated = key.strip_suffix('!');
         let value = value.strip_prefix('=').filter(|_| negated.is_none()).unwrap_or(value).trim();
-        // These are other languages' operators, and requirements without a comma between them.
+        // Rejects operators of other query languages, such as `=~`, and requirements that lack a
+        // comma.
         let is_misread = value.starts_with(['=', '~', '!'])
             || (value.contains('=') && value.contains([' ', ';', '&', '(']));
         (negated.unwrap_or(key), vec![Some(value).filter(|_| !is_misread)?], negated.is_some())

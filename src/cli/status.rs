@@ -177,8 +177,8 @@ fn value(overview: &Overview) -> Result<Value, Failure> {
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));
         object.insert("voters".to_owned(), json!(redundancy.voters()));
-        // Clients read this released field as a number. A follower cannot know which voters are
-        // reachable, so it counts only the leader.
+        // Existing clients expect the next field to be a number. A follower cannot know which
+        // voters are reachable, so it counts only the leader.
         let reachable_voters =
             redundancy.reachable().unwrap_or(usize::from(overview.group.leader_id != 0));
         object.insert("voters_heard".to_owned(), json!(reachable_voters));

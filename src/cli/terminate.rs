@@ -12,6 +12,7 @@ use super::{
     invocation::Invocation,
     level,
     output::{Cell, Column, Record, ResultLine, counted, message, message_value},
+    suspension::Suspension,
 };
 
 /// `navarch instance terminate ID...`
@@ -49,11 +50,16 @@ impl TerminateArguments {
         }
         level::require(1, "terminating an instance manually", invocation).await?;
         let instances = self.read(invocation).await?;
+        if let Some(Suspension { cause, end }) = Suspension::read(invocation).await {
+            let why = format!("cannot terminate instances: {cause}");
+            return Err(Failure::refused(why).help(format!("no node was drained; {end}")));
+        }
         let what = match (self.force, counted(instances.len(), "instance")) {
             (true, count) => format!("terminates {count} at once, with their jobs"),
             (false, count) => format!(
-                "drains and terminates {count} at once, {}",
-                drain::jobs_text(self.deadline)
+                "drains and terminates {count} at once, {} ({})",
+                drain::jobs_text(self.deadline),
+                drain::UNSEEN_JOBS
             ),
         };
         if self.confirmation.dry_run {
@@ -112,6 +118,7 @@ impl TerminateArguments {
         invocation: &Invocation,
     ) -> Result<ResultLine, Failure> {
         if self.drains(instance) {
+            message("keep this command running: it terminates the instance after the drain");
             let drained = drain::await_drained(&instance.node_id, invocation).await;
             drained.map_err(|failure| match failure.kind() {
                 FailureKind::TimedOut => failure.help(
@@ -158,8 +165,8 @@ impl TerminateArguments {
         invocation.printer.list(&orphans, "no orphaned machines are on hold")?;
         if !(dry_run || orphans.is_empty()) {
             message(
-                "these machines are released, and are terminated after their nodes are drained; \
-             `navarch status` says why any of them is kept",
+                "these machines will be terminated after their nodes are drained; if one is kept, \
+                 `navarch status` shows why",
             );
         }
         Ok(())

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use navarch_client::rpc::ClearRuleVerdicts;
+use navarch_fleet::Step;
 use navarch_proto::api;
 
 use super::{
@@ -67,6 +68,9 @@ impl UncordonArguments {
             }
         }
         invocation.printer.results(&done, count > 1)?;
+        if !done.is_empty() {
+            crate::suspension::warn(invocation).await;
+        }
         Failure::of_many(failures, count)
     }
 }
@@ -110,8 +114,8 @@ fn overridden(before: &api::NodeInfo) -> String {
     }
 }
 
-/// Describes the conditions that the uncordon overrode and that are still reported, and the
-/// operation that it canceled.
+/// Describes the effects of an uncordon: overridden conditions that the node still reports, any
+/// canceled operation, and any operation that started in its place.
 fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
     let is_new = |one: &&api::NodeCondition| {
         let is_same = |old: &api::NodeCondition| {
@@ -132,11 +136,22 @@ fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
     let has_ended =
         |one: &&api::OperationInfo| after.operation.as_ref().is_none_or(|new| new.id != one.id);
     let ended = before.operation.as_ref().filter(has_ended);
-    conditions.chain(ended.map(canceled)).collect()
+    let is_new =
+        |one: &&api::OperationInfo| before.operation.as_ref().is_none_or(|old| old.id != one.id);
+    let started = after.operation.as_ref().filter(is_new).map(|one| {
+        let steps: Vec<_> = one.steps.iter().map(|step| step.name.as_str()).collect();
+        format!("; operation {} ({}) follows: {}", one.id, one.cause, steps.join(", "))
+    });
+    conditions.chain(ended.map(canceled)).chain(started).collect()
 }
 
 fn canceled(operation: &api::OperationInfo) -> String {
+    let step = &operation.step;
+    let is_running = operation.steps.iter().any(|one| one.state == "running");
     let effect = match operation.cause.as_str() {
+        _ if is_running && Step::named(step).is_some_and(Step::ends_work) => {
+            &format!(", but its {step} step has started, and can still end jobs on the node")
+        }
         "preflight" => ", so the node skips its preflight check",
         "scale-down" => ", but the pool is still above its target, so a node may be drained again",
         "orphan" => ", but the machine is still an orphan, so it may be drained again",
@@ -172,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_output_lists_cleared_unhealthy_reasons_even_if_draining_node_is_now_healthy() {
+    fn uncordon_output_lists_the_unhealthy_reasons_that_it_cleared() {
         let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Healthy);
         assert_eq!(overridden(&before), "");
         before.unhealthy_reasons = vec!["XID 79".to_owned(), "XID 48".to_owned()];
@@ -180,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_output_names_a_newly_overridden_check_and_the_canceled_operation() {
+    fn uncordon_output_names_the_failing_health_check_now_ignored_and_the_canceled_operation() {
         let with_check = |overridden| {
             let (source, rule) = ("check".to_owned(), "nvml".to_owned());
             let check = api::NodeCondition { source, rule, overridden, ..Default::default() };
@@ -192,6 +207,25 @@ mod tests {
                         then recurs; operation op-3 is canceled";
         assert_eq!(consequences(&before, &after), expected);
         assert_eq!(consequences(&after, &after), "");
+    }
+
+    #[test]
+    fn uncordon_output_warns_of_a_reboot_in_progress_and_names_the_next_operation() {
+        let with_operation = |id: &str, cause: &str, step: &str, state: &str| {
+            let [id, cause, step, state] = [id, cause, step, state].map(str::to_owned);
+            let steps =
+                vec![api::OperationStep { name: step.clone(), state, ..Default::default() }];
+            let operation = api::OperationInfo { id, cause, step, steps, ..Default::default() };
+            api::NodeInfo { operation: Some(operation), ..Default::default() }
+        };
+        let after = with_operation("op-4", "unreachable", "restart", "pending");
+        assert_eq!(
+            consequences(&with_operation("op-3", "fault", "reboot", "running"), &after),
+            "; operation op-3 is canceled, but its reboot step has started, and can still end jobs \
+             on the node; operation op-4 (unreachable) follows: restart"
+        );
+        let waiting = with_operation("op-3", "fault", "reboot", "pending");
+        assert_eq!(consequences(&waiting, &Default::default()), "; operation op-3 is canceled");
     }
 
     #[test]

@@ -168,8 +168,8 @@ impl Client {
         Ok(Streaming::new_response(decoder, reply.body, status, None, limit))
     }
 
-    /// Connects to up to three replicas in turn until one is ready, and returns whether one was.
-    /// Each gets `timeout` to respond. Later calls try the others last.
+    /// Tries up to three replicas in turn, and returns whether one is ready. Each gets `timeout` to
+    /// respond. Replicas that fail are tried last by later calls.
     pub async fn find_ready_replica(&self, timeout: Duration) -> bool {
         let options = CallOptions {
             attempt_timeout: timeout,

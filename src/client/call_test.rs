@@ -157,7 +157,7 @@ async fn connection_is_replaced_only_after_one_second_without_response() {
 }
 
 #[tokio::test]
-async fn only_a_sticky_client_closes_a_connection_that_it_has_not_used_for_a_minute() {
+async fn only_a_client_pinned_to_one_replica_closes_connections_that_are_idle_for_a_minute() {
     for (balance, idle_s, connections) in
         [(Balance::Sticky, 50, 1), (Balance::Sticky, 80, 2), (Balance::EachCall, 80, 1)]
     {

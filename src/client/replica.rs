@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn time_that_client_avoids_a_failing_replica_doubles_three_times_and_resets_on_success() {
+    async fn client_backoff_for_a_failing_replica_doubles_up_to_8_seconds_and_resets_on_success() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let cooldown = Duration::from_secs(1);

@@ -21,7 +21,7 @@ const SYSTEM_CA_BUNDLES: [&str; 3] =
 pub(super) struct ClientTls {
     /// The CA file, unless certificates are not verified.
     file: Option<PathBuf>,
-    /// The file's last content, and the configuration from its last usable content.
+    /// The CA file's last read content, and the TLS configuration from its last valid content.
     current: Mutex<(Vec<u8>, Arc<ClientConfig>)>,
 }
 
@@ -42,8 +42,8 @@ impl ClientTls {
         Ok(Self { file: Some(file), current: Mutex::new((pem, config)) })
     }
 
-    /// Returns the configuration for a new connection. A file that is missing or half written
-    /// leaves the previous CAs in use. A pipe cannot be read again.
+    /// Reloads the CA file and returns the configuration for a new connection. The previous CAs
+    /// stay in use if the file is missing, half written, or a pipe, which cannot be read twice.
     pub(super) fn for_new_connection(&self) -> Arc<ClientConfig> {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let (known, in_use) = &mut *current;

@@ -46,7 +46,7 @@ impl Address {
     }
 }
 
-/// From where an address can be reached, from the narrowest to the widest.
+/// The network scope from which an address is reachable, ordered from narrowest to widest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
     /// Only from the same machine.
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reach_of_an_address_follows_from_its_host() {
+    fn address_is_classified_as_loopback_private_or_public_by_its_host() {
         for (address, expected) in [
             ("127.0.0.1:50051", Reach::Loopback),
             ("https://[::1]:2", Reach::Loopback),
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_classified_as_loopback_and_reachable() {
+    fn loopback_addresses_are_detected_and_wildcard_hosts_or_port_0_count_as_unreachable() {
         for (text, loopback, reachable) in [
             (":1", false, false),
             ("0.0.0.0:1", false, false),

@@ -118,7 +118,7 @@ mod tests {
 
     /// The default directory must be one that the packaged systemd unit can write to.
     #[test]
-    fn backup_keys_and_defaults_are_parsed() {
+    fn backup_settings_are_parsed_and_omitted_settings_get_defaults() {
         assert_eq!(backup("address: ':1'"), None);
         let defaults = backup("backup: {every: 1h}").unwrap();
         assert_eq!(defaults.directory, Path::new("/var/lib/navarch-backups"));

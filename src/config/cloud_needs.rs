@@ -9,7 +9,7 @@ use super::{
     section::Section,
 };
 
-/// The most labels that Navarch adds to a machine.
+/// Maximum number of labels that Navarch adds to a machine.
 const OWN_LABELS: usize = 5;
 
 /// The Google machine types that cannot be launched on demand. Source: "Accelerator-optimized
@@ -23,7 +23,7 @@ const NOT_ON_DEMAND: [&str; 6] = [
     "a4x-highgpu-4g",
 ];
 
-/// Prefixes of the types whose GPUs have a network of their own. Sources: "Maximize network
+/// Prefixes of the instance types that have a dedicated GPU network. Sources: "Maximize network
 /// bandwidth on Amazon EC2 instances with multiple network cards"; "GPU network bandwidth", Compute
 /// Engine.
 const WITH_FABRIC: [&str; 11] = [
@@ -121,8 +121,8 @@ fn label_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
     let (name, found) = (&spec.name, pool.labels.len());
     if found > count {
         return Some(format!(
-            "provider `{name}` has room for {count} labels beside Navarch's own, but the pool has \
-             {found}; remove some"
+            "provider `{name}` allows {count} labels in addition to Navarch's own, but the pool \
+             has {found}; remove some"
         ));
     }
     pool.labels.iter().find_map(|(key, value)| {
@@ -157,7 +157,8 @@ fn fabric_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) ->
     (has_fabric && !options.contains_key(cards)).then(|| {
         format!(
             "provider `{name}` launches {native} without its fast GPU network (fabric), so jobs \
-             that span machines are slow; set `{on}` or `{template}`, or `{off}` if no job does"
+             that span machines are slow; set `{on}` or `{template}`, or set `{off}` if no job \
+             spans machines"
         )
     })
 }

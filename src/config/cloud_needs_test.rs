@@ -27,8 +27,8 @@ fn config_warns_if_a_setting_required_by_the_cloud_provider_is_missing() {
     }
 }
 
-/// Checks that a pool with one entry in `providers` gets the expected warning, and no other
-/// except that about the fabric.
+/// Checks that a pool with one entry in `providers` gets only the expected warning. Warnings about
+/// the GPU network (fabric) are ignored.
 fn check(provider: &str, entry: &str, pool: &str, expected: Option<&str>) {
     let text = format!(
         "providers:\n  c: {{region: r, {provider}}}\npools:\n  p: {{providers: [{{name: c, {entry}}}], min_nodes: 1, max_nodes: 2, {pool}}}\n"
@@ -40,7 +40,7 @@ fn check(provider: &str, entry: &str, pool: &str, expected: Option<&str>) {
 }
 
 #[test]
-fn config_warns_about_a_cost_budget_over_machines_without_a_price() {
+fn config_warns_if_a_pool_has_a_cost_budget_but_its_instance_type_has_no_price() {
     let pool = "instance_type: h100-8x, budget: {dollars_a_month: 5}";
     let priced = "type: aws, prices: {p5.48xlarge: 55}";
     check("type: aws", "", pool, Some("no price for p5.48xlarge"));
@@ -58,7 +58,7 @@ fn config_warns_about_a_cost_budget_over_machines_without_a_price() {
 }
 
 #[test]
-fn config_warns_about_a_type_that_is_launched_without_its_fabric() {
+fn config_warns_if_an_instance_type_would_be_launched_without_its_gpu_network() {
     let (aws, gcp) = ("type: aws, subnets: {ra: s}", "type: gcp, region: r");
     for (provider, keys, expected) in [
         (aws, "h100-8x", Some("set `efa: true` or `launch_template`")),
@@ -81,7 +81,7 @@ fn config_warns_about_a_type_that_is_launched_without_its_fabric() {
 }
 
 #[test]
-fn config_warns_about_a_market_that_cannot_supply_the_machines() {
+fn config_warns_if_the_purchase_option_cannot_supply_the_requested_instances() {
     let pool = "instance_type: b200-8x";
     check("type: aws", "market: reserved", pool, Some("launched on demand"));
     check("type: aws", "market: capacity-block", pool, Some("rejects"));
@@ -103,13 +103,13 @@ fn config_warns_about_labels_that_exceed_the_limits_of_the_cloud() {
         )
     };
     check("type: aws", "", &labels(44, 256), None);
-    check("type: aws", "", &labels(45, 1), Some("room for 44 labels"));
-    check("type: gcp", "", &labels(60, 1), Some("room for 59 labels"));
+    check("type: aws", "", &labels(45, 1), Some("allows 44 labels"));
+    check("type: gcp", "", &labels(60, 1), Some("allows 59 labels"));
     check("type: lambda", "", &labels(1, 129), Some("shorten the value of `k0`"));
 }
 
 #[test]
-fn config_warns_about_a_market_or_zone_that_the_cloud_rejects() {
+fn config_warns_about_a_purchase_option_or_zone_that_the_cloud_provider_would_reject() {
     let (plain, subnets) = ("instance_type: t", "type: aws, subnets: {ra: s}");
     check("type: aws", "market: flex", plain, Some("has no market `flex`"));
     check("type: gcp", "market: capacity-block", plain, Some("has no market `capacity-block`"));

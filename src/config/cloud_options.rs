@@ -178,7 +178,7 @@ mod tests {
     use crate::{mistakes_test::refusal, parse};
 
     #[test]
-    fn cloud_specific_options_are_flattened_and_validated() {
+    fn cloud_provider_options_are_validated_and_stored_as_flat_key_value_pairs() {
         let text = "providers: {a: {type: aws, region: us-east-1, subnets: {us-east-1a: subnet-1}, security_groups: [sg-1, sg-2], \
                     disk_gb: 200, prices: {p5.48xlarge: 55.04}, mode: observe}}";
         let options = parse(text, "f.yaml").unwrap().fleet.providers.remove(0).options;

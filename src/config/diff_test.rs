@@ -113,7 +113,7 @@ fn diff_from_empty_spec_lists_added_pools_and_settings() {
 }
 
 #[test]
-fn interruption_maintenance_and_standalone_keys_are_unset_unless_the_file_has_them() {
+fn diff_shows_omitted_interruption_maintenance_and_repair_settings_as_unset() {
     let with_keys =
         "server: {interruption_lead: 24h, maintenance_limit: 72h, standalone_repair: [reboot]}";
     assert_eq!(

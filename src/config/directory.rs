@@ -17,7 +17,8 @@ use super::{
 pub(super) const MERGED: &str = "(merged files)";
 const MAX_FILES: usize = 2_000;
 const MAX_DEPTH: usize = 8;
-/// Files of any type and directories. Links can make a small tree seem endless.
+/// Maximum number of directory entries to scan, because symlinks can make a small tree seem
+/// endless.
 const MAX_ENTRIES: usize = 100_000;
 
 /// Returns the merged text. Each pool, provider and setting must be in only one file.
@@ -97,7 +98,7 @@ fn list(root: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the paths of the health policy and the user data that a file names.
+/// Returns the paths of the health policy and user data files that a configuration file refers to.
 fn references(report: &Report, node: &Node) -> Option<Vec<String>> {
     let file = Section::open_free(report, String::new(), 0..0, node)?;
     let policy = file.free_section("server").and_then(|server| server.text("health_policy"));
@@ -127,7 +128,8 @@ fn add<'a>(
     Ok(())
 }
 
-/// Returns the problems of the first file that has any, if `error` is about a merged text.
+/// Maps an error in a directory's merged configuration back to the first source file with problems.
+/// Returns `None` for other errors.
 pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigError> {
     let problems = error.problems()?;
     let paths = list(path.parent().filter(|_| path.ends_with(MERGED))?).ok()?;
@@ -148,7 +150,7 @@ pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigE
     })
 }
 
-/// Returns the entry with which a dotted key starts, and the rest of the key.
+/// Returns the map entry that matches the start of a dotted key, and the rest of the key.
 fn child<'a>(node: &'a Node, key: &'a str) -> Option<(&'a Entry, &'a str)> {
     let Value::Map(entries) = &node.value else { return None };
     entries.iter().find_map(|entry| {
@@ -162,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_yaml_files_count_toward_the_limit_of_files() {
+    fn only_yaml_files_count_toward_the_file_limit_of_a_config_directory() {
         let root = tempfile::tempdir().unwrap();
         let create = |name: String| fs::write(root.path().join(name), "").unwrap();
         (0..MAX_FILES).for_each(|number| create(format!("{number}.yaml")));
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn aliases_of_all_files_count_toward_the_size_limit() {
+    fn expanded_yaml_aliases_in_all_config_files_count_toward_one_size_limit() {
         let root = tempfile::tempdir().unwrap();
         for name in ["a", "b"] {
             let text =

@@ -84,7 +84,7 @@ pub fn parse(report: &Report, text: &str) -> Option<Node> {
     }
 }
 
-/// Returns whether a character looks like a space or like nothing, but is text to YAML.
+/// Returns whether a character is invisible or looks like a space, but YAML treats it as content.
 pub(super) fn is_invisible(letter: char) -> bool {
     (letter.is_whitespace() && !letter.is_ascii())
         || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
@@ -107,7 +107,8 @@ fn options() -> Options {
             max_depth: MAX_DEPTH,
             max_nodes: MAX_NODES,
             max_documents: 1,
-            // Many pools may share one anchor. The limits on nodes and replayed events stop bombs.
+            // Many pools may share one anchor. The limits on YAML nodes and replayed events stop
+            // alias bombs.
             enforce_alias_anchor_ratio: false,
             max_aliases: 20_000,
             max_anchors: 1_000,

@@ -1,4 +1,5 @@
-//! The keys with which a pool chooses its machines' boot disk, and replaces drifted machines.
+//! The pool settings for the boot disk and for replacing machines that differ from the
+//! configuration.
 
 use navarch_proto::fleet::{BootDisk, DriftPolicy, PoolSpec, ProviderSpec};
 
@@ -16,11 +17,11 @@ pub enum Amount {
 }
 
 impl Amount {
-    /// Parses a text such as `4` or `10%`. Returns `None` for an empty text.
+    /// Parses a value such as `4` or `10%`. Returns `None` for an empty string.
     ///
     /// # Errors
     ///
-    /// Returns a message that names the text and the valid forms.
+    /// Returns an error message that quotes the input and lists the valid forms.
     pub fn parse(text: &str) -> Result<Option<Self>, String> {
         let amount = match text.trim().strip_suffix('%') {
             _ if text.is_empty() => return Ok(None),
@@ -36,12 +37,12 @@ impl Amount {
     ///
     /// # Errors
     ///
-    /// Also fails for zero.
+    /// Fails if the value is malformed or zero.
     pub fn parse_unavailable(text: &str) -> Result<Option<Self>, String> {
         match Self::parse(text)? {
             Some(Self::Nodes(0) | Self::Percent(0)) => Err(format!(
-                "`{text}` lets no node drain; use at least 1, with a surge if the pool must keep \
-                 its capacity"
+                "`{text}` would prevent any node from draining; use at least 1, and add a surge if \
+                 the pool must keep its capacity"
             )),
             amount => Ok(amount),
         }
@@ -97,7 +98,8 @@ fn values(disk: &BootDisk) -> impl Iterator<Item = (&'static str, String)> {
     all.into_iter().filter(|(_, value)| !value.is_empty())
 }
 
-/// Rejects the settings that a provider would ignore, and a surge that never has room.
+/// Rejects boot disk settings that a provider would ignore, and a `max_surge` for which `max_nodes`
+/// never leaves room.
 pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[ProviderSpec]) {
     for entry in &pool.providers {
         let spec = providers.iter().find(|spec| spec.name == entry.name);
@@ -111,8 +113,8 @@ pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[Provide
     let surge = pool.drift.as_ref().and_then(|one| Amount::parse(&one.max_surge).ok()?);
     if surge.is_some_and(|one| one.of(1) > 0) && pool.min_nodes + pool.spares >= pool.max_nodes {
         let message = format!(
-            "`max_surge` has no room, because the pool always has its {} `max_nodes`; raise \
-             `max_nodes`, or remove `max_surge`",
+            "`max_surge` cannot add machines, because the pool is always at its `max_nodes` of {}; \
+             raise `max_nodes`, or remove `max_surge`",
             pool.max_nodes
         );
         section.problem("drift", message);
@@ -144,7 +146,7 @@ mod tests {
     use crate::mistakes_test::refusal;
 
     #[test]
-    fn percentage_is_rounded_down_but_not_to_zero() {
+    fn nonzero_percentage_of_nodes_is_rounded_down_to_a_minimum_of_one_node() {
         for (text, nodes, expected) in [("10%", 72, 7), ("10 %", 3, 1), ("0%", 9, 0), ("4", 2, 4)] {
             assert_eq!(Amount::parse(text).unwrap().unwrap().of(nodes), expected, "{text}");
         }
@@ -154,12 +156,12 @@ mod tests {
     }
 
     #[test]
-    fn invalid_maintenance_settings_are_rejected() {
+    fn invalid_drift_maintenance_window_and_boot_disk_settings_are_rejected() {
         for (keys, expected) in [
             ("provider: c, drift: {max_surge: 1}", "action: replace"),
             ("provider: c, drift: {action: reboot}", "replace"),
-            ("provider: c, drift: {action: replace, max_unavailable: 0}", "lets no node drain"),
-            ("provider: c, min_nodes: 4, drift: {action: replace, max_surge: 1}", "has no room"),
+            ("provider: c, drift: {action: replace, max_unavailable: 0}", "prevent any node"),
+            ("provider: c, min_nodes: 4, drift: {action: replace, max_surge: 1}", "cannot add"),
             ("provider: c, maintenance_windows: []", "1 to 32 windows"),
             ("provider: c, maintenance_windows: [{start: 2, end: 2}]", "the window is empty"),
             ("provider: l, disk_gb: 500", "lambda does not support `disk_gb`"),

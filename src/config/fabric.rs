@@ -67,7 +67,7 @@ fn read_spares(section: &Section<'_>) -> (u32, bool) {
 fn read_topology(block: &Section<'_>) -> PoolTopology {
     let sets_labels = block.flag("node_labels").unwrap_or(false);
     let prefix = block.text("label_prefix").unwrap_or_else(|| DEFAULT_PREFIX.to_owned());
-    // "Syntax and character set" in the Kubernetes documentation of labels.
+    // Source: "Syntax and character set" in the Kubernetes documentation of labels.
     let is_part = |part: &str| {
         let is_plain = |one: char| one.is_ascii_lowercase() || one.is_ascii_digit() || one == '-';
         !part.is_empty() && part.chars().all(is_plain) && part.trim_matches('-') == part
@@ -93,7 +93,7 @@ fn read_check(check: &Section<'_>, name: &str) -> ActiveCheck {
     if navarch_fleet::RepairAction::named(&diagnostic).is_some() {
         check.problem(
             "diagnostic",
-            format!("`{diagnostic}` is a repair; name a program that only measures"),
+            format!("`{diagnostic}` is a repair action; specify a diagnostic program instead"),
         );
     } else if let Err(message) = check_name(&diagnostic) {
         check.problem("diagnostic", message);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_spares_and_topology_are_read_with_their_defaults() {
+    fn active_check_spare_node_and_topology_settings_are_parsed_with_defaults() {
         let keys = "active_checks: {b: {when: [weekly, launch], min_busbw: 0.5}, a: }, \
                     spares: {count: 2, per: nvlink-domain}, topology: {node_labels: true}";
         let read = pool(keys).unwrap();
@@ -183,13 +183,13 @@ mod tests {
         assert_eq!(tuned.min_bytes_per_second, 500_000_000);
         assert_eq!((read.spares, read.spares_per_nvlink_domain), (2, true));
         assert_eq!(read.topology.unwrap().label_prefix, "navarch.dev/");
-        // Defaults that are written out must not require a higher feature level.
+        // Explicitly setting a key to its default must not require a higher feature level.
         let plain = pool("spares: {count: 1}, topology: {from_provider: true}").unwrap();
         assert_eq!(plain, pool("spares: 1").unwrap());
     }
 
     #[test]
-    fn mistakes_name_the_value_and_the_remedy() {
+    fn invalid_active_check_spare_node_and_topology_settings_get_descriptive_errors() {
         for (keys, expected) in [
             ("active_checks: {a: {when: [daily]}}", "`daily` is not one of launch"),
             ("active_checks: {reboot: {}}", "`reboot` is a repair"),

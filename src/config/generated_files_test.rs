@@ -1,4 +1,4 @@
-//! Files as templates generate them, and as people paste them.
+//! Tests of configuration files that are generated from templates or contain pasted text.
 
 use crate::parse;
 
@@ -9,7 +9,7 @@ fn file(pools: &str) -> String {
 }
 
 #[test]
-fn quoted_numbers_and_days_read_like_plain_numbers_and_hours() {
+fn config_accepts_quoted_numbers_and_durations_in_days() {
     let read = |keys| parse(&file(&format!("  q: {{<<: *p, {keys}}}")), "f").unwrap().fleet;
     assert_eq!(
         read("min_nodes: '12', cooldown: 1d12h, health: {auto_replace: 'true'}"),
@@ -18,7 +18,7 @@ fn quoted_numbers_and_days_read_like_plain_numbers_and_hours() {
 }
 
 #[test]
-fn pools_may_share_one_anchor_up_to_the_limit_on_pools() {
+fn up_to_1000_pools_can_reference_the_same_yaml_anchor() {
     let read = |count| {
         let pools: Vec<_> = (1..count).map(|number| format!("  p{number}: *p\n")).collect();
         parse(&file(&pools.concat()), "f")
@@ -28,7 +28,7 @@ fn pools_may_share_one_anchor_up_to_the_limit_on_pools() {
 }
 
 #[test]
-fn error_names_an_invisible_character() {
+fn config_error_shows_the_unicode_code_point_of_an_invisible_character() {
     for (text, code) in [
         ("server:\n  metrics:\u{a0}open\n  require_token: true\n", "U+00A0"),
         ("server:\n\u{a0}\u{a0}metrics: open\n", "U+00A0"),
@@ -40,7 +40,7 @@ fn error_names_an_invisible_character() {
 }
 
 #[test]
-fn scheduled_windows_that_overlap_after_midnight_get_a_warning() {
+fn autoscaling_schedule_windows_that_overlap_after_midnight_produce_a_warning() {
     let warnings = |start: u32| {
         let limits = "min_nodes: 1, max_nodes: 2";
         let windows = format!(

@@ -28,7 +28,10 @@ pub(super) fn read(file: &Section<'_>) -> Vec<Issuer> {
     for name in block.entries().map(|entry| &entry.key) {
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
         if !(1..=32).contains(&name.len()) || !name.chars().all(is_plain) {
-            block.problem(name, "an issuer's name has 1 to 32 letters, digits, `-` and `_`");
+            block.problem(
+                name,
+                "an issuer's name must consist of 1 to 32 letters, digits, `-` and `_`",
+            );
         }
         if !block.has(name) {
             block.missing(name, "{url: ..., audience: ..., rules: [...]}");
@@ -39,7 +42,7 @@ pub(super) fn read(file: &Section<'_>) -> Vec<Issuer> {
     issuers
 }
 
-/// Returns whether what is sent to `url` is safe from the network: it uses HTTPS, or loopback.
+/// Returns whether traffic to `url` is safe from eavesdropping, because it uses HTTPS or loopback.
 pub fn is_protected_url(url: &str) -> bool {
     let Ok(uri) = url.parse::<http::Uri>() else { return false };
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
@@ -91,7 +94,7 @@ fn read_rule(rule: &Section<'_>) -> AccessRule {
     let word = rule.choice("role", &ROLES.map(role_word)).unwrap_or_default();
     let role = ROLES.into_iter().find(|role| role_word(*role) == word).unwrap_or_default();
     let pools = rule.texts("pools").unwrap_or_default();
-    // A template that leaves the list empty must not grant every pool.
+    // An empty `pools` list, which a template may generate, must not grant access to every pool.
     if rule.entries().any(|entry| entry.key == "pools")
         && !(1..=MAX_TOKEN_POOLS).contains(&pools.len())
     {

@@ -1,5 +1,5 @@
-//! The keys for a machine's template, network and placement. A provider, a pool and a pool's entry
-//! for a provider can all set them.
+//! The configuration keys for a machine's template, network and placement. They can be set on a
+//! provider, on a pool, or on an entry of a pool's `providers` list.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(super) const NIC_KEYS: [&str; 3] = ["subnetwork", "network", "type"];
 /// for the last 65 minutes, so a much shorter run would do no work.
 const RUN_DURATION_MS: std::ops::RangeInclusive<u64> = 2 * 3_600_000..=7 * 86_400_000;
 
-/// The options that ask for a network which does not reach beyond one zone.
+/// The launch options that request a network which is limited to one zone.
 const WITHIN_ONE_ZONE: [&str; 4] = ["efa", "placement_group", "extra_nics", "placement_policy"];
 
 /// Reads the launch options of a pool, or of its entry for a provider.
@@ -81,7 +81,7 @@ pub(super) fn run_duration(section: &Section<'_>, key: &str) -> Option<String> {
     Some(duration_ms.to_string())
 }
 
-/// Returns the pool's entries with their providers.
+/// Returns each entry of the pool's `providers` list with that provider's specification.
 fn entries<'a>(
     pool: &'a PoolSpec,
     providers: &'a [ProviderSpec],
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn launch_template_is_a_text_or_a_block() {
+    fn launch_template_is_parsed_from_a_string_or_a_map() {
         for (given, stored) in [
             ("lt-0abc", "lt-0abc"),
             ("'train:$Latest'", "train:$Latest"),
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_with_a_fast_network_stays_in_one_zone_by_default() {
+    fn pool_with_efa_or_rdma_networking_defaults_to_a_single_zone() {
         for (keys, expected) in [
             ("provider: a", false),
             ("provider: a, efa: false", false),

@@ -12,7 +12,7 @@
 //! | `backup`, `breaker`, `notifier`, `schedulers`, `providers`, `pools`, `autoscaling`, `metrics`, `defaults` | the blocks with these names |
 //! | `provider_type` | the keys, the secret and the pool requirements of each provider type |
 //! | `cloud_options`, `static_hosts` | provider keys that only some types read |
-//! | `instance_types` | the abstract instance types, and their names on each cloud |
+//! | `instance_types` | maps abstract instance types to each cloud's names |
 //! | `cloud_needs` | warnings for pools that do not meet the requirements of their providers |
 //! | `budget`, `spares`, `setup_commands` | cost budgets, spare nodes, and setup over SSH |
 //! | `document`, `section`, `values` | YAML with source locations, and a reader that collects all errors in one pass |
@@ -121,11 +121,11 @@ pub use document::{Node as DocumentNode, Value as DocumentValue, parse as parse_
 #[doc(hidden)]
 pub use drift::Amount;
 #[doc(hidden)]
-pub use instance_types::InstanceTypeNames;
-#[doc(hidden)]
 pub use load::{
     ExtraConfig, load_text, load_whole, parse_fleet_with, read_block, read_policy, read_source,
 };
+#[doc(hidden)]
+pub use navarch_proto::InstanceTypeNames;
 #[doc(hidden)]
 pub use nearest::nearest;
 #[doc(hidden)]

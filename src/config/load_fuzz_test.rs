@@ -63,7 +63,7 @@ fn fuzz_config_parser_never_panics_and_exports_what_it_accepts() {
 }
 
 #[test]
-fn fuzz_file_in_a_directory_means_the_same_as_on_its_own() {
+fn fuzz_config_file_parses_the_same_whether_loaded_directly_or_from_a_directory() {
     const VALUES: [&str; 10] =
         ["null", "~", "1.10", "yes", "a: b", " #", "\\n x\\n", "\\t", "\\u0085", "'"];
     let seed = "providers: {c: {type: fake}}\npools:\n  a: &a {provider: c, instance_type: \"t\", \
@@ -83,7 +83,7 @@ fn fuzz_file_in_a_directory_means_the_same_as_on_its_own() {
 }
 
 #[test]
-fn fuzz_accepted_maintenance_window_is_open_in_some_hour() {
+fn fuzz_every_valid_maintenance_window_covers_at_least_one_hour_of_the_week() {
     let seed = r#"{days: ["sat", "sun"], start: 2, end: 6, time_zone: "Europe/Berlin"}"#;
     Target::document("window", &["mon", "UTC", "EST"]).cases(300).seed(seed).check(|input| {
         let Ok(window) = crate::parse_window(&String::from_utf8_lossy(input)) else { return };

@@ -12,7 +12,8 @@ pub(super) const CHECK_KEYS: [&str; 5] = ["action", "after", "hold_for", "limit"
 pub(super) const CUSTOM_KEYS: [&str; 6] =
     ["action", "hold_for", "interval", "timeout", "idle_only", "nonzero_fails"];
 const MAX_MOUNTS: usize = 32;
-/// Counters are read every 30 seconds, and each increase in the window is kept.
+/// Allowed range of a check's `window`. It is bounded because counters are read every 30 seconds
+/// and every increase within the window is stored.
 const WINDOWS_MS: std::ops::RangeInclusive<u64> = 60_000..=7 * 86_400_000;
 
 /// Returns the settings, or `None` if the block has none.
@@ -110,7 +111,7 @@ fn custom(check: &Section<'_>) -> MachineCheckSettings {
     }
 }
 
-/// Adds the values for a comparison of two configurations. `path` is that of the `health` block.
+/// Adds the machine check settings to a diff. `path` is the key path of the `health` block.
 pub(super) fn add_leaves(leaves: &mut Leaves, path: &str, all: &MachineChecks) {
     let number = |value: Option<u32>| value.map(|one| one.to_string()).unwrap_or_default();
     let time = |ms: Option<u64>| ms.map(format_millis).unwrap_or_default();
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_overrides_only_the_settings_that_it_names() {
+    fn health_check_settings_that_a_pool_omits_keep_their_defaults() {
         let all = read(
             "expect: {ports: {count: 8, gbps: 400}, driver: '580.*'}, \
              checks: {port-down: {action: off}, port-flaps: {limit: 3}}, \
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn mistake_in_the_settings_of_a_check_is_named() {
+    fn invalid_machine_check_settings_get_descriptive_errors() {
         for (health, expected) in [
             ("checks: {port-dwon: {action: hold}}", "port-down"),
             ("checks: {port-down: {limit: 3}}", "has no such setting"),

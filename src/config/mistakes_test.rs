@@ -246,7 +246,7 @@ fn autoscaling_nested_too_deeply_is_rejected() {
 }
 
 #[test]
-fn config_error_exposes_key_location_and_file_name() {
+fn config_error_includes_the_key_line_column_and_file_name() {
     let error = parse("serve: {}", "f.yaml").expect_err("refused");
     let ConfigError::Invalid(problems) = &error else {
         panic!("{error}");

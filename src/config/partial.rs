@@ -1,4 +1,5 @@
-//! Takes some pools from a file, and everything else from the configuration in effect.
+//! Implements `apply --pool`: takes the selected pools from a file, and everything else from the
+//! configuration in effect.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -13,7 +14,7 @@ use super::{
     providers::Providers,
 };
 
-/// What a client needs to know of a file from which it applies some pools.
+/// The information that `apply --pool` needs about a configuration file.
 #[derive(Debug, Default)]
 pub struct PartialFile {
     /// The contents of the user data files, by the path as written.
@@ -35,8 +36,8 @@ fn with_file<T: Default>(
     Ok((value, report.finish()?))
 }
 
-/// Reads the files that the pools `names` refer to. Only the group can validate the pools, because
-/// the text need not define their providers.
+/// Reads the user data files of the pools listed in `names`. Only the control plane can validate
+/// these pools, because `text` does not have to define their providers.
 pub fn load_pools(text: &str, path: &Path, names: &[String]) -> Result<PartialFile, ConfigError> {
     let ((referenced, ignored), _) = with_file(text, &path.display().to_string(), |file| {
         let blocks = file.entries().map(|entry| entry.key.clone());
@@ -60,7 +61,7 @@ pub fn load_pools(text: &str, path: &Path, names: &[String]) -> Result<PartialFi
     Ok(PartialFile { files, ignored })
 }
 
-/// Returns `base` with the pools `names` as `text` defines them, and the warnings.
+/// Returns `base` with the pools listed in `names` taken from `text`, and any warnings.
 pub fn with_pools(
     mut base: FleetSpec,
     text: &str,

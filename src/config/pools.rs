@@ -148,7 +148,7 @@ fn read_one(
 fn delivery(section: &Section<'_>) -> String {
     let written = section.entry("user_data").map(|entry| &entry.node.value);
     if matches!(written, Some(super::DocumentValue::Scalar { text, .. }) if text.contains('\n')) {
-        section.problem("user_data", "is `agent` or `none`; put a script in `user_data_text`");
+        section.problem("user_data", "must be `agent` or `none`; put a script in `user_data_text`");
         return String::new();
     }
     let value = section.choice("user_data", &["agent", "none"]).unwrap_or_default();

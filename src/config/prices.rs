@@ -6,7 +6,7 @@ use navarch_proto::fleet::ProviderSpec;
 
 use super::{Yaml, document::Value, pools::MARKETS, section::Section};
 
-/// Returns the market that bills a machine. Empty means on demand.
+/// Returns the market (purchase option) under which a machine is billed. Empty means on demand.
 pub fn market_of<'a>(market: &'a str, reservation: &str) -> &'a str {
     match market {
         "" | "on-demand" if reservation.is_empty() => "",
@@ -68,7 +68,7 @@ mod tests {
     use crate::parse;
 
     #[test]
-    fn price_of_one_market_does_not_apply_to_another() {
+    fn spot_on_demand_and_reserved_instances_do_not_share_a_configured_price() {
         let text = "providers: {a: {type: aws, prices: {p5: {on-demand: 55, spot: 20}, g5: 1}}}";
         let spec = parse(text, "f.yaml").unwrap().fleet.providers.remove(0);
         for (name, market, expected) in [

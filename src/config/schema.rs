@@ -50,7 +50,8 @@ pub fn json_schema() -> Value {
     })
 }
 
-/// Like the parser, the types accept null for an unset key, quoted numbers, and numbers as text.
+/// Returns the schema of a type. Like the parser, it accepts null for an unset key, a quoted number
+/// for a number, and a number for a string.
 fn of_type(kind: &str) -> Value {
     let choice =
         |words: &[&str]| json!({"enum": words.iter().map(Some).chain([None]).collect::<Vec<_>>()});
@@ -96,7 +97,7 @@ mod tests {
     use crate::*;
 
     #[test]
-    fn schema_has_exactly_the_keys_of_the_parser() {
+    fn json_schema_lists_exactly_the_keys_that_the_config_parser_accepts() {
         let expect =
             [&machine_checks::EXPECT_KEYS[..], &navarch_reports::machine_checks::VERSIONS].concat();
         let schema = json_schema();

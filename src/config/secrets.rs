@@ -101,7 +101,8 @@ impl SecretRules {
             None => (spec.token_env.as_str(), spec.url.as_str()),
         };
         self.check(variable, url)?;
-        // A proxy can read what is sent without TLS, or to a server that `ca_file` vouches for.
+        // A proxy can read the credential if TLS is off, or if `ca_file` could make the proxy
+        // trusted.
         let is_exposed = spec.url.starts_with("http://") || !spec.ca_file.is_empty();
         let proxy = spec.options.get("proxy").filter(|_| is_exposed);
         proxy.map_or(Ok(()), |proxy| self.check(variable, proxy))?;

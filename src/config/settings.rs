@@ -56,8 +56,8 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 /// Upper bound for the node count and rate limits in `server`.
 const MAX_NODES: u32 = 10_000_000;
 
-/// The drain of a node starts this long before an announced interruption, so its cordon cannot come
-/// later.
+/// Minimum `interruption_lead`. A node's drain starts this long before an announced interruption,
+/// and its cordon must not come later.
 const MIN_INTERRUPTION_LEAD_MS: u64 = 65 * MINUTE_MS;
 
 /// The repairs that need no provider.

@@ -8,11 +8,12 @@ pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
         let Some(section) =
             file.free_section("pools").and_then(|block| block.free_section(&pool.name))
         else {
-            // With `apply --pool`, the file may have only the pool that lends.
+            // With `apply --pool`, the file may contain only the pool that lends its spares.
             if !pool.spares_from.is_empty() && check_sharing(fleet, pool).is_err() {
                 file.problem(
                     "pools",
-                    "another pool could no longer use this pool's spares; change both together",
+                    "this change would prevent another pool from using this pool's spares; change \
+                     both pools together",
                 );
             }
             continue;

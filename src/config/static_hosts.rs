@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn diff_reports_changed_static_host() {
+    fn config_diff_reports_changed_settings_of_a_static_host() {
         let fleet = |more: &str| {
             let text = rack(&format!("{{address: a, instance_type: t{more}}}"));
             parse(&text, "f.yaml").unwrap().fleet

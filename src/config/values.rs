@@ -191,7 +191,7 @@ impl<'a> Section<'a> {
         Some((text.to_owned(), entry.node.span.clone()))
     }
 
-    /// Reads a file's contents that are written inline, instead of with one of the keys `others`.
+    /// Reads file contents given inline under `key`. It is an error to also set a key in `others`.
     pub(crate) fn inline_file(&self, key: &str, others: &[&str], limit: u64) -> String {
         if let Some(other) = others.iter().find(|other| self.has(key) && self.has(other)) {
             self.problem(key, format!("cannot be combined with `{other}`; keep one of them"));

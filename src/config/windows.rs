@@ -152,7 +152,7 @@ impl LocalHour {
     }
 
     /// Returns whether the hour is in a weekly period. A period whose end is not after its start
-    /// spans midnight, and `days` are those on which it starts. No days mean every day.
+    /// spans midnight. `days` lists the days on which it starts, and an empty list means every day.
     pub fn is_within(self, days: &[String], start: u32, end: u32) -> bool {
         let starts_on = |day: Weekday| {
             let name = DAYS[usize::from(day.to_monday_zero_offset().unsigned_abs())];
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn window_is_parsed_or_its_mistake_is_named() {
+    fn maintenance_window_is_parsed_or_rejected_with_a_descriptive_error() {
         let window = parse_window(EXAMPLE).unwrap();
         assert_eq!(describe_window(&window), "saturday, sunday 2 to 6 h Europe/Berlin");
         for (text, expected) in [

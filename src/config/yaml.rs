@@ -177,7 +177,7 @@ impl From<&Node> for Yaml {
     }
 }
 
-/// Returns a quoted text of whole lines as a literal block, if that reads back as the same text.
+/// Converts a quoted string that ends in a newline to a YAML literal block, if that is lossless.
 fn literal_block(quoted: &str, indent: usize) -> Option<String> {
     let text: String = serde_json::from_str(quoted).ok()?;
     let body = text.strip_suffix('\n').filter(|body| !body.is_empty() && body.trim() == *body)?;

@@ -79,7 +79,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn deframer_reassembles_messages_from_any_split(
+        fn deframer_reassembles_messages_however_the_byte_stream_is_split(
             messages in prop::collection::vec((0_u8..4, prop::collection::vec(any::<u8>(), 0..50)), 0..6),
             pieces in prop::collection::vec(1_usize..20, 1..10),
         ) {
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_message_is_rejected_by_its_frame_header() {
+    fn oversized_message_is_rejected_as_soon_as_its_frame_header_is_read() {
         let mut deframer = Deframer::default();
         deframer.push(&[0, 0xff, 0xff, 0xff, 0xff]);
         let status = deframer.next(64).unwrap_err();

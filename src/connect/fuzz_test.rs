@@ -135,7 +135,7 @@ fn fuzz_header_parsing_never_panics() {
 }
 
 #[test]
-fn fuzz_deframing_and_gzip_never_panic_or_exceed_the_limit() {
+fn fuzz_deframing_and_gzip_never_panic_or_exceed_the_message_size_limit() {
     const LIMIT: usize = 4_096;
     let packed = gzip::pack(&[b'x'; 3_000]).unwrap();
     let frame = [&[0, 0, 0, 0, 3][..], b"abc", &[1, 0, 0, 0, 0]].concat();

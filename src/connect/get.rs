@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn connect_get_query_is_parsed() {
+    fn query_string_of_connect_get_request_yields_codec_compression_and_message() {
         let call =
             |codec, coding, message: &[u8]| GetCall { codec, coding, message: message.to_vec() };
         let json = Some(Codec::Json);
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_query_error_names_the_parameter() {
+    fn error_for_invalid_query_string_identifies_the_bad_parameter() {
         let cases = [
             ("", "encoding"),
             ("encoding=json", "message"),

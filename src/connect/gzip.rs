@@ -58,8 +58,8 @@ pub(super) fn accepts_gzip(list: &str) -> bool {
 /// bytes.
 pub(super) fn unpack(packed: &[u8], limit: usize, out: &mut BytesMut) -> Result<(), Status> {
     let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
-    // A buffer that doubles leaves its earlier copies with the allocator, which takes twice the
-    // memory of the message.
+    // Space is reserved up front, because growing by doubling leaves old buffers with the allocator
+    // and uses twice the message's size in memory.
     out.reserve(declared_size(packed).min(limit.saturating_add(1)));
     let mut writer = out.writer();
     let unpacked =
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn false_size_in_the_trailer_causes_no_large_allocation() {
+    fn forged_size_in_the_gzip_trailer_causes_no_large_allocation() {
         let mut packed = pack(b"hello").unwrap().to_vec();
         packed.last_chunk_mut::<4>().unwrap().fill(0xff);
         let mut out = BytesMut::new();

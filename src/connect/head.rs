@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn protocol_headers_are_stripped_and_metadata_is_kept() {
+    fn converting_a_request_to_grpc_strips_protocol_headers_and_keeps_metadata() {
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("authorization", "Bearer x"),

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn method_table_combines_several_descriptor_sets() {
+    fn rpc_method_table_includes_methods_from_several_protobuf_descriptor_sets() {
         let sets = [navarch_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];
         let table = MethodTable::new(&sets, &[SERVICES[0], "grpc.health.v1.Health"]).unwrap();
         assert!(table.get("/grpc.health.v1.Health/Check").is_some());

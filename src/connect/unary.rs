@@ -23,8 +23,8 @@ use super::{
 };
 
 /// The factor by which a gzip body's size is scaled before it is compared with
-/// [`super::Limits::INLINE_BYTES`]. Decompression can expand data a thousandfold, so smaller bodies
-/// already get a dedicated thread.
+/// [`super::Limits::INLINE_BYTES`]. Decompression can expand data a thousandfold, so compressed
+/// bodies get a dedicated thread at a smaller size.
 const GZIP_WEIGHT: usize = 16;
 
 /// The location of a unary call's request message.

@@ -51,7 +51,7 @@ fn pass(world: &TestFleet) -> (u32, String) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn queue_strategy_scales_on_pushed_queue_depth() {
+async fn queue_autoscaler_sizes_the_pool_by_the_queue_depth_that_a_client_pushes() {
     let mut world = TestFleet::new(vec![queue(10)]);
     let silent = "no recent queue depth data (pushed: no value was pushed for this metric, or the last pushed value has expired): holding 1";
     assert_eq!(pass(&world), (1, silent.to_owned()));
@@ -107,7 +107,7 @@ fn percents(samples: &[Sample]) -> Vec<f64> {
 /// With per-node samples, a pool with one busy and one idle node would appear to have oscillating
 /// load.
 #[tokio::test(flavor = "current_thread")]
-async fn utilization_sample_is_pool_mean_at_one_instant() {
+async fn each_utilization_sample_is_the_mean_over_the_nodes_of_the_pool_at_one_time() {
     let world = running(predictive(4), 4);
     world.register("standalone", "z1", Some("a"));
     let heartbeats = Heartbeats::new(Arc::clone(&world.liveness));

@@ -41,7 +41,7 @@ fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn controller_allocations_do_not_grow_with_idle_pools() {
+async fn memory_allocations_of_controllers_do_not_grow_with_the_number_of_idle_pools() {
     // Both sizes exceed 64 pools, above which iterating over a map makes one extra allocation.
     assert_eq!(allocations(100), allocations(900));
 }

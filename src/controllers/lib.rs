@@ -14,12 +14,10 @@
 //! | `replacement` | plans repairs and replacements below feature level 2 |
 //! | `scaling` | sets pool sizes |
 //! | `cleanup` | terminates instances and deletes old records |
-//! | `backup` | saves scheduled snapshots in the leader's backup directory |
 //! | `periods`, `retries` | polling intervals and retry backoff |
 //!
 //! A module imports only from modules listed above it.
 
-mod backup;
 mod bootstrap;
 mod breaker;
 mod cleanup;
@@ -48,7 +46,6 @@ use navarch_store::{leader::Controller, liveness::Liveness};
 
 #[doc(hidden)]
 pub use self::{
-    backup::{BackupParts, Backups},
     bootstrap::access::SshAccess,
     notify::{
         alert_sender::{AlertSender, BuildWebhook},

@@ -86,7 +86,7 @@ impl Controls {
     ///
     /// # Errors
     ///
-    /// The cloud has stopped.
+    /// Fails if the cloud has stopped.
     #[deprecated(since = "0.2.0", note = "renamed to `set_capacity_outage`")]
     pub fn set_drought(
         &self,

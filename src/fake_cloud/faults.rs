@@ -133,7 +133,7 @@ impl FaultPlan {
     ///
     /// # Errors
     ///
-    /// Returns the first value that is out of range.
+    /// Fails with the first value that is out of range.
     pub fn check(&self) -> Result<(), InvalidFaultPlan> {
         if self.faults.len() > FAULT_LIMIT {
             return Err(InvalidFaultPlan::TooMany(self.faults.len()));
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn fault_rate_is_the_fraction_of_affected_requests() {
+    fn fault_injection_rate_sets_the_fraction_of_requests_that_are_affected() {
         let faults = vec![Fault { kind: FaultKind::Slow, rate: 0.2, delay_ms: 1 }];
         let plan = FaultPlan { seed: 7, faults };
         let hits = (0..10_000)

@@ -20,7 +20,7 @@ pub(super) struct RequestInfo {
 
 /// The mutable state behind the lock in `CloudState`.
 pub(super) struct Inner {
-    /// The machines that a restart does not bring back.
+    /// IDs of the machines that stay down even after a restart or repair.
     pub(super) broken: HashSet<String>,
     pub(super) cloud: SimulatedCloud,
     pub(super) faults: Faults,

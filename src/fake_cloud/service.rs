@@ -62,7 +62,7 @@ impl FakeCloud {
     ///
     /// # Errors
     ///
-    /// Same as [`FakeCloud::start`].
+    /// Fails for the same reasons as [`FakeCloud::start`].
     pub async fn start_as(
         dialect: Dialect,
         options: FakeCloudOptions,

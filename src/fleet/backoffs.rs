@@ -1,4 +1,4 @@
-//! Which offerings a provider's refusals have closed.
+//! Launch backoffs per offering (instance type, location and market), after a provider's rejection.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ impl Instance {
 }
 
 impl FleetState {
-    /// Returns the offering that an instance's launch request asked for.
+    /// Returns the offering (instance type, location and market) in an instance's launch request.
     pub fn offering_of(&self, instance: &Instance) -> Offering {
         if !self.has_operations() {
             return instance.backoff_key().into();
@@ -36,7 +36,7 @@ impl FleetState {
         }
     }
 
-    /// Returns the offering that is closed when an instance fails with `kind`.
+    /// Returns the offering whose launches are paused when an instance fails with `kind`.
     pub(crate) fn closed_by(&self, instance: &Instance, kind: FailureKind) -> Offering {
         let (asked, any) = (self.offering_of(instance), Arc::default);
         match kind {
@@ -51,9 +51,9 @@ impl FleetState {
         }
     }
 
-    /// Returns the backoff that holds an offering the longest, with the offering that was refused.
-    /// It may have expired. A machine with a quarantined GPU closes every offering of its type in
-    /// its region, and those that leave the region to the provider.
+    /// Returns the last-ending backoff that applies to an offering, with the rejected offering. It
+    /// may have expired. A machine with a quarantined GPU pauses all launches of its instance type
+    /// that name its region or no region.
     pub fn backoff_of(&self, offering: &Offering) -> Option<(&Offering, Backoff)> {
         let key = &offering.key;
         let applies = |(closed, backoff): &(&Offering, Backoff)| {
@@ -66,7 +66,7 @@ impl FleetState {
                 false => closed.key == *key,
             }
         };
-        // Of two backoffs that end together, the one under the exact key is returned.
+        // If two backoffs end at the same time, the one whose key matches exactly is returned.
         let rank = |(closed, backoff): &(&Offering, Backoff)| (backoff.until, closed.key == *key);
         self.offering_backoffs().filter(applies).max_by_key(rank)
     }
@@ -76,7 +76,7 @@ impl FleetState {
         self.backoffs.iter().map(|(offering, backoff)| (offering, *backoff))
     }
 
-    /// Returns the last launch whose refusal closed an offering, while that record is retained.
+    /// Returns the last rejected launch that put an offering in backoff, if its record exists.
     fn last_refused(&self, closed: &Offering) -> Option<&Arc<Instance>> {
         let is_refused = |one: &&Arc<Instance>| {
             one.provider_ref.is_none()
@@ -87,13 +87,13 @@ impl FleetState {
         refused.max_by_key(|one| one.state_since)
     }
 
-    /// Returns the provider's message for the refusal that closed an offering, if it is retained.
+    /// Returns the provider's error for the launch that put an offering in backoff, if still known.
     pub fn refusal_of(&self, closed: &Offering) -> Option<&str> {
         let refused = self.last_refused(closed).map(|one| &*one.status_message);
         refused.filter(|words| !words.is_empty())
     }
 
-    /// Returns the kind of the refusal that closed an offering, if it is retained.
+    /// Returns the failure kind of the launch that put an offering in backoff, if still known.
     pub fn refusal_kind(&self, closed: &Offering) -> Option<FailureKind> {
         self.last_refused(closed).map(|one| one.failure)
     }

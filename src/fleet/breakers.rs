@@ -22,7 +22,7 @@ impl FleetState {
         self.breakers.iter()
     }
 
-    /// Returns the breakers that are open or overridden, but only the widest of nested domains.
+    /// Returns the open or overridden breakers, except those below a switch with an open breaker.
     pub fn breakers_to_show(&self, now: LogTime) -> impl Iterator<Item = BreakerInfo> {
         let shown = self
             .breakers
@@ -32,14 +32,14 @@ impl FleetState {
         shown.map(move |(key, _)| self.breaker_info(key, now))
     }
 
-    /// Returns whether the breaker belongs to a switch under another whose breaker is open.
+    /// Returns whether this is a switch's breaker and a higher-level switch has an open breaker.
     pub fn is_part_of_open_domain(&self, key: &BreakerKey, now: LogTime) -> bool {
         let wider = key.name.match_indices('/').map(|(at, _)| Domain::Switch(&key.name[..at]));
         key.scope == BreakerScope::Domain
             && self.first_open(wider.map(BreakerKey::domain), now).is_some()
     }
 
-    /// Returns the keys of the breakers of all domains. This scans the nodes.
+    /// Returns the breaker keys of all switches and NVLink domains. This scans the nodes.
     pub fn domain_breakers(&self) -> Vec<BreakerKey> {
         let domains: BTreeSet<_> = self.nodes.iter().flat_map(|node| node.domains()).collect();
         domains.into_iter().map(BreakerKey::domain).collect()

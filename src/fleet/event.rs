@@ -197,9 +197,9 @@ event_kinds! {
     InstanceMoved = "instance-moved";
     /// A provider reported a machine as running, and its agent had not registered yet.
     InstanceBooted = "instance-booted";
-    /// An operation was created. Its first step starts when the gate allows it.
+    /// An operation was created on a node. Its first step starts when the safety rules allow it.
     OperationCreated = "operation-created";
-    /// An operation got another goal, such as a stronger repair.
+    /// An operation's goal changed, for example to a more disruptive repair.
     OperationReplanned = "operation-replanned";
     /// A step of an operation started.
     OperationStepStarted = "operation-step-started";
@@ -207,7 +207,7 @@ event_kinds! {
     OperationStepFinished = "operation-step-finished";
     /// A step of an operation repeatedly could not run.
     OperationBlocked = "operation-blocked";
-    /// An operator ended the pause before a step's next attempt.
+    /// An operator requested an immediate retry of an operation's step.
     OperationRetried = "operation-retried";
     /// An operation succeeded, failed or was canceled.
     OperationFinished = "operation-finished";
@@ -223,15 +223,15 @@ event_kinds! {
     RolloutFinished = "rollout-finished";
     /// A pool's scheduler needs more nodes than before, or needs some after its demand was unknown.
     PoolDemandReported = "pool-demand-reported";
-    /// A node's scheduler cannot use it, or no longer for the same reason.
+    /// A node's scheduler cannot use the node, or the reason for that has changed.
     NodeNotReady = "node-not-ready";
     /// A node's scheduler can use it.
     NodeReady = "node-ready";
     /// A node's switch path or NVLink domain changed.
     NodeLocated = "node-located";
-    /// A sweep of an active check started.
+    /// An active health check started on a set of nodes.
     CheckStarted = "check-started";
-    /// A sweep of an active check ended.
+    /// An active health check finished on a set of nodes.
     CheckFinished = "check-finished";
 }
 

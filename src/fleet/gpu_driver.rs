@@ -8,8 +8,8 @@ use crate::{
 
 /// The check that fails when a node should have GPUs and their driver is not running.
 pub const GPU_DRIVER_CHECK: &str = "gpu-driver";
-/// The label in which a replica keeps the GPU count of a node that has since registered without
-/// GPUs.
+/// The label in which the control plane saves a node's previous GPU count when the node registers
+/// again without GPUs.
 pub const EARLIER_GPUS_LABEL: &str = "navarch.earlier-gpus";
 /// The node label in which an agent reports why it cannot list the processes that use the GPUs,
 /// while that problem delays a repair.

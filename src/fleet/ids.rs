@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn id_error_reports_length_and_limit() {
+    fn error_for_an_overlong_id_reports_its_length_and_the_limit() {
         let message = CommandId::new(&"x".repeat(300)).unwrap_err().to_string();
         assert_eq!(message, "command id is 300 bytes long; the limit is 256, give a shorter one");
     }

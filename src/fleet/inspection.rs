@@ -1,4 +1,4 @@
-//! Checks of private state, which are public only for the tests in `tests/fleet`.
+//! Helpers that inspect private state. They are public only for the tests in `tests/fleet`.
 
 use crate::{
     idempotency_table::IdempotencyTable, journal::Journal, state::FleetState, time::LogTime,

@@ -229,10 +229,7 @@ fn is_new(apply: &ApplyFleetSpec) -> bool {
                 || one.launch_backoff_ms > 0
                 || one.shared_agent_token_refused
                 || one.notifications.is_some()
-                || one
-                    .notifier
-                    .as_ref()
-                    .is_some_and(|spec| spec.slurm.is_some() || spec.kubernetes.is_some())
+                || one.notifier.as_ref().is_some_and(|spec| spec.is_scheduler())
         })
         || spec.is_some_and(|spec| {
             spec.pools.iter().any(of_pool)

@@ -10,7 +10,7 @@ pub const MAX_LABEL_BYTES: usize = 1024;
 pub const MAX_GPUS: usize = 64;
 /// Maximum bytes in a reason. Longer reasons are truncated.
 pub const MAX_REASON_BYTES: usize = 1024;
-/// Maximum node numbers per digest chunk.
+/// Maximum nodes in one chunk of a heartbeat digest.
 pub const MAX_DIGEST_NUMBERS: usize = 65_536;
 
 /// Maximum unfinished commands per node, delivered or not.
@@ -164,15 +164,15 @@ pub const MAX_FINISHED_ROLLOUTS: usize = 50;
 pub const MAX_PATH_DEPTH: usize = 8;
 /// Maximum bytes in the name of a switch or an NVLink domain.
 pub const MAX_DOMAIN_NAME_BYTES: usize = 80;
-/// Maximum unreachable nodes that the breaker of a domain lists.
+/// Maximum unreachable nodes listed in the breaker of a switch or an NVLink domain.
 pub const MAX_UNREACHABLE: usize = 4_096;
-/// Maximum nodes in one sweep.
+/// Maximum nodes in one sweep of an active health check.
 pub const MAX_SWEEP_NODES: usize = 4_096;
-/// Maximum runs of one sweep. A burn-in ends early when another pass would exceed this.
+/// Maximum check runs in one sweep. A burn-in ends early if another pass would exceed this.
 pub const MAX_SWEEP_RUNS: usize = 16_384;
-/// Maximum bytes in the message of a run or a verdict.
+/// Maximum bytes in the message of an active check's run or verdict.
 pub const MAX_RUN_MESSAGE_BYTES: usize = 256;
 /// Maximum duration of a burn-in.
 pub const LONGEST_SWEEP_MS: u64 = 7 * 24 * 3_600 * 1000;
-/// Maximum finished sweeps that are retained: this many of operators, and this many others.
+/// Maximum finished check sweeps retained. Manual and automatic sweeps are limited separately.
 pub const MAX_FINISHED_SWEEPS: usize = 50;

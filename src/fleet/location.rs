@@ -103,7 +103,7 @@ impl Node {
         self.nvlink_with_source().map(|(name, _)| name)
     }
 
-    /// NVML is preferred to the clouds, whose blocks may contain several NVLink domains.
+    /// Returns the NVLink domain and its source. NVML outranks cloud blocks, which may be wider.
     fn nvlink_with_source(&self) -> Option<(&str, &str)> {
         let stored = self.location.as_deref().filter(|one| !one.nvlink_domain.is_empty());
         let stored = stored.map(|one| (one.nvlink_domain.as_str(), one.nvlink_source.as_str()));
@@ -134,8 +134,8 @@ impl Node {
         self.domains().last()
     }
 
-    /// Returns the levels of switches between two nodes: 0 within an NVLink domain, 1 under one
-    /// leaf switch or if no path is known, and so on.
+    /// Returns the network distance between two nodes: 0 within an NVLink domain, 1 under one leaf
+    /// switch or if no path is known, and one more for each further switch level.
     pub fn distance(&self, other: &Self) -> u32 {
         if self.nvlink_domain().is_some_and(|own| other.nvlink_domain() == Some(own)) {
             return 0;
@@ -165,14 +165,14 @@ impl Node {
             if is_valid && earlier.is_none_or(|earlier| source <= earlier) {
                 (*known, *known_source) = (value.to_owned(), source.to_string());
             } else if source == LocationSource::Agent && earlier == Some(source) {
-                // An agent that no longer has the flag withdraws its value.
+                // An agent that restarted without its location flag clears the value it had set.
                 (*known, *known_source) = Default::default();
             }
         }
         (after != before).then_some(after)
     }
 
-    /// Returns the location that the labels of the last registration call for, if it is new.
+    /// Returns the node's location according to its registration labels, or `None` if unchanged.
     pub(crate) fn location_by_agent(&self) -> Option<NodeLocation> {
         let labels = self.metadata().labels;
         let label = |key| labels.get(key).map_or("", String::as_str);

@@ -22,7 +22,7 @@ pub const LAUNCH_OPTIONS: [&str; 9] = [
     "max_run_duration",
 ];
 
-/// Returns the launch options of a pool's entry, which override the pool's, and those the provider's.
+/// Merges launch options, in order of precedence: the pool's `entry`, the pool, the provider.
 pub fn launch_options(
     pool: &PoolSpec,
     entry: &PoolProvider,
@@ -33,8 +33,8 @@ pub fn launch_options(
     known.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
-/// Returns the entry of a pool's `providers` that would launch a machine like the instance's: the
-/// first of those that fit it best.
+/// Returns the entry of a pool's `providers` that best matches the instance's reservation, region,
+/// type and market. The first entry wins a tie.
 pub fn entry_of<'a>(pool: &'a PoolSpec, instance: &Instance) -> Option<&'a PoolProvider> {
     let region = instance.launch_place().region;
     let (name, marker) =
@@ -43,10 +43,12 @@ pub fn entry_of<'a>(pool: &'a PoolSpec, instance: &Instance) -> Option<&'a PoolP
         (
             !entry.reservation.is_empty() && entry.reservation == *instance.reservation,
             entry.regions.is_empty() || entry.regions.iter().any(|one| *one == *region),
-            entry.instance_type == name,
+            navarch_proto::InstanceTypeNames::is_same(&entry.instance_type, name),
             entry.instance_type.is_empty(),
             (entry.market == "spot") == (marker == "spot"),
-            entry.market == *instance.market && entry.reservation == *instance.reservation,
+            // The market of an adopted machine is unknown.
+            instance.adopted
+                || entry.market == *instance.market && entry.reservation == *instance.reservation,
         )
     };
     let entries = pool.providers.iter().filter(|entry| entry.name == instance.provider.as_str());
@@ -68,8 +70,8 @@ fn or(first: BootDisk, second: BootDisk) -> BootDisk {
     }
 }
 
-/// Returns the settings with which `spec` would launch a machine in the instance's place, or `None`
-/// if it lacks the pool or the provider.
+/// Returns the settings with which `spec` would launch a replacement for the instance, or `None` if
+/// `spec` lacks the pool or the provider.
 pub fn machine_settings(spec: &FleetSpec, instance: &Instance) -> Option<MachineSettings> {
     let pool = spec.pools.iter().find(|pool| pool.name == instance.pool.as_str())?;
     let provider = spec.providers.iter().find(|one| one.name == instance.provider.as_str())?;
@@ -82,7 +84,7 @@ pub fn machine_settings(spec: &FleetSpec, instance: &Instance) -> Option<Machine
     };
     let entry = entry_of(pool, instance)?;
     let mut launch_options = launch_options(pool, entry, provider);
-    // It limits a machine's life, but does not make the machine different.
+    // This option only limits a machine's lifetime, so it does not count as a machine setting.
     launch_options.remove("max_run_duration");
     let boot_disk = Some(or(boot_disk(pool, entry), of_provider));
     Some(MachineSettings { boot_disk, setup_digest: setup_digest(pool), launch_options })
@@ -106,7 +108,7 @@ impl FleetState {
         instance.launched_with.clone().or_else(configured)
     }
 
-    /// Records the settings of the machines to which `next` would give other ones.
+    /// Saves the current settings of each machine that the configuration `next` would change.
     pub(crate) fn remember_machine_settings(&mut self, next: &FleetSpec) {
         let Some(spec) = self.spec.clone().filter(|_| self.has_operations()) else { return };
         let is_changed =

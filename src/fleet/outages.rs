@@ -1,5 +1,5 @@
-//! The nodes that are unreachable together with their domain. They are not declared lost, so their
-//! machines are kept until they return or an operator decides.
+//! Nodes that are unreachable because their whole switch or NVLink domain is. They are not declared
+//! lost, so their machines are kept until they return or an operator intervenes.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ impl FleetState {
         trips.filter(|trip| !trip.unreachable.is_empty())
     }
 
-    /// Returns whether the node is unreachable together with its domain, and is not declared lost.
+    /// Returns whether the node is in an outage of its switch or NVLink domain, and is not lost.
     pub fn is_in_outage(&self, node: &Node) -> bool {
         !node.is_lost() && self.domain_trips().any(|trip| trip.unreachable.contains(&node.id))
     }
@@ -43,8 +43,8 @@ impl FleetState {
         all
     }
 
-    /// Returns how many machines a pool of `size` launches beside those in an outage: none in the
-    /// first hour, and then as many per hour as its disruption budget allows.
+    /// Returns how many extra machines a pool of `size` launches to cover for nodes in an outage:
+    /// none in the first hour, and then as many per hour as its disruption budget allows.
     pub(crate) fn wanted_substitutes(&self, pool: &str, size: u32) -> u32 {
         let nodes = self.nodes_in_outage(pool);
         let hours = nodes.iter().map(|(_, hours)| *hours).max().unwrap_or(0);

@@ -4,18 +4,18 @@ use navarch_proto::fleet::{NotReady, PoolSpec};
 
 use crate::{level::needs_demand, model::Node, state::FleetState};
 
-/// The rule of the condition that a node has while its scheduler cannot use it.
+/// The rule name of the condition that a node has while its scheduler cannot use it.
 pub(crate) const SCHEDULER_RULE: &str = "scheduler-not-ready";
 
-/// Returns whether a pool follows the demand of its scheduler.
+/// Returns whether a pool autoscales on the job demand that its scheduler reports.
 pub fn scales_by_demand(spec: &PoolSpec) -> bool {
     !spec.retiring && spec.autoscaling.as_ref().is_some_and(needs_demand)
 }
 
 impl FleetState {
-    /// Returns how long the node's scheduler may be unable to use it, in milliseconds. Returns
-    /// `None` if nothing says that the machine should join: a fleet-wide scheduler also covers pools
-    /// whose machines do other work.
+    /// Returns how long a node may stay unusable for its scheduler, in milliseconds. Returns `None`
+    /// if the pool is not required to join the scheduler, because a fleet-wide scheduler also
+    /// covers pools whose machines do other work.
     pub fn join_timeout_ms(&self, node: &Node) -> Option<u64> {
         let spec = self.pool_spec(self.instance_of(node)?.pool.as_str())?;
         let must_join = spec.workload.is_some() || scales_by_demand(spec);

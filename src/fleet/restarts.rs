@@ -18,8 +18,8 @@ impl NodeCommand {
 }
 
 impl FleetState {
-    /// Returns the progress of a lost node's restart, or `None` if no restart applies. A restart is
-    /// tried once: a node that is lost again while the command is retained (one day) is replaced.
+    /// Returns the progress of a lost node's restart, or `None` if no restart applies. A node that
+    /// is lost again while its restart command is still stored (one day) is replaced instead.
     pub fn restart(&self, node: &Node) -> Option<RepairStep> {
         let Liveness::Lost(_) = node.liveness else { return None };
         let instance = self.instance_of(node)?;

@@ -1,8 +1,8 @@
 //! Warm spares: machines beyond a pool's target that are cordoned until the pool lacks a node.
 //!
-//! Only the counts matter. A spare is activated while fewer nodes than the target are in service,
-//! and a node becomes a spare while more are. A repaired or replacement machine therefore becomes
-//! the next spare.
+//! A pool tracks how many spares it needs, not which nodes. A spare is activated while fewer nodes
+//! than the target are in service, and a node becomes a spare while more are. A repaired or
+//! replacement machine therefore becomes the next spare.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -68,8 +68,8 @@ impl FleetState {
         Some(large.map(|(domain, (_, lacking))| (domain, lacking)).collect())
     }
 
-    /// Returns a test for the nodes that may become spares: those in service and, if the pool keeps
-    /// spares in each NVLink domain, in a domain that lacks one.
+    /// Returns a predicate for the nodes that may become spares: those in service and, if the pool
+    /// keeps spares in each NVLink domain, in a domain that lacks a spare.
     pub fn may_become_spare<'a>(&'a self, pool: &'a str) -> impl Fn(&Node) -> bool {
         let lacking = self.lacking_spares(pool);
         move |node| {
@@ -82,8 +82,8 @@ impl FleetState {
         }
     }
 
-    /// Returns a spare that its NVLink domain does not need, if a node of another domain can take
-    /// its role. A pool with too many spares has none, because it is about to scale down.
+    /// Returns a spare that its NVLink domain does not need, if a node of another domain can become
+    /// a spare instead. Returns `None` if the pool has too many spares, as it will scale down.
     pub fn misplaced_spare<'a>(&'a self, pool: &'a Pool) -> Option<&'a Arc<Node>> {
         let name = pool.name.as_str();
         let lacking = self.lacking_spares(name)?;
@@ -133,7 +133,7 @@ impl FleetState {
         {
             return None;
         }
-        // A machine and its replacement count as one, so they stay in one pool.
+        // An instance and its replacement must stay in one pool, so neither is exchanged.
         let is_alone = |one: &&Arc<Instance>| {
             let replaced = one.replaces.as_ref().and_then(|id| self.instance(id.as_str()));
             !one.is_being_replaced() && replaced.is_none_or(|old| !old.is_being_replaced())
@@ -203,8 +203,8 @@ impl FleetState {
         self.pool_counts(pool).running.saturating_sub(count(self.out_of_service(pool)))
     }
 
-    /// Returns the nodes of a pool's running instances that accept no work. An active check is brief
-    /// and needs no spare, so its nodes are left out.
+    /// Returns the nodes of a pool's running instances that accept no work. Nodes that are cordoned
+    /// only for an active check are left out, because the check is brief and needs no spare.
     pub fn out_of_service<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
         let is_out = |node: &Node| {
             let is_only_checked = node.is_being_checked()
@@ -239,9 +239,12 @@ pub fn spares_summary(info: &SparesInfo) -> String {
     let [an_hour, idle] = [info.cents_an_hour, info.idle_cents]
         .map(|cents| format!("${}.{:02}", cents / 100, cents % 100));
     let covered = Duration::from_secs(info.covered_gpu_seconds).as_secs_f64() / 3_600.0;
+    let cost = match (info.cents_an_hour, ready) {
+        (0, 1..) => "at an unknown price".to_owned(),
+        _ => format!("at {an_hour} per hour, {idle} so far"),
+    };
     format!(
-        "{ready} of {wanted} ready at {an_hour} per hour, {idle} so far; {activations} activated, \
-         covering {covered:.1} GPU-hours"
+        "{ready} of {wanted} ready {cost}; {activations} activated, covering {covered:.1} GPU-hours"
     )
 }
 

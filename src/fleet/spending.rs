@@ -36,8 +36,8 @@ impl FleetState {
     }
 
     /// Returns spending in nanodollars (USD) by day, pool and provider, for days `first` to `last`
-    /// (since the Unix epoch), up to `now`. Instances that terminated before level 1 are not
-    /// included.
+    /// (since the Unix epoch), up to `now`. Instances that terminated before feature level 1 are
+    /// not included.
     pub fn spending(&self, (first, last): (u32, u32), now: LogTime) -> BTreeMap<SpendingKey, u64> {
         let is_in_range = |key: &SpendingKey| (first..=last).contains(&key.day);
         let ended = self.spent_since(first).filter(|(key, _)| is_in_range(key));

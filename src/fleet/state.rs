@@ -54,7 +54,7 @@ pub struct FleetState {
     pub(crate) session: Session,
     /// The feature level, which selects the rules for applying entries.
     pub(crate) level: u32,
-    /// The label value on every machine of the fleet. Empty means the group id.
+    /// The cluster ID that labels every machine of the fleet. Empty means the group ID.
     pub(crate) machine_tag: Arc<str>,
     /// Set while the fleet is in adopt mode, awaiting an operator's review.
     pub(crate) adoption: Option<Adoption>,
@@ -66,7 +66,7 @@ pub struct FleetState {
     /// The specification's settings with defaults filled in.
     pub(crate) settings: Arc<Settings>,
     pub(crate) spec_revision: u64,
-    /// The last configurations, by revision. Empty below level 2.
+    /// The most recent configurations, by revision. Empty below feature level 2.
     pub(crate) spec_history: OrdMap<u64, Arc<SpecRevision>>,
     pub(crate) policy_revision: u64,
     pub(crate) nodes: NodeTable,
@@ -78,7 +78,7 @@ pub struct FleetState {
     pub(crate) backoffs: OrdMap<Offering, Backoff>,
     /// Quarantined GPUs, by UUID.
     pub(crate) given_up_gpus: OrdMap<Arc<str>, Quarantine>,
-    /// GPU incident history. Empty at level 0.
+    /// GPU incident history. Empty at feature level 0.
     pub(crate) gpu_records: GpuRecordTable,
     /// API tokens, by id (the public part of the token).
     pub(crate) tokens: OrdMap<Arc<str>, Arc<Token>>,
@@ -90,15 +90,15 @@ pub struct FleetState {
     pub(crate) rule_remarks: OrdMap<RuleNoticeKey, RuleNotice>,
     pub(crate) requests: IdempotencyTable,
     pub(crate) journal: Journal,
-    /// The audit log. Empty at level 0.
+    /// The audit log. Empty at feature level 0.
     pub(crate) audit: Audit,
     /// The index of the last fleet event delivered to observers, or 0 if none was.
     pub(crate) observed_event_index: u64,
     /// The newest successful scheduled backup.
     pub(crate) last_backup: Option<Arc<RecordBackup>>,
-    /// Costs of terminated instances, in nanodollars (USD). Empty at level 0.
+    /// Costs of terminated instances, in nanodollars (USD). Empty at feature level 0.
     pub(crate) spending: OrdMap<SpendingKey, u64>,
-    /// Firing alerts, by key. Empty at level 0.
+    /// Firing alerts, by key. Empty at feature level 0.
     pub(crate) alerts: OrdMap<Arc<str>, Arc<Alert>>,
     /// The number of the last operation. Current operations are stored with their nodes.
     pub(crate) last_operation: u64,

@@ -9,12 +9,12 @@ use navarch_proto::{
 
 use crate::{lifecycle::Cause, model::Node, state::FleetState, time::LogTime};
 
-/// The days that count, as in "Revisiting Reliability in Large-Scale Machine Learning Research
-/// Clusters" (arXiv 2410.21680).
+/// The length of a node's track record in days, as in "Revisiting Reliability in Large-Scale
+/// Machine Learning Research Clusters" (arXiv 2410.21680).
 const DAYS: u32 = 28;
-/// This many repairs or failed jobs make a node a suspect.
+/// A node is reported as failing repeatedly after this many repairs or failed jobs.
 const STRIKES: u32 = 3;
-/// Failed jobs count only at this multiple of the rate of the pool's other nodes.
+/// A node's failed jobs count only if its failure rate is this many times that of its pool peers.
 const TIMES_THE_RATE: u128 = 5;
 
 impl Node {
@@ -32,7 +32,7 @@ impl Node {
         Arc::make_mut(self.track_record.get_or_insert_default())
     }
 
-    /// Changes the counts of the current day, and drops the days that no longer count.
+    /// Updates the node's counts for the current day, and drops the days older than `DAYS`.
     pub(crate) fn count_today(&mut self, now: LogTime, change: impl FnOnce(&mut DailyCounts)) {
         let (day, days) = (now.day(), &mut self.track_record_mut().days);
         let mut today = days.pop_if(|last| last.day == day).unwrap_or_default();

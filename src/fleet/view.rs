@@ -363,7 +363,7 @@ impl FleetState {
         !matches!(self.requests.lookup(&id, &key.payload_hash, self.log_time), Lookup::New)
     }
 
-    /// How many outcomes are remembered under their request ids.
+    /// Returns the number of request outcomes that are stored for idempotent retries.
     pub fn remembered_requests(&self) -> usize {
         self.requests.len()
     }

@@ -1,7 +1,5 @@
 //! Conversion of records to API messages.
 
-use std::sync::Arc;
-
 use navarch_proto::{
     api,
     fleet::{Autoscaling, autoscaling::Strategy},
@@ -171,7 +169,7 @@ impl FleetState {
         self.node_info_with(node, &mut self.gate(self.log_time()))
     }
 
-    /// Like [`Self::node_info`]. Use one `gate` for all nodes of a response.
+    /// Like [`Self::node_info`]. Reuse one `gate` per response, so each pool is scanned only once.
     pub fn node_info_with(&self, node: &Node, gate: &mut Gate<'_>) -> api::NodeInfo {
         api::NodeInfo {
             conditions: self.conditions_info(node, self.log_time()),
@@ -191,20 +189,22 @@ impl FleetState {
         }
     }
 
+    /// Returns whether the replicated state knows of nothing that keeps the node from working.
+    #[doc(hidden)]
+    pub fn counts_as_healthy(&self, node: &Node) -> bool {
+        !matches!(node.status(), api::NodeStatus::Unhealthy | api::NodeStatus::Terminated)
+            && !self.is_in_outage(node)
+            && !node.health.latched
+            && !node.is_lost()
+            && self.not_ready(node).is_none()
+    }
+
     /// Returns a pool's API message. This scans the pool's nodes.
     pub fn pool_info(&self, pool: &Pool) -> api::PoolInfo {
         let name = pool.name.as_str();
         let spec = self.pool_spec(name).cloned().unwrap_or_default();
         let counts = self.pool_counts(name);
-        let is_healthy = |node: &&Arc<Node>| {
-            node.status() != api::NodeStatus::Unhealthy
-                && !self.is_in_outage(node)
-                && node.status() != api::NodeStatus::Terminated
-                && !node.health.latched
-                && !node.is_lost()
-                && self.not_ready(node).is_none()
-        };
-        let healthy = self.nodes_in_pool(name).filter(is_healthy).count();
+        let healthy = self.nodes_in_pool(name).filter(|node| self.counts_as_healthy(node)).count();
         api::PoolInfo {
             name: name.to_owned(),
             target: pool.target,

@@ -48,7 +48,7 @@ fn health_policy_above_the_evaluation_cost_limit_is_rejected() {
 }
 
 #[test]
-fn typical_policies_are_within_the_cost_limit() {
+fn typical_health_policies_are_within_the_evaluation_cost_limit() {
     for (condition, rules) in [
         ("event.message.contains('fallen off the bus')", 200),
         ("event.message.matches('(?i)\\\\bxid\\\\b.*[0-9]+')", 60),
@@ -95,7 +95,7 @@ fn metric(value: &str) -> HealthEvent {
 
 /// An invalid sensor reading must not silently pass as a low temperature.
 #[test]
-fn health_rule_comparison_returns_an_error_for_nan_or_text_metric_but_not_for_infinity() {
+fn comparing_a_nan_or_text_metric_fails_a_health_rule_but_comparing_infinity_does_not() {
     use HealthStatus::{Degraded, Healthy};
     for (value, condition, expected) in [
         // An ordering comparison with a non-number is reported as a rule failure and does not
@@ -120,7 +120,7 @@ fn health_rule_comparison_returns_an_error_for_nan_or_text_metric_but_not_for_in
 }
 
 #[test]
-fn long_message_is_truncated_and_oversized_report_is_rejected() {
+fn long_health_event_message_is_truncated_and_oversized_health_report_is_rejected() {
     let long = |message: String| HealthEvent { message, ..HealthEvent::default() };
     let size = |event| judge("size(event.message) == 4096", event).0;
     assert_eq!(size(long("x".repeat(60_000))), HealthStatus::Degraded);

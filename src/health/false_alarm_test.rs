@@ -86,7 +86,7 @@ fn node_health_history_counts_a_repeatedly_reported_fault_once() {
 }
 
 #[test]
-fn crash_with_several_xids_gets_the_most_disruptive_repair() {
+fn health_report_with_several_xid_errors_selects_the_most_disruptive_of_their_repairs() {
     for codes in [[119, 79], [79, 119]] {
         let events = codes.map(|code| xid(&code.to_string(), code, ""));
         assert_eq!(action(&judge("", events.into())), "reboot", "{codes:?}");

@@ -37,7 +37,7 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
 /// A policy can fail to compile when the leader runs an older version than the replica that
 /// accepted the policy.
 #[tokio::test(flavor = "current_thread")]
-async fn if_health_policy_does_not_compile_checks_still_apply_and_events_are_rated_degraded() {
+async fn invalid_health_policy_rates_events_as_degraded_and_still_applies_check_results() {
     use HealthStatus::{Degraded, Healthy, Unhealthy};
 
     let fleet = skewed();

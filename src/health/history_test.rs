@@ -83,7 +83,7 @@ fn health_rule_can_count_past_events_per_gpu_or_per_node() {
 
 /// Several different XIDs suggest a hardware fault, whereas a faulty application repeats one XID.
 #[test]
-fn history_distinct_function_counts_different_xid_codes() {
+fn health_rule_can_count_distinct_xid_codes_within_a_time_window() {
     let mut node = Node::new("history.distinct('xid', '1h') >= 3");
     for (code, fires) in [(13, false), (13, false), (31, false), (31, false), (43, true)] {
         assert_eq!(node.fires(xid(code, 0)), fires, "{code}");
@@ -92,7 +92,7 @@ fn history_distinct_function_counts_different_xid_codes() {
 }
 
 #[test]
-fn health_rule_since_function_returns_age_of_previous_event_or_else_retention_period() {
+fn health_rule_can_read_the_time_since_the_previous_event_of_a_given_type() {
     let mut node = Node::new("history.since('xid') < duration('10m')");
     assert!(!node.fires(xid(13, 0)), "the first event has no previous event within ten minutes");
     assert!(node.minutes_later(9).fires(xid(13, 1)));
@@ -125,7 +125,7 @@ fn events_are_deduplicated_by_event_id_regardless_of_timestamp() {
 }
 
 #[test]
-fn resent_event_counts_once() {
+fn health_event_that_the_agent_resends_is_counted_once() {
     let mut node = Node::new("history.count('xid', '24h') > 1");
     let dated = |seconds| HealthEvent {
         timestamp: Some(prost_types::Timestamp { seconds, nanos: 7 }),
@@ -163,7 +163,7 @@ fn events_in_one_health_report_are_added_to_health_history_in_order() {
 
 /// A verdict that depends on the history conflicts with concurrent reports from the same node.
 #[test]
-fn health_result_records_event_history_revision_only_if_health_rules_read_the_history() {
+fn health_result_has_no_history_revision_if_no_rule_reads_past_events() {
     let built_in = Policy::compile("", 1).expect("compiles");
     assert!(!built_in.looks_back());
     let events = vec![xid(79, 0), HealthEvent::default()];
@@ -192,7 +192,7 @@ const INVALID_CONDITIONS: [(&str, &str, &str); 17] = [
     ("history.count('ecc_sbe:3', '10m') > 3", "5:21", "only XIDs have numbers: write \"ecc_sbe\""),
     ("history.count('xid', '10 minutes') > 3", "5:28", "`10 minutes` is not a duration"),
     ("history.count('xid', '10') > 3", "5:28", "`10` has no unit"),
-    ("history.count('xid', '8d') > 3", "5:28", "`8d` is not a duration"),
+    ("history.count('xid', '8d') > 3", "5:28", "`8d` uses days"),
     (
         "history.count('xid', '169h') > 3",
         "5:28",
@@ -214,7 +214,7 @@ const INVALID_CONDITIONS: [(&str, &str, &str); 17] = [
 ];
 
 #[test]
-fn invalid_history_queries_are_reported_with_position() {
+fn invalid_history_query_in_a_health_rule_is_reported_with_its_position_in_the_policy() {
     for (condition, position, expected) in INVALID_CONDITIONS {
         let text = format!(
             "version: v1\nrules:\n  - name: r\n    condition: |\n      {condition}\n    result: unhealthy\n"

@@ -19,7 +19,7 @@ const MAX_OBSERVATIONS: usize = 32;
 #[derive(Default)]
 pub(super) struct Observations {
     found: Vec<Observation>,
-    /// Whether a cloud notice was dropped. The others then are not the complete set.
+    /// Whether a cloud notice was dropped at the size limit, so that the notices are incomplete.
     pub(super) has_dropped_notice: bool,
 }
 
@@ -59,7 +59,7 @@ impl Observations {
             return;
         }
         self.found.push(new);
-        // Among equals, the last one is dropped.
+        // Over the limit, the least urgent observation is dropped. Ties drop the last one.
         let positions = (0..self.found.len()).rev();
         if self.found.len() > MAX_OBSERVATIONS
             && let Some(least) = positions.min_by_key(|position| urgency(&self.found[*position]))

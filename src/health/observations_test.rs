@@ -57,7 +57,7 @@ fn notices(events: Vec<HealthEvent>) -> ReportHealthRequest {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn every_check_that_did_not_pass_is_observed_once() {
+async fn health_report_yields_one_finding_for_each_check_that_did_not_pass() {
     let results =
         [("a", Healthy), ("b", Unknown), ("c", Degraded), ("d", Degraded), ("d", Unhealthy)];
     let proposal = propose(2, checks(&results)).await.unwrap();
@@ -72,7 +72,7 @@ async fn every_check_that_did_not_pass_is_observed_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn events_of_one_rule_are_observed_separately_unless_they_repeat() {
+async fn health_events_that_match_one_rule_yield_separate_findings_unless_they_are_duplicates() {
     let report = events(vec![xid(0, "79"), xid(0, "79"), xid(1, "79"), xid(0, "48")]);
     let proposal = propose(2, report).await.unwrap();
     let observed = proposal.observations.iter().filter_map(|one| one.event.as_ref());
@@ -81,7 +81,7 @@ async fn events_of_one_rule_are_observed_separately_unless_they_repeat() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn limit_on_observations_keeps_the_most_disruptive_repair_and_the_earliest_date() {
+async fn truncating_health_findings_keeps_the_most_disruptive_repair_and_the_earliest_notices() {
     let resets = (0..40).map(|gpu| xid(gpu, "48"));
     let proposal = propose(2, events(resets.chain([xid(50, "79")]).collect())).await.unwrap();
     assert_eq!(proposal.observations.len(), MAX_OBSERVATIONS);
@@ -94,7 +94,7 @@ async fn limit_on_observations_keeps_the_most_disruptive_repair_and_the_earliest
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn notice_set_is_evaluated_with_reboots_and_their_windows() {
+async fn finding_for_a_cloud_maintenance_notice_includes_its_reboot_flag_and_time_window() {
     let mut reboot = notice(100);
     reboot.metrics.insert("notice_kind".to_owned(), "reboot".to_owned());
     reboot.metrics.insert("notice_until".to_owned(), "160".to_owned());
@@ -113,7 +113,7 @@ async fn notice_set_is_evaluated_with_reboots_and_their_windows() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn below_feature_level_2_nothing_is_observed_and_the_notice_set_is_ignored() {
+async fn below_feature_level_2_health_reports_yield_no_findings_and_cloud_notices_are_ignored() {
     let set = notices(vec![notice(1); 1_001]);
     let report = ReportHealthRequest { results: checks(&[("a", Degraded)]).results, ..set };
     let proposal = propose(1, report).await.unwrap();

@@ -126,7 +126,7 @@ const INVALID_CONDITIONS: [(&str, &str, &str); 19] = [
 ];
 
 #[test]
-fn invalid_conditions_are_reported_with_rule_and_position() {
+fn error_for_an_invalid_rule_condition_includes_the_rule_name_and_position_in_the_policy() {
     for (condition, place, message) in INVALID_CONDITIONS {
         let text = refusal(&policy(&[(condition, "unhealthy")]));
         assert!(text.contains("rules[0].condition: rule `rule-0`: "), "{condition}: {text}");
@@ -171,7 +171,7 @@ fn most_deeply_nested_valid_health_rule_condition_does_not_overflow_the_stack() 
 }
 
 #[test]
-fn health_rule_errors_are_reported_and_give_degraded_status_only_if_all_rules_fail() {
+fn rule_evaluation_errors_are_reported_and_degrade_the_node_only_if_every_rule_has_one() {
     let failing = ("event.metrics.absent > 1", "unhealthy");
     let judge = |rules: &[(&str, &str)], events: usize| {
         let policy = Policy::compile(&policy(rules), 1).expect("compiles");
@@ -211,7 +211,7 @@ fn policy_is_send_and_sync() {
 }
 
 #[test]
-fn oversized_reports_are_rejected() {
+fn health_report_with_too_many_events_or_metrics_or_an_oversized_event_is_rejected() {
     let policy = Policy::compile("", 1).expect("compiles");
     let many = report(vec![HealthEvent::default(); 1_001]);
     let refused = policy.judge(&many).expect_err("too many");

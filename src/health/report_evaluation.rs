@@ -86,8 +86,8 @@ impl<'a> ReportEvaluation<'a> {
         true
     }
 
-    /// Evaluates the next cloud notice. Every report repeats the set, so its entries are not added
-    /// to the history, and an entry that is not a notice is ignored.
+    /// Evaluates the next cloud notice. Every report repeats all current notices, so they are not
+    /// added to the event history. An entry that is not a notice is ignored.
     fn step_notice(&mut self) -> bool {
         let is_notice = |event: &&HealthEvent| event.metrics.contains_key("notice");
         let Some(notice) = self.notices.find(is_notice) else { return false };

@@ -16,7 +16,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn input_at_the_limit_is_read_and_endless_input_is_refused() {
+    fn bounded_read_accepts_input_up_to_the_size_limit_and_rejects_longer_or_endless_input() {
         assert_eq!(read_at_most(&b"abc"[..], 3).unwrap().unwrap(), b"abc");
         assert_eq!(read_at_most(&b"abc"[..], 2).unwrap(), None);
         assert_eq!(read_at_most(io::repeat(0), 3).unwrap(), None);

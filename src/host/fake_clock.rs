@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn periodic_loop_fires_once_per_period_during_a_long_advance() {
+    async fn periodic_task_runs_once_per_period_when_the_fake_clock_advances_by_an_hour() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let count = Arc::new(Mutex::new(0));

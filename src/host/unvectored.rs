@@ -8,9 +8,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A stream that offers no vectored writes, for HTTP/2 clients that send many small requests.
 ///
-/// With vectored writes, `h2` makes a system call for each message from 256 bytes on. Without them,
-/// messages below 1,024 bytes share one. Source: `CHAIN_THRESHOLD` in `codec/framed_write.rs` of h2
-/// 0.4.
+/// With vectored writes, `h2` makes a system call for each message of 256 bytes or more. Without
+/// them, messages below 1,024 bytes share a system call. Source: `CHAIN_THRESHOLD` in
+/// `codec/framed_write.rs` of h2 0.4.
 #[derive(Debug)]
 pub struct Unvectored<T>(pub T);
 

@@ -1,4 +1,5 @@
-//! Validates the claims of a signed ID token (OpenID Connect Core, 3.1.3.7), and finds its rule.
+//! Validates the claims of a signed ID token (OpenID Connect Core, 3.1.3.7), and finds the access
+//! rule that matches the user.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ const MAX_AGE_MS: u64 = 86_400_000;
 /// A verified user.
 #[derive(Debug)]
 pub struct User {
-    /// `ISSUER/NAME`.
+    /// The user's name, in the form `ISSUER/NAME`.
     pub name: String,
     /// The user's permanent ID at the provider.
     pub subject: String,
@@ -53,7 +54,8 @@ impl Expected<'_> {
                 Vec::from_iter(values).join(", ")
             )));
         };
-        // The signature is left out, because ECDSA allows a second one for the same claims.
+        // The token's ID excludes the signature, because with ECDSA the same claims can have a
+        // second valid signature.
         let signed = token.rsplit_once('.').map_or(token, |(signed, _)| signed);
         Ok(User {
             name: format!("{}/{name}", self.issuer.name),
@@ -110,8 +112,8 @@ impl Expected<'_> {
     }
 }
 
-/// Returns a claim by its name or its dotted path. An address that the provider marks as unverified
-/// counts as missing, because the user could have entered any.
+/// Returns a claim by its name or its dotted path. An email address that the provider marks as
+/// unverified counts as missing, because the user could have entered any address.
 fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
     if name == "email" && has(&claims["email_verified"], "false") {
         return &Value::Null;

@@ -22,15 +22,15 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 const MAX_KEYS: usize = 100;
 const MAX_URL_BYTES: usize = 2_048;
-/// Callers without a token cause these requests, so their number is limited.
+/// Maximum concurrent requests to one provider. Unauthenticated callers can trigger them.
 const MAX_CONCURRENT: usize = 16;
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(5);
 /// A key that the provider withdraws is accepted for this long.
 const FRESH_FOR: Duration = Duration::from_mins(10);
-/// How long keys outlast an outage of the provider.
+/// How long cached signing keys stay usable while the provider is unavailable.
 const USABLE_FOR: Duration = Duration::from_hours(24);
 
-/// OpenID Connect Discovery, section 3, and RFC 8628, section 4.
+/// A provider's discovery document (OpenID Connect Discovery, section 3; RFC 8628, section 4).
 #[derive(Deserialize)]
 pub(crate) struct Metadata {
     pub(crate) issuer: String,
@@ -96,7 +96,7 @@ impl Provider {
         })
     }
 
-    /// Returns the endpoints and keys. With `refresh`, they are fetched unless that just happened.
+    /// Returns the endpoints and keys. `refresh` bypasses the cache, unless a fetch was just tried.
     pub(crate) async fn documents(&self, refresh: bool) -> Result<Arc<Documents>, Status> {
         let mut cache = self.cache.lock().await;
         let age = |at| self.clock.now().since(at);

@@ -19,7 +19,7 @@ const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 const IN_FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 impl IdentityProviders {
-    /// Returns where the user signs in.
+    /// Starts a sign-in and returns the URL at which the user authenticates.
     ///
     /// # Errors
     ///
@@ -136,8 +136,9 @@ impl IdentityProviders {
     }
 }
 
-/// Adds the form and the client's credentials. A code is exchanged without `client_id` if the header
-/// has it (RFC 6749, 4.1.3), because Okta refuses both together (ueberauth/oauth2 175).
+/// Adds the form and the client's credentials to a request. A code exchange omits `client_id` if
+/// the `Authorization` header contains it (RFC 6749, 4.1.3), because Okta rejects requests that
+/// have both (ueberauth/oauth2 175).
 fn as_client(
     mut request: RequestBuilder,
     form: &[(&str, &str)],
@@ -214,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn code_exchange_names_the_client_once() {
+    async fn oauth_code_exchange_sends_the_client_id_in_either_the_auth_header_or_the_form_body() {
         let http = &provider().http;
         let form = [("grant_type", "authorization_code")];
         for (secret, takes_basic, rest) in [
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_attempt_is_advised_only_if_it_can_help() {
+    async fn sign_in_error_suggests_signing_in_again_only_if_a_retry_can_succeed() {
         let provider = provider();
         for (error, can_help) in
             [("invalid_grant", true), ("invalid_scope", false), ("unauthorized_client", false)]
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_token_and_device_responses_are_usable_or_yield_a_short_error() {
+    fn fuzz_oauth_token_and_device_code_responses_yield_valid_fields_or_a_bounded_error() {
         let provider = provider();
         let granted = r#"{"id_token": "t", "verification_uri": "https://u", "user_code": "c",
             "device_code": "d", "interval": 5, "expires_in": 600}"#;

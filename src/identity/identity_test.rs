@@ -66,7 +66,7 @@ async fn id_token_is_accepted_only_with_valid_claims() {
 }
 
 #[tokio::test]
-async fn id_token_cannot_choose_its_algorithm_or_key() {
+async fn id_token_with_a_disallowed_algorithm_or_an_unknown_signing_key_is_rejected() {
     let fixture = Fixture::new().await;
     for (key, algorithm) in [(1, "none"), (1, "HS256"), (1, "RS256"), (2, "EdDSA")] {
         let result = fixture.sign_in(key, algorithm, json!({})).await;
@@ -75,7 +75,7 @@ async fn id_token_cannot_choose_its_algorithm_or_key() {
 }
 
 #[tokio::test]
-async fn keys_follow_a_rotation_and_outlast_an_outage_of_a_day() {
+async fn signing_key_cache_follows_key_rotation_and_survives_a_provider_outage_of_up_to_a_day() {
     let fixture = Fixture::new().await;
     for (published, seconds, key, is_accepted) in [
         (Some(1), 0, 1, true),
@@ -94,7 +94,7 @@ async fn keys_follow_a_rotation_and_outlast_an_outage_of_a_day() {
 }
 
 #[tokio::test]
-async fn code_of_another_sign_in_is_refused_by_its_nonce() {
+async fn id_token_with_a_missing_nonce_or_the_nonce_of_another_sign_in_is_rejected() {
     let Fixture { server, issuer, .. } = Fixture::new().await;
     let expected = claims::Expected {
         issuer: &issuer,
@@ -137,7 +137,7 @@ fn offline_provider() -> Provider {
 }
 
 #[test]
-fn too_many_keys_and_an_overlong_endpoint_are_refused_with_their_size() {
+fn errors_for_too_many_signing_keys_or_an_overlong_endpoint_url_state_the_actual_size() {
     let provider = offline_provider();
     let keys = |count| provider.keys(&json!({"keys": vec![jwk(1); count]})).map(|all| all.len());
     assert_eq!(keys(100).unwrap(), 100);
@@ -148,7 +148,7 @@ fn too_many_keys_and_an_overlong_endpoint_are_refused_with_their_size() {
 }
 
 #[test]
-fn fuzz_claims_are_accepted_only_for_this_audience_or_yield_a_short_error() {
+fn fuzz_id_token_claims_are_accepted_only_with_the_configured_audience() {
     let issuer = &offline_provider().issuer;
     let expected = claims::Expected { issuer, iss: "i", nonce: None, now_ms: 5_000 };
     let seed = r#"{"iss": "i", "aud": ["navarch"], "sub": "u", "email": "e", "groups": ["staff"],
@@ -168,7 +168,7 @@ fn fuzz_claims_are_accepted_only_for_this_audience_or_yield_a_short_error() {
 }
 
 #[test]
-fn fuzz_discovery_and_keys_never_admit_a_token_of_another_key() {
+fn fuzz_provider_key_sets_never_verify_a_token_signed_with_another_key() {
     const WORDS: [&str; 7] = ["RSA", "EC", "OKP", "P-256", "Ed25519", "AA", "https://["];
     let provider = offline_provider();
     let tokens = ["RS256", "ES256", "EdDSA"].map(|algorithm| sign(2, algorithm, &json!({})));
@@ -189,7 +189,7 @@ fn fuzz_discovery_and_keys_never_admit_a_token_of_another_key() {
 }
 
 #[tokio::test]
-async fn google_may_name_itself_without_a_scheme() {
+async fn google_issuer_claim_is_accepted_without_the_https_scheme() {
     let Fixture { server, issuer, .. } = Fixture::new().await;
     let iss = "https://accounts.google.com";
     let mut claims = server.claims(0);

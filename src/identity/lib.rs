@@ -54,16 +54,16 @@ pub fn challenge(verifier: &str) -> String {
 }
 
 impl IdentityProviders {
-    /// Creates the set. Client secrets come from `environment`, as far as `secret_rules` allows.
+    /// Creates the provider cache. `secret_rules` restricts the secrets read from `environment`.
     pub fn new(clock: Clock, environment: Environment, secret_rules: SecretRules) -> Self {
         Self { clock, environment, secret_rules, by_name: Mutex::default() }
     }
 
-    /// Verifies the proof in `request`.
+    /// Verifies the credential in `request`: an ID token, an authorization code or a device code.
     ///
     /// # Errors
     ///
-    /// Fails if the proof is invalid, no rule matches the user, or the provider does not work.
+    /// Fails if the credential is invalid, no rule matches the user, or the provider call fails.
     pub async fn verify(
         &self,
         issuer: &Issuer,

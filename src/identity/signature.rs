@@ -71,7 +71,7 @@ impl signature::Verifier<Vec<u8>> for Key {
 
 /// Returns the token's claims, or `None` if none of the keys signed it.
 pub(crate) fn verify(token: &str, keys: &[Key]) -> Result<Option<Value>, Status> {
-    // An embedding program may have chosen its own cryptography.
+    // An embedding application may already have installed its own crypto provider.
     if CryptoProvider::try_get_default().is_none() {
         let _ = RING.install_default();
     }
@@ -81,7 +81,8 @@ pub(crate) fn verify(token: &str, keys: &[Key]) -> Result<Option<Value>, Status>
             "the ID token is not a JWT that is signed with RS256, ES256 or EdDSA",
         ));
     };
-    // `claims` checks these with the replica's clock, and names the values that differ.
+    // The `claims` module checks expiry and audience instead, because it uses the replica's clock
+    // and reports the mismatched values.
     let mut validation = Validation::new(algorithm);
     (validation.validate_exp, validation.validate_aud) = (false, false);
     validation.required_spec_claims.clear();

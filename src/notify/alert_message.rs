@@ -77,7 +77,7 @@ mod tests {
     /// A pool name or cloud error must not be able to add JSON fields, ping a channel, or leak a
     /// secret.
     #[test]
-    fn alert_text_is_not_interpreted_as_json_template_or_variable() {
+    fn json_and_placeholders_in_alert_text_are_inserted_literally_into_the_webhook_template() {
         let environment: Environment =
             Arc::new(|name| (name == "KEY").then(|| "s3cret".to_owned()));
         let message = AlertMessage {

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn custom_notifier_that_is_missing_panics_or_hangs_results_in_an_error() {
+    async fn missing_panicking_or_hanging_custom_notifier_yields_an_error() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let spec = NotifierSpec { r#type: "custom".to_owned(), ..NotifierSpec::default() };

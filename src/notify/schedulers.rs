@@ -15,7 +15,7 @@ const SLURM_USER: &str = "root";
 
 /// Returns whether `spec` configures a scheduler, which Navarch also polls for nodes and work.
 pub fn is_scheduler(spec: &NotifierSpec) -> bool {
-    spec.slurm.is_some() || spec.kubernetes.is_some()
+    spec.is_scheduler()
 }
 
 /// Creates a client for the scheduler in `spec`, without connecting.

@@ -247,7 +247,7 @@ async fn webhook_call_fails_before_sending_if_a_header_uses_an_unset_environment
 
 /// The Go implementation also skips URLs that are not configured.
 #[tokio::test]
-async fn unconfigured_webhook_urls_are_skipped() {
+async fn notification_succeeds_without_a_request_if_its_webhook_url_is_not_configured() {
     let spec = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     let webhook = channels(&spec, &Clock::system());
     assert!(webhook.health.is_none());

@@ -8,11 +8,11 @@ use nvml_wrapper_sys::bindings::{
 /// A GPU's registration with the NVLink fabric. Source: `nvmlGpuFabricInfo_v2_t` in nvml.h.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fabric {
-    /// 1 is not started, 2 in progress, and 3 completed.
+    /// The registration state: 1 is not started, 2 is in progress, and 3 is completed.
     pub state: u8,
     /// The `nvmlReturn_t` of a completed registration.
     pub status: u32,
-    /// Two bits for each field: 0 is unsupported, 1 true, and 2 false.
+    /// Fabric health flags, two bits each: 0 is unsupported, 1 is true, and 2 is false.
     pub health_mask: u32,
     /// Identifies the NVLink domain.
     pub cluster_uuid: [u8; 16],
@@ -51,7 +51,7 @@ fn with_health(device: &Device<'_>) -> Option<Fabric> {
     })
 }
 
-/// Uses the function of drivers before 550.
+/// Calls `nvmlDeviceGetGpuFabricInfo`, for drivers older than 550. It reports no health mask.
 fn without_health(device: &Device<'_>) -> Option<Fabric> {
     let call = device.nvml().lib().nvmlDeviceGetGpuFabricInfo.as_ref().ok()?;
     let mut info = nvmlGpuFabricInfo_t { clusterUuid: [0; 16], status: 0, cliqueId: 0, state: 0 };

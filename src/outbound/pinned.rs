@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn nameless_self_signed_ca_certificate_is_accepted_only_with_its_fingerprint() {
+    async fn self_signed_ca_certificate_without_a_host_name_is_accepted_only_if_it_is_pinned() {
         let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).unwrap().der().clone();

@@ -31,7 +31,7 @@ impl CallCounts {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let earlier =
             failures.insert(provider.to_owned(), None).flatten().map_or(0, |(count, _)| count);
-        // The other errors are regular responses of a provider that works.
+        // Only these errors count as failures. Others, such as no capacity, show a working API.
         if let Err(
             error @ (ProviderError::Unauthorized(_)
             | ProviderError::Unreachable(_)
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn provider_is_failing_until_it_gives_a_regular_response() {
+    fn provider_counts_as_failing_until_a_call_succeeds_or_returns_a_capacity_error() {
         let calls = CallCounts::default();
         for regular in [Ok(()), Err(ProviderError::Capacity("full".into()))] {
             calls.note::<()>("a", &Err(ProviderError::Unanswered("timeout".into())));

@@ -10,7 +10,7 @@ pub struct Reservation {
     pub instance_type: String,
     /// The number of machines that can still be launched, if known.
     pub free: Option<u32>,
-    /// The provider's word for a state in which no machine can be launched, such as `expired`.
+    /// The provider's name for the reservation's state, such as `expired`, if it prevents launches.
     pub closed_state: Option<String>,
     /// When the reservation begins, in Unix milliseconds.
     pub starts_at_ms: Option<u64>,
@@ -28,6 +28,6 @@ pub struct MachineEnd {
     pub machine: String,
     /// The time in Unix milliseconds, or `None` if the machine may run indefinitely.
     pub at_ms: Option<u64>,
-    /// What ends, such as `Capacity Block cr-0abc`.
+    /// The reservation or time limit that expires, such as `Capacity Block cr-0abc`.
     pub cause: String,
 }

@@ -132,7 +132,7 @@ impl CloudApi {
     }
 }
 
-/// Reaches the services beside a cloud's main API, such as those that issue credentials.
+/// Creates clients for a cloud's auxiliary services, such as those that issue credentials.
 #[derive(Clone)]
 pub(super) struct Services {
     pub(super) spec: ProviderSpec,
@@ -146,7 +146,7 @@ impl Services {
         Self { spec: spec.clone(), user_agent, clock }
     }
 
-    /// Returns access without the proxy, which cannot reach the services of this machine.
+    /// Returns a copy without the proxy, which cannot reach this machine's local services.
     pub(super) fn local(&self) -> Self {
         let mut local = self.clone();
         local.spec.options.remove("proxy");
@@ -160,7 +160,8 @@ impl Services {
         api.map_err(|error| ProviderError::Unreachable(error.to_string()))
     }
 
-    /// Returns the provider's `url`, which stands in for every service, or else `default_url`.
+    /// Returns the provider's `url`, which overrides the URL of every service, or else
+    /// `default_url`.
     pub(super) fn url_or<'a>(&'a self, default_url: &'a str) -> &'a str {
         if self.spec.url.is_empty() { default_url } else { &self.spec.url }
     }
@@ -255,8 +256,8 @@ pub(super) fn before_launch(error: ProviderError) -> ProviderError {
     }
 }
 
-/// Remembers what a cloud said about templates, images and types, so that a burst of launches asks
-/// once.
+/// Briefly caches a cloud's descriptions of templates, images and instance types, so that a burst
+/// of launches queries each only once.
 pub(super) struct Recent<T>(tokio::sync::Mutex<BTreeMap<String, (Instant, T)>>);
 
 impl<T> Default for Recent<T> {

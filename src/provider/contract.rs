@@ -118,8 +118,8 @@ pub trait Provider: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// Returns the ends of the machines with the label `(name, value)`. A machine whose end is
-    /// unknown is left out.
+    /// Returns the scheduled termination times of the machines with the label `(name, value)`. A
+    /// machine is left out if its termination time is unknown.
     async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
         let _ = label;
         Ok(Vec::new())
@@ -141,7 +141,7 @@ pub trait Provider: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// Returns why the provider itself gave up or terminated a machine, if it names a reason.
+    /// Returns why the provider abandoned a launch or terminated a machine, if it reports a reason.
     async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {
         let _ = provider_ref;
         None
@@ -166,13 +166,13 @@ pub trait Provider: Send + Sync {
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError>;
 }
 
-/// The result of a test of a launch request that found no error.
+/// The result of validating a launch request, if no error was found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OrderCheck {
-    /// What the test has shown.
+    /// A description of what the validation confirmed.
     pub shown: String,
-    /// Likely problems, and the parts of the test that could not run.
+    /// Likely problems, and the parts of the validation that could not run.
     pub warnings: Vec<String>,
 }
 

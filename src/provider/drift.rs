@@ -78,8 +78,8 @@ pub struct Drift<'a> {
 }
 
 impl<'a> Drift<'a> {
-    /// Prepares the comparison with `spec`, which need not be applied. Returns `None` if it lacks the
-    /// pool.
+    /// Prepares the comparison with the configuration `spec`, which may not have been applied yet.
+    /// Returns `None` if `spec` does not contain the pool.
     pub fn new(fleet: &'a FleetState, spec: &'a FleetSpec, pool: &str) -> Option<Self> {
         let pool = spec.pools.iter().find(|one| one.name == pool)?;
         let entries = pool.providers.iter().filter_map(|entry| {
@@ -106,18 +106,29 @@ impl<'a> Drift<'a> {
         machines.filter(|one| one.is_live() && self.difference(one).is_some()).collect()
     }
 
-    /// Returns whether the configuration has the machine's provider, type and location.
+    /// Returns whether the pool's configuration allows the machine's provider, type and location.
     pub fn is_placed(&self, instance: &Instance) -> bool {
         // An empty name lets the provider choose, so it matches any location.
         let allows = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
         };
+        // If the launch left the choice to the provider, the machine's actual location counts.
+        let requested_or = |requested: &Arc<str>, actual: &Arc<str>| {
+            Arc::clone(if requested.is_empty() { actual } else { requested })
+        };
         let place = instance.launch_place();
+        let region = requested_or(&place.region, &instance.region);
+        let zone = requested_or(&place.zone, &instance.zone);
+        // Only Navarch's own launches mark a spot machine.
+        let is_type = |name: &String| {
+            *place.instance_type == **name
+                || instance.adopted && name.strip_suffix(SPOT) == Some(&*place.instance_type)
+        };
         self.entries.iter().any(|(provider, types, regions)| {
             place.provider.as_str() == *provider
-                && types.iter().any(|one| *place.instance_type == **one)
-                && allows(regions, &place.region)
-                && allows(&self.pool.zones, &place.zone)
+                && types.iter().any(is_type)
+                && allows(regions, &region)
+                && allows(&self.pool.zones, &zone)
         })
     }
 

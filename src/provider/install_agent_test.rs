@@ -53,7 +53,7 @@ fn agent_install_script_retries_failed_binary_download_or_package_install() {
 }
 
 #[test]
-fn upgrade_restarts_the_agent_only_if_it_runs_another_binary() {
+fn agent_upgrade_restarts_the_agent_only_if_the_running_binary_differs_from_the_new_one() {
     for (servers, running, succeeds, restarts) in [
         ("https://down,https://good", "old", true, true),
         ("https://good", "#!/bin/sh\necho program", true, false),

@@ -150,7 +150,7 @@ async fn failed_gcp_operation_counts_as_a_failed_launch_only_if_no_instance_exis
 }
 
 #[tokio::test]
-async fn gcp_launch_stays_open_until_its_operation_ends_and_a_late_stockout_is_read() {
+async fn gcp_launch_outcome_is_unknown_until_its_operation_ends_with_a_capacity_error() {
     let stockout = || failed_operation("ZONE_RESOURCE_POOL_EXHAUSTED");
     let url = serve(vec![
         json(200, &json!({ "access_token": "t", "expires_in": 3_600 })),

@@ -5,7 +5,7 @@ use navarch_fleet::{
     limits::{MAX_DOMAIN_NAME_BYTES, MAX_PATH_DEPTH},
 };
 
-/// The hexadecimal digits of the hash that keeps a rewritten name distinct.
+/// Length in hex digits of the hash that keeps sanitized switch and domain names distinct.
 const HASH_DIGITS: usize = 16;
 
 /// The switches above a machine, and its NVLink domain.
@@ -66,14 +66,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn valid_names_are_kept_and_empty_ones_are_left_out() {
+    fn location_keeps_valid_switch_names_and_omits_empty_ones() {
         let location = MachineLocation::new("m", ["nn-1", "", "leaf_2.a"], "cb-1");
         assert_eq!((&*location.path, &*location.nvlink_domain), ("nn-1/leaf_2.a", "cb-1"));
         assert!(MachineLocation::new("m", [""], "").is_unknown());
     }
 
     #[test]
-    fn rewritten_names_are_valid_and_distinct() {
+    fn sanitized_location_names_are_valid_and_distinct() {
         let long = ["a", "b"].map(|end| "x".repeat(200) + end);
         let names =
             ["rack 1", "rack/1", "rack:1", "rack-1", "\u{e4}", "\u{f6}", &long[0], &long[1]];
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn deep_paths_are_shortened_and_stay_distinct() {
+    fn topology_paths_with_too_many_levels_are_shortened_and_stay_distinct() {
         let [one, two] = ["a", "b"].map(|top| {
             MachineLocation::new("m", [top, "1", "2", "3", "4", "5", "6", "7", "8", "9"], "").path
         });
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_location_from_a_provider_can_always_be_stored() {
+    fn fuzz_any_machine_location_from_a_provider_is_sanitized_into_a_valid_topology_path() {
         let target = navarch_fuzz::Target::document("provider-location", &["/", "..", "a b"]);
         target.cases(500).seed("n1\nn2\nc\nd\ne\nf\ng\nh\ni").check(|input| {
             let text = String::from_utf8_lossy(input);

@@ -10,12 +10,13 @@ use crate::{MachineLocation, ProviderError};
 
 /// The least time between two queries, so that machines that boot together share one.
 pub const SHORTEST_PAUSE: Duration = Duration::from_secs(10);
-/// The pause after a failure, and before the only repetition of a query that returned nothing.
+/// The delay after a failed query, and before the single retry of a query that found no location.
 const RETRY_PAUSE: Duration = Duration::from_secs(120);
 /// The pause after the provider has denied the query.
 const DENIED_PAUSE: Duration = Duration::from_secs(3_600);
 
-/// Changes whenever a node's machine may have moved: at each registration and after each repair.
+/// Identifies one boot of a node. It changes whenever the machine may have moved: at each
+/// registration and after each repair.
 type Boot = (u64, LogTime, Option<LogTime>);
 
 fn boot(node: &Node) -> Boot {
@@ -25,7 +26,7 @@ fn boot(node: &Node) -> Boot {
 /// The nodes whose location is to be queried, by the provider's ID of their machine.
 pub type Due = BTreeMap<String, Arc<Node>>;
 
-/// What one leader has asked one provider.
+/// Tracks the location queries that the current leader has sent to one provider.
 #[derive(Default)]
 pub struct LocationQueries {
     /// The boot for which each node was queried, and when to repeat the query, if at all.
@@ -62,8 +63,8 @@ impl LocationQueries {
         fleet.nodes().filter_map(machine).collect()
     }
 
-    /// Records an answer whose locations are stored. Clouds may report a new machine's location
-    /// late, so a machine without one is queried once more.
+    /// Records a successful query after its locations are stored. Clouds may report a new machine's
+    /// location late, so a machine without a location is queried once more.
     pub fn record_answer(&mut self, due: &Due, found: &[MachineLocation], now: Instant) {
         (self.not_before, self.failed_with) = (Some(now + SHORTEST_PAUSE), None);
         for node in due.values() {
@@ -96,7 +97,7 @@ impl LocationQueries {
     }
 }
 
-/// Returns the proposals that store those of the nodes' paths and NVLink domains that are new.
+/// Returns the proposals that record the nodes' changed switch paths and NVLink domains.
 pub fn location_records<'a>(
     source: LocationSource,
     reported: impl IntoIterator<Item = (&'a Node, String, String)>,

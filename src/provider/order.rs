@@ -98,7 +98,7 @@ impl OrderTerms {
         self.options.get(key).map_or("", String::as_str)
     }
 
-    /// Returns the market that bills the machine. Empty means on demand.
+    /// Returns the purchasing option under which the machine is billed. Empty means on-demand.
     pub(crate) fn billed_market(&self) -> &str {
         navarch_config::market_of(&self.market, &self.reservation)
     }

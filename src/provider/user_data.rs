@@ -34,7 +34,7 @@ const SHIPPED: [(&str, &str, &str); 4] = [
         include_str!("../../deploy/systemd/navarch-repair"),
     ),
 ];
-/// The requests that the agent may make of that helper.
+/// The actions that the agent may request from the repair helper.
 const HELPER_ACTIONS: [&str; 3] = ["reset-gpu", "reboot", "upgrade-agent"];
 const INSTALL: &str = include_str!("install_agent.sh");
 pub(super) const INSTALL_PATH: &str = "/etc/navarch/install-agent";

@@ -58,7 +58,7 @@ pub fn parse(output: &str) -> CheckOutput {
     }
 }
 
-/// Removes the labels that launchers put before a line, such as `3:` or `[3]`.
+/// Removes the prefixes that job launchers such as `srun` add to a line, such as `3:` or `[3]`.
 fn without_labels(line: &str) -> &str {
     let mut rest = line.trim();
     while let Some((label, after)) = rest.split_once(char::is_whitespace) {
@@ -88,14 +88,16 @@ fn parse_json(line: &str) -> Option<CheckOutput> {
     let size = if fields["size"].is_null() { Some(0.0) } else { amount("size") };
     Some(match (amount("busbw"), size) {
         (Some(busbw), Some(size)) => measured(busbw, whole(size)),
-        (None, _) => incomplete("the result line has no `busbw` with a number of GB/s"),
+        (None, _) => incomplete("the result line has no numeric `busbw` field (in GB/s)"),
         (_, None) => incomplete("`size` in the result line is not a number of bytes"),
     })
 }
 
 fn measured(busbw: f64, size_bytes: u64) -> CheckOutput {
     match whole(busbw * BYTES_PER_GB) {
-        0 => incomplete("the bus bandwidth is 0, as it is with one GPU or very small messages"),
+        0 => {
+            incomplete("the bus bandwidth is 0, which happens with one GPU or very small messages")
+        }
         u64::MAX => incomplete("the bus bandwidth is too large to be a number of GB/s"),
         bytes_per_second => CheckOutput::Measured { bytes_per_second, size_bytes },
     }
@@ -133,9 +135,10 @@ struct Layout {
     /// The position of `redop`, which some versions leave blank for collectives without one.
     operation: Option<usize>,
     group_width: usize,
-    /// The position in a group.
+    /// The position of the `busbw` column within a column group.
     busbw: usize,
-    /// The position in a group. Old versions have `error` instead, which is a rounding error.
+    /// The position of the `#wrong` column within a column group. Old versions of nccl-tests have
+    /// `error` instead, which is a rounding error.
     wrong: Option<usize>,
 }
 
@@ -157,15 +160,16 @@ impl Layout {
         })
     }
 
-    /// Returns the number of cells before the first group in the first piece of a row.
+    /// Returns the number of cells before the out-of-place columns, given the first cells of a row.
     fn leading_in(&self, cells: &[&str]) -> usize {
         let operation = self.operation.and_then(|at| cells.get(at));
         let is_blank = operation.is_some_and(|cell| cell.parse::<f64>().is_ok());
         self.leading.saturating_sub(is_blank.into())
     }
 
-    /// Finds the first group in a piece of a row whose header is missing. The group starts with a
-    /// time in microseconds, followed by the size divided by that time, in GB/s.
+    /// Infers the layout from part of a row if the table's header is missing. The out-of-place
+    /// columns start with a time in microseconds, followed by the size divided by that time, in
+    /// GB/s.
     fn infer(cells: &[&str], size: u64) -> Option<Self> {
         let leading = cells.windows(3).position(|cells| {
             matches!(
@@ -184,17 +188,17 @@ struct Row {
     busbw: Option<f64>,
 }
 
-/// What has been read of the last table.
+/// The parser's state for the most recent nccl-tests table.
 #[derive(Default)]
 struct Table {
     layout: Option<Layout>,
-    /// The row that the next piece may continue.
+    /// The current row, which later output may continue.
     current: Option<Row>,
     largest: Option<Row>,
     has_measurements: bool,
     is_closed: bool,
     has_gap: bool,
-    /// Whether the next line may have lost its beginning.
+    /// Whether the next line follows omitted output, and so may lack its beginning.
     follows_gap: bool,
     /// The sum of the `#wrong` columns of all tables.
     wrong: f64,
@@ -203,7 +207,8 @@ struct Table {
 }
 
 impl Table {
-    /// Discards the rows of an unfinished table, because larger sizes may be in the gap.
+    /// Handles omitted output. An unfinished table's rows are discarded, because rows with larger
+    /// message sizes may have been omitted.
     fn skip_gap(&mut self) {
         if !self.is_closed {
             (self.current, self.largest, self.has_gap) = (None, None, true);
@@ -277,7 +282,7 @@ impl Table {
         }
         match (self.is_closed, self.largest) {
             (false, _) if self.layout.is_none() && !self.has_measurements => CheckOutput::Nothing,
-            (false, _) => incomplete("the table ends before its closing line"),
+            (false, _) => incomplete("the result table is truncated: its closing line is missing"),
             (true, Some(Row { size, busbw: Some(busbw) })) => measured(busbw, size),
             (true, Some(_)) => incomplete("the row of the largest size has no bus bandwidth"),
             (true, None) if self.has_gap => incomplete(

@@ -61,14 +61,14 @@ fn assert_incomplete(output: &str, reason: &str) {
 }
 
 #[test]
-fn table_result_is_the_bus_bandwidth_of_the_largest_size() {
+fn bandwidth_is_read_from_the_nccl_tests_row_with_the_largest_message_size() {
     assert_eq!(parse(&table()), RESULT);
     assert_eq!(parse(&[HEADER, LARGE, SMALL, END].concat()), RESULT);
     assert_eq!(parse(&table().replace('\n', "\r\n")), RESULT);
 }
 
 #[test]
-fn every_layout_is_read_with_and_without_its_header() {
+fn every_nccl_tests_table_layout_is_parsed_with_and_without_its_header() {
     for (header, row) in LAYOUTS {
         let rest = format!("8000000000 2000000000 float {row}\n{END}");
         assert_eq!(parse(&format!("# {header}\n{rest}")), RESULT, "{header}");
@@ -82,7 +82,7 @@ fn every_layout_is_read_with_and_without_its_header() {
 }
 
 #[test]
-fn log_lines_between_and_inside_rows_are_skipped() {
+fn log_lines_mixed_into_an_nccl_tests_table_are_ignored() {
     let warning = "\n7f3a9c:41:58 [2] transport/net_ib.cc:100 NCCL WARN retry 3 7 12\n";
     for log in [LOG, warning, "NCCL version 2.20.1+cuda12.3\n"] {
         let row = format!(
@@ -96,7 +96,7 @@ fn log_lines_between_and_inside_rows_are_skipped() {
 }
 
 #[test]
-fn launcher_labels_are_ignored() {
+fn line_prefixes_from_mpirun_and_srun_are_ignored() {
     for label in ["[1,0]<stdout>:", "[job-a-7@1,0]<stdout>: ", " 0: ", "[0] ", "gpu-1: 0: "] {
         for output in [table(), r#"{"busbw": 375, "size": 8000000000}"#.to_owned()] {
             let labeled: String = output.lines().map(|line| [label, line, "\n"].concat()).collect();
@@ -107,7 +107,7 @@ fn launcher_labels_are_ignored() {
 }
 
 #[test]
-fn unfinished_table_is_incomplete() {
+fn nccl_tests_table_without_its_closing_line_or_measurements_is_reported_as_incomplete() {
     for output in [HEADER.to_owned(), [HEADER, LARGE].concat(), [SMALL, LARGE].concat()] {
         assert_incomplete(&output, "closing line");
         assert_incomplete(&[&table(), output.as_str()].concat(), "closing line");
@@ -119,7 +119,7 @@ fn unfinished_table_is_incomplete() {
 }
 
 #[test]
-fn rows_before_a_gap_count_only_if_their_table_is_closed() {
+fn truncated_check_output_is_incomplete_if_the_last_nccl_tests_row_may_be_missing() {
     assert_eq!(parse(&[HEADER, SMALL, "[...]\n", &LOG[9..], LARGE, END].concat()), RESULT);
     assert_eq!(parse(&[&table(), "[...]\n", LOG].concat()), RESULT);
     assert_incomplete(&[HEADER, SMALL, "[...]\n", LOG, END].concat(), "NCCL_DEBUG");
@@ -134,7 +134,7 @@ fn bandwidth_of_zero_is_not_a_measurement() {
 }
 
 #[test]
-fn wrong_values_take_precedence() {
+fn check_output_that_reports_data_corruption_fails_even_if_it_includes_a_bandwidth() {
     let wrong = |text: &str| Wrong(format!("the check found {text}"));
     let in_place = [HEADER, &SMALL.replace("18.94  0", "18.94  1.5e+06")].concat();
     assert_eq!(parse(&in_place), wrong("1500000 wrong values"));
@@ -146,14 +146,14 @@ fn wrong_values_take_precedence() {
 }
 
 #[test]
-fn last_json_result_is_used() {
+fn bandwidth_is_read_from_the_last_json_result_line_in_the_check_output() {
     let output = table()
         + "{\"busbw\": 1}\n{\"busbw\": 0.0025, \"wrong\": 0}\r\n{\"level\": \"info\"}\nclosing\n";
     assert_eq!(parse(&output), Measured { bytes_per_second: 2_500_000, size_bytes: 0 });
 }
 
 #[test]
-fn invalid_json_result_names_the_problem() {
+fn invalid_json_result_line_in_check_output_is_reported_with_the_reason() {
     for (line, reason) in [
         (r#"{"busbw": NaN}"#, "not valid JSON"),
         (r#"{"busbw": "12"}"#, "`busbw`"),
@@ -168,7 +168,7 @@ fn invalid_json_result_names_the_problem() {
 }
 
 #[test]
-fn other_output_has_no_result() {
+fn check_output_without_an_nccl_tests_table_or_a_json_result_line_yields_no_measurement() {
     for output in ["", LOG, "[...]\n", "{\"ok\": true}", "12 34 packets were sent\n1 2 3\n"] {
         assert_eq!(parse(output), Nothing, "{output}");
     }

@@ -16,7 +16,7 @@ const AGENT_ERRORS: [&str; 11] = [
     "called off: ",
 ];
 
-/// The texts that follow the path of a program or socket in such errors.
+/// Phrases that follow a program or socket path in an agent's error if a command could not run.
 const PATH_ERRORS: [&str; 3] =
     [" ran longer than ", " cannot be asked: ", " did not answer within "];
 
@@ -59,9 +59,9 @@ pub fn could_not_run(error: &str, output: &str) -> bool {
         || (error.starts_with('/') && PATH_ERRORS.iter().any(|text| error.contains(text)))
 }
 
-/// Returns whether a rollout's program that could not run is tried again. One that was started may
-/// have changed the machine, so it is tried again only if it asks for that with `EX_TEMPFAIL`, or
-/// was stopped with `SIGTERM` as systemd does when it restarts the agent.
+/// Returns whether a rollout's program is retried after it could not run. A program that started
+/// may have changed the machine, so it is retried only if it exits with `EX_TEMPFAIL`, or was
+/// stopped with `SIGTERM` as systemd does when it restarts the agent.
 pub fn program_is_retried(error: &str) -> bool {
     match (number_after(error, "exit status"), number_after(error, "signal")) {
         (Some(status), _) => status == 75,
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rollout_program_is_retried_only_if_it_did_not_start_or_asks_for_it() {
+    fn rollout_program_is_retried_only_after_a_failed_start_ex_tempfail_or_sigterm() {
         for (error, is_retried) in [
             ("exit status: 75", true),
             ("signal: 15 (SIGTERM)", true),
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn mistyped_argument_of_a_diagnostic_says_nothing_about_the_machine() {
+    fn diagnostic_that_rejects_its_arguments_is_classified_as_not_run_instead_of_failed() {
         for program in ["ls --burn-in", "ls -9"] {
             let mut shell = std::process::Command::new("sh");
             let ended = shell.args(["-c", program]).env("LC_ALL", "C").output().unwrap();
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_of_released_agents_that_say_nothing_about_the_machine_are_recognized() {
+    fn execution_errors_from_older_agents_classify_a_command_as_not_run_instead_of_failed() {
         for error in [
             "the agent ended while it carried this command out; it was not begun again",
             "the agent was stopped while it carried this command out",
@@ -129,14 +129,14 @@ mod tests {
     }
 
     #[test]
-    fn busy_gpus_and_an_unreachable_dcgm_are_recognized_in_error_or_output() {
+    fn command_blocked_by_a_busy_gpu_or_unreachable_dcgm_is_classified_as_not_run() {
         let busy = "GPU 00000000:1A:00.0: In use by another client";
         assert!(could_not_run(&format!("exit status 255: {busy}"), ""));
         assert!(could_not_run("exit status: 235", "Error: Unable to connect to host engine."));
     }
 
     #[test]
-    fn failures_that_describe_the_machine_are_not_recognized() {
+    fn command_errors_that_indicate_a_faulty_machine_are_classified_as_real_failures() {
         for error in [
             "exit status: 1",
             "exit status: 175",

@@ -57,7 +57,7 @@ fn problems(result: &str, text: &str) -> BTreeSet<Problem> {
 }
 
 #[test]
-fn dcgm_messages_are_classified_correctly() {
+fn dcgm_health_messages_are_mapped_to_the_gpu_problems_they_describe() {
     for (text, problem) in samples() {
         assert_eq!(problems("failure", &text), [problem].into(), "{text}");
     }
@@ -67,7 +67,7 @@ fn dcgm_messages_are_classified_correctly() {
 }
 
 #[test]
-fn joined_dcgm_messages_are_classified_separately() {
+fn concatenated_dcgm_health_messages_each_yield_their_own_gpu_problem() {
     for (first, one) in samples() {
         for (second, other) in samples() {
             // A line break in `dcgmi` replaces the period or the comma with a space.

@@ -3,14 +3,14 @@
 
 use navarch_proto::api::{HealthCheckResult, HealthStatus, MachineChecks};
 
-/// The detail of a result that names the part of the machine. Every machine check sets it.
+/// The key in a check result's details that names the component. Every machine check sets it.
 pub const COMPONENT: &str = "component";
-/// The detail of a result that names the repair.
+/// The key in a check result's details that names the repair action.
 pub const REPAIR: &str = "repair";
-/// The detail of a result that keeps work away from the node, but starts no repair.
+/// The key in a check result's details that keeps new work off the node without starting a repair.
 pub const HOLD: &str = "hold";
 
-/// The machine facts that are versions.
+/// The names of the driver, kernel and firmware versions that are reported for a machine.
 pub const VERSIONS: [&str; 6] =
     ["driver", "kernel", "bios", "vbios", "card_firmware", "nvme_firmware"];
 /// The maximum number of custom checks of one node.
@@ -20,9 +20,9 @@ const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
-/// How long a hold outlasts its cause by default.
+/// The default time that a node stays on hold after the problem has cleared.
 pub const RELEASE_AFTER_MS: u64 = 10 * MINUTE;
-/// How long a warning outlasts a counter's excess, at least.
+/// The minimum time that a warning stays active after a counter exceeded its limit.
 pub const WARNING_LASTS_MS: u64 = HOUR;
 
 /// What Navarch does about a problem, from least to most disruptive.
@@ -56,11 +56,11 @@ impl Action {
 /// The settings of one check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// What a problem leads to.
+    /// The action to take when the check finds a problem.
     pub action: Action,
     /// How long a problem must last before it is reported.
     pub after_ms: u64,
-    /// How long the node is only held before a repair starts.
+    /// How long the node is kept from new work before a repair starts.
     pub hold_for_ms: u64,
     /// The highest value that is not a problem, if the check has one.
     pub limit: Option<u32>,
@@ -130,7 +130,7 @@ pub fn check_custom_name(name: &str) -> Result<(), String> {
     match (1..=63).contains(&name.len()) && name.chars().all(is_allowed) {
         true => Ok(()),
         false => Err(format!(
-            "{name:?} cannot name a check; use 1 to 63 letters, digits, `-`, `_` and `.`"
+            "{name:?} is not a valid check name; use 1 to 63 letters, digits, `-`, `_` and `.`"
         )),
     }
 }
@@ -151,7 +151,7 @@ impl Rule {
     }
 }
 
-/// Returns a result that starts nothing.
+/// Returns a check result that requests neither a hold nor a repair.
 pub fn result(
     check: &str,
     component: &str,

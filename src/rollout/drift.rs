@@ -24,8 +24,8 @@ pub(crate) fn plan(fleet: &FleetState, now: LogTime) -> Vec<Kind> {
     spec.pools.iter().filter_map(step).collect()
 }
 
-/// Ends an automatic rollout whose configuration has changed, so that the next one tries the new
-/// settings on a canary. One that an operator has paused stays.
+/// Cancels an automatic rollout whose configuration has changed, so that the next rollout tries the
+/// new settings on a canary. New settings do not cancel a rollout that an operator has paused.
 fn cancellation(spec: &FleetSpec, pool: &PoolSpec, rollout: &Rollout) -> Option<ChangeRollout> {
     let is_own = rollout.state == RolloutState::Running || rollout.has_too_many_failures();
     let reason = match pool.drift {
@@ -134,7 +134,23 @@ pub fn drift_changes(fleet: &FleetState, wanted: &FleetSpec) -> Vec<PoolDrift> {
             is_replaced: pool.drift.is_some()
                 && after.is_launchable()
                 && !is_given_up(fleet, wanted, pool),
+            obstacle: drift_obstacle(fleet, wanted, pool).unwrap_or_default().to_owned(),
         })
     };
     wanted.pools.iter().filter_map(change).collect()
+}
+
+fn drift_obstacle(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> Option<&'static str> {
+    let observes =
+        |name: &str| wanted.providers.iter().any(|one| one.name == name && one.observes());
+    if fleet.adoption().is_some() || fleet.superseded().is_some() {
+        Some("the group is suspended after a snapshot restore")
+    } else if fleet.pool(&pool.name)?.paused {
+        Some("the pool is paused")
+    } else {
+        pool.providers
+            .iter()
+            .all(|one| observes(&one.name))
+            .then_some("the pool is in observe mode")
+    }
 }

@@ -35,7 +35,7 @@ pub fn info(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> RolloutInfo 
     }
 }
 
-/// Returns how many of a rollout's nodes have had their turn, and how many it has.
+/// Returns the number of a rollout's nodes that succeeded, failed or were skipped, and the total.
 pub fn progress(info: &RolloutInfo) -> (u32, u32) {
     let done = info.succeeded + info.failed + info.skipped;
     (done, done + info.pending + info.in_progress)

@@ -32,7 +32,8 @@ pub fn plan(fleet: &FleetState, now: LogTime, is_busy: IsBusy<'_>) -> Vec<Kind> 
     if !fleet.has_operations() {
         return Vec::new();
     }
-    // A rollout that a change of the configuration cancels is not completed by skipping its nodes.
+    // Cancellations for a changed configuration come first, so that such a rollout does not
+    // complete by skipping its nodes.
     let of_drift = drift::plan(fleet, now);
     let rollouts = fleet.rollouts().filter(|rollout| rollout.is_at_work());
     let steps = rollouts.filter_map(|rollout| next::next(fleet, rollout, now, is_busy).ok());

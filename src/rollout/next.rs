@@ -14,7 +14,7 @@ use crate::{IsBusy, windows::window_wait};
 /// A rollout's pending nodes, by their readiness.
 #[derive(Default)]
 pub(crate) struct Queue<'a> {
-    /// In the order of their turns.
+    /// The nodes that can start now, in the order in which to start them.
     pub(crate) ready: Vec<&'a Node>,
     pub(crate) occupied: Vec<(&'a NodeId, String)>,
     pub(crate) held: Vec<(&'a NodeId, String)>,
@@ -51,14 +51,14 @@ impl<'a> Queue<'a> {
                 }
             }
         }
-        // A node that is tried again is out of service already. Idle nodes follow, because a busy one
-        // holds its place until its jobs end.
+        // Retried nodes go first, because they are already out of service. Idle nodes go before
+        // busy ones, which occupy a rollout slot until their jobs end.
         let rank = |node: &Node| match is_busy(node) {
             Some(false) => 1,
             None => 2,
             Some(true) => 3,
         };
-        // A domain is finished before the next is begun, so that jobs find whole domains.
+        // One network domain is finished before the next starts, so that jobs find whole domains.
         let begun = rollout.members().filter(|(_, member)| member.state != MemberState::Pending);
         let begun: BTreeSet<_> =
             begun.filter_map(|(id, _)| fleet.node(id.as_str())?.nearest_domain()).collect();
@@ -75,8 +75,8 @@ fn is_retry(rollout: &Rollout, node: &Node) -> bool {
     rollout.member(node.id.as_str()).is_some_and(|member| node.is_held_for(member))
 }
 
-/// Returns the rollout's next proposal, or else what its pending nodes wait for. That is empty if
-/// they wait for nothing but the nodes in progress.
+/// Returns the rollout's next proposal, or else the reason why its pending nodes are waiting. The
+/// reason is empty if they wait only for the nodes in progress.
 pub(crate) fn next(
     fleet: &FleetState,
     rollout: &Rollout,
@@ -111,7 +111,7 @@ pub(crate) fn next(
     }
 }
 
-/// Returns the nodes whose turn has come, or else why the first one has to wait.
+/// Returns the nodes that can start now, or else why the first one has to wait.
 fn turns(
     fleet: &FleetState,
     rollout: &Rollout,
@@ -146,7 +146,7 @@ fn turns(
     if start.is_empty() { Err(first_wait.unwrap_or_default()) } else { Ok(start) }
 }
 
-/// Returns why a further machine that the rollout terminates could not be replaced now.
+/// Returns why the pool could not replace another terminated machine now, if it could not.
 fn launch_wait(
     fleet: &FleetState,
     rollout: &Rollout,

@@ -1,5 +1,7 @@
 //! The expected order, duration and cost of a rollout that has not started.
 
+use std::collections::BTreeSet;
+
 use navarch_fleet::{FleetState, LogTime, Node, Rollout, Step, StepResult};
 use navarch_proto::api::{PlannedNode, RolloutPlan};
 
@@ -20,16 +22,25 @@ pub(crate) fn preview(
         queue.ready.iter().copied().chain(occupied.map(|node| &**node)).collect();
     let (concurrency, mut notes) = concurrency(fleet, rollout, &expected, now);
     let (node_ms, basis) = node_time(fleet, rollout);
-    // The canary is alone.
+    // The canary node takes a round of its own.
     let rounds = expected.len().min(1) + expected.len().saturating_sub(1).div_ceil(concurrency);
     notes.extend(rollout.pools().filter_map(|pool| {
         let wait = window_wait(fleet, rollout, pool, now)?;
         Some(pool.map_or(wait.clone(), |pool| format!("in pool {pool}, {wait}")))
     }));
+    let stopped: BTreeSet<_> = expected
+        .iter()
+        .filter_map(|node| Some(fleet.stopped_by(node, now)?.0.to_string()))
+        .collect();
+    notes.extend(stopped.iter().map(|key| {
+        format!("the circuit breaker of {key} is open, and its nodes wait until it closes")
+    }));
     notes.extend(job_notes(fleet, rollout, &expected, is_busy));
     if !queue.held.is_empty() {
         let held = nodes(queue.held.len());
-        notes.push(format!("{held} will be skipped, unless back in service before the end"));
+        notes.push(format!(
+            "{held} will be skipped, unless returned to service before the rollout ends"
+        ));
     }
     RolloutPlan {
         action: rollout.action(),
@@ -106,7 +117,8 @@ fn job_notes(
 ) -> Vec<String> {
     let how_many = |test: &dyn Fn(&Node) -> bool| expected.iter().filter(|node| test(node)).count();
     let mut notes = Vec::new();
-    // An agent of any release waits for idle GPUs before a reset or a reboot.
+    // Even older agents wait for idle GPUs before a reset or reboot, so only host repairs and
+    // terminations can miss running jobs.
     let is_blind = |node: &Node| {
         rollout.goal() >= Step::RepairHost
             && !fleet.has_workload_system(node)
@@ -115,9 +127,13 @@ fn job_notes(
     if let busy @ 1.. = how_many(&|node| is_busy(node) == Some(true) && !is_blind(node)) {
         let deadline = navarch_config::format_millis(rollout.spec.drain_deadline_ms);
         notes.push(match rollout.spec.drain_deadline_ms {
-            0 => format!("the jobs on {} finish first, however long that takes", nodes(busy)),
+            0 => format!(
+                "the rollout waits for the jobs on {} to finish, with no deadline",
+                nodes(busy)
+            ),
             _ => format!(
-                "the jobs on {} are ended if they outlast a drain by {deadline}",
+                "the jobs on {} are terminated if they are still running {deadline} after the \
+                 drain starts",
                 nodes(busy)
             ),
         });
@@ -140,18 +156,19 @@ fn job_notes(
         Some(0) => "each machine is terminated before its replacement is launched",
         Some(_) => return notes,
         None if rollout.pools().flatten().all(|pool| is_full(pool.as_str())) => {
-            "max_nodes leaves no room, so each machine is terminated before its replacement is launched"
+            "the pool is at max_nodes, so each machine is terminated before its replacement is \
+             launched"
         }
         None => {
-            "a machine is terminated before its replacement runs if max_nodes or the provider has no \
-             room; --max-surge prevents that"
+            "if the pool is at max_nodes or the provider has no capacity, a machine is terminated \
+             before its replacement is running; set --max-surge to prevent that"
         }
     };
     notes.push(terminates_first.to_owned());
     notes
 }
 
-/// Returns the time for one node, and what that is based on.
+/// Returns the estimated duration per node in milliseconds, and the basis of the estimate.
 fn node_time(fleet: &FleetState, rollout: &Rollout) -> (u64, String) {
     let reboot = rollout.spec.then_reboot.then_some(Step::Reboot);
     let parts = [rollout.goal()].into_iter().chain(reboot).map(|step| {
@@ -188,7 +205,7 @@ fn samples(fleet: &FleetState, rollout: &Rollout, step: Step) -> Vec<u64> {
     done.map(|pair| between(pair[0].at, pair[1].at)).collect()
 }
 
-/// Returns the price of `node_ms` on each machine, or `None` if any price is unknown.
+/// Returns the cost in cents of running all machines for `node_ms`, if every price is known.
 #[allow(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

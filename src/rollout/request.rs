@@ -128,7 +128,7 @@ fn action(request: &StartRolloutRequest) -> Result<(&str, &str), RequestError> {
     let given = short(&request.action);
     match given.strip_prefix("run:") {
         Some(name) if RepairAction::named(name).is_some() => {
-            Err(Invalid(format!("{name} is an action of its own; use --action {name}")))
+            Err(Invalid(format!("{name} is a built-in action; use --action {name}")))
         }
         Some(name) if ["", AWAIT_IDLE].contains(&name) || name.len() > MAX_ID_BYTES => {
             Err(Invalid(format!(
@@ -186,7 +186,11 @@ fn select<'a>(
             "no running node matches the selection ({}); `navarch list -o wide` shows the nodes' \
              pools, zones and labels{}",
             short(&selection(request)),
-            if request.drifted { ", and `navarch explain pool NAME` their drift" } else { "" }
+            if request.drifted {
+                ", and `navarch explain pool NAME` shows their drift"
+            } else {
+                ""
+            }
         ))),
         1..=MAX_ROLLOUT_NODES => Ok(selected),
         many => Err(Impossible(format!(
@@ -231,8 +235,8 @@ fn candidates<'a>(
     Ok(named.into_values().filter(|node| pool.is_empty() || is_in_pool(node)).collect())
 }
 
-/// Returns why a rollout is not started on a node. One that would only wait is refused, so that it
-/// does not begin unexpectedly later.
+/// Returns why a rollout cannot start on a node. A rollout that would have to wait, as for a paused
+/// pool, is rejected so that it does not begin unexpectedly later.
 pub(crate) fn obstacle(fleet: &FleetState, rollout: &Rollout, node: &Node) -> Option<String> {
     let pool = node.pool.as_ref().and_then(|pool| fleet.pool(pool.as_str()));
     match (pool, fleet.instance_of(node)) {
@@ -250,8 +254,8 @@ pub(crate) fn obstacle(fleet: &FleetState, rollout: &Rollout, node: &Node) -> Op
     }
 }
 
-/// Counts the nodes of which a rollout's percentages are taken: those of its pools, and its own
-/// nodes without a pool.
+/// Counts the nodes that a rollout's percentage limits refer to: the nodes of its pools, and its
+/// selected nodes that have no pool.
 fn population(fleet: &FleetState, rollout: &Rollout) -> usize {
     let pooled = rollout.pools().flatten().flat_map(|pool| fleet.nodes_in_pool(pool.as_str()));
     pooled.filter(|node| !node.is_gone() && node.spare_since.is_none()).count()
@@ -286,7 +290,7 @@ pub(crate) fn set_limits(
     Ok(())
 }
 
-/// Checks that each pool has a window that opens, and room for the surge.
+/// Checks that each pool has a usable maintenance window, and room below `max_nodes` for the surge.
 fn check_pools(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> Result<(), RequestError> {
     for pool in rollout.pools().flatten() {
         if windows::opens_at(fleet, rollout, Some(pool), now).is_none() {
@@ -301,8 +305,8 @@ fn check_pools(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> Result<()
         let machines = fleet.pool_counts(pool.as_str()).occupancy();
         if surge > spec.max_nodes.saturating_sub(machines) {
             return Err(Impossible(format!(
-                "a surge of {surge} has no room: pool {pool} has {machines} machines, and its \
-                 max_nodes is {}; raise max_nodes to {}, or use --max-surge {}",
+                "a surge of {surge} would exceed max_nodes: pool {pool} has {machines} machines, \
+                 and its max_nodes is {}; raise max_nodes to {}, or use --max-surge {}",
                 spec.max_nodes,
                 machines + surge,
                 spec.max_nodes.saturating_sub(machines)
@@ -317,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn window_above_the_limit_is_refused_instead_of_cut() {
+    fn overlong_maintenance_window_text_is_rejected_instead_of_truncated() {
         let windows = vec![" ".repeat(MAX_REASON_BYTES + 1)];
         let request =
             StartRolloutRequest { action: "reboot".into(), windows, ..Default::default() };

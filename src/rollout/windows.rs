@@ -4,7 +4,8 @@ use navarch_proto::fleet::MaintenanceWindow;
 
 /// Windows open at full local hours, and all time zones are offset by a multiple of 15 minutes.
 const STEP_MS: u64 = 900_000;
-/// Windows repeat weekly. The second week covers one that daylight saving time skips in the first.
+/// How far ahead to search for a window. Windows repeat weekly, but daylight saving time can skip
+/// one, so the search covers a second week.
 const HORIZON_MS: u64 = 15 * 86_400_000;
 
 /// Returns the first time from `now` on at which every non-empty list has an open window.
@@ -65,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn window_opens_at_its_local_hour() {
+    fn maintenance_window_opens_at_its_start_hour_in_its_configured_time_zone() {
         let berlin = "{days: [sun], start: 2, end: 3, time_zone: Europe/Berlin}";
         let night = "{days: [fri], start: 22, end: 6}";
         let nepal = "{start: 9, end: 10, time_zone: Asia/Kathmandu}";
@@ -84,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn windows_of_rollout_and_pool_must_both_be_open() {
+    fn rollout_may_run_only_when_its_own_and_the_pools_maintenance_windows_overlap() {
         let (now, of_pool) = ("2027-01-04T00:00:00Z", "{days: [sat], start: 0, end: 24}");
         let tokyo = "{days: [sun], start: 6, end: 12, time_zone: Asia/Tokyo}";
         assert_eq!(opening(tokyo, of_pool, now).unwrap(), "2027-01-09T21:00:00Z");

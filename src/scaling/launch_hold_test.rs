@@ -17,7 +17,7 @@ fn label(hold: &LaunchHold) -> &'static str {
 }
 
 #[test]
-fn launches_blocked_by_cost_budget_are_labeled_budget_and_other_causes_share_one_label() {
+fn only_launches_blocked_by_the_cost_budget_get_the_metric_label_budget() {
     let name = || "a".to_owned();
     let spent = LaunchHold::CostBudgetSpent { pool: name(), dollars: 10.0 };
     assert_eq!(label(&spent), "budget");
@@ -53,7 +53,7 @@ fn launches_blocked_by_cost_budget_are_labeled_budget_and_other_causes_share_one
 }
 
 #[test]
-fn label_for_launches_blocked_in_all_locations_prefers_capacity_then_quota_errors() {
+fn metric_label_for_blocked_launches_ranks_capacity_over_quota_over_authorization_errors() {
     let mut holds = Vec::new();
     for (error, expected) in [
         ("refused: x", "unauthorized"),
@@ -66,7 +66,7 @@ fn label_for_launches_blocked_in_all_locations_prefers_capacity_then_quota_error
 }
 
 #[test]
-fn blocked_launch_reasons_stored_by_earlier_releases_keep_their_labels() {
+fn blocked_launch_reasons_stored_by_earlier_releases_map_to_the_same_metric_labels() {
     for line in include_str!("launch_hold_released.txt").lines() {
         let (expected, text) = line.split_once(' ').unwrap();
         assert_eq!(hold_label(text), expected, "{text}");

@@ -10,7 +10,7 @@
 //! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
 //! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
 //! | `spare_choice` | selects spares by their place in the network |
-//! | `surplus` | selects the machines to remove when a pool is above its target |
+//! | `surplus`, `scale_down` | select the machines to remove when a pool is above its target |
 //! | `launch_hold` | why a pool's launches are on hold, as text and as a metric label |
 //! | `inputs` | records the inputs of a decision for the log |
 //! | `demand`, `reactive`, `queue`, `scheduled`, `predictive`, `composite` | one strategy each |
@@ -36,6 +36,7 @@ mod plan;
 mod predictive;
 mod queue;
 mod reactive;
+mod scale_down;
 mod scheduled;
 mod spare_choice;
 mod surplus;
@@ -62,8 +63,10 @@ pub use needs::Needs;
 pub use plan::Gates;
 pub use plan::{ScalingHolds, plan_target};
 #[doc(hidden)]
+pub use scale_down::ScaleDownPlan;
+#[doc(hidden)]
 pub use spare_choice::{nearest_spares, spread_spares};
-pub use surplus::{can_be_surplus, removal_order, surplus};
+pub use surplus::{removal_order, surplus};
 pub use view::{Limits, Origins, PoolView, Sample};
 
 /// Returns a strategy's recommendation for a pool, ignoring cooldowns and holds; [`plan_target`]

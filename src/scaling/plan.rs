@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn cooldown_allows_replacing_unhealthy_nodes_but_operator_pause_only_enforces_pool_limits() {
+    fn unhealthy_nodes_trigger_a_scale_up_in_cooldown_but_not_while_autoscaling_is_paused() {
         let cases = [
             ("demand", view(4, 4, 90.0), [5, 4, 4]),
             ("steady", view(4, 4, 50.0), [4, 4, 4]),

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn queue_autoscaler_enforces_pool_limits_if_queue_depth_is_missing_or_jobs_per_node_is_0() {
+    fn queue_autoscaler_enforces_pool_limits_even_if_it_cannot_compute_a_size_from_the_queue() {
         for (target, expected) in [(0, 2), (9, 8)] {
             assert_eq!(decide(&Queue { jobs_per_node: 10 }, &view(target, None)).target, expected);
             assert_eq!(

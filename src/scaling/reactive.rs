@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn autoscaler_adds_a_node_for_unhealthy_nodes_only_if_no_node_is_booting_or_being_replaced() {
+    fn autoscaler_compensates_for_unhealthy_nodes_only_if_no_new_node_is_already_pending() {
         for (healthy, booting, replacing, size, expected, cause) in [
             (1, 0, 0, 4, 5, Cause::Repair),
             (0, 0, 0, 4, 5, Cause::Repair),

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn scheduled_autoscaler_clamps_its_fallback_pool_size_to_the_active_time_windows_limits() {
+    fn schedule_window_limits_cap_the_pool_size_chosen_by_the_fallback_autoscaling_strategy() {
         let mut scheduled = schedule();
         scheduled.fallback = Some(Box::new(Autoscaling {
             strategy: Some(Strategy::Queue(Queue { jobs_per_node: 1 })),

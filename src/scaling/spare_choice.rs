@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fleet::{FleetState, Instance, Node, Pool};
 
-/// Moves the machines of domains that have fewer spares to the front, so that one outage does not
-/// take all spares.
+/// Moves the machines of network domains that have fewer spares to the front, so that one outage
+/// does not affect all spares.
 pub fn spread_spares(fleet: &FleetState, pool: &str, machines: &mut [&Arc<Instance>]) {
     let mut spares = BTreeMap::<_, usize>::new();
     for domain in fleet.ready_spares(pool).filter_map(|node| node.nearest_domain()) {
@@ -19,8 +19,8 @@ pub fn spread_spares(fleet: &FleetState, pool: &str, machines: &mut [&Arc<Instan
     }
 }
 
-/// Returns those of `owner`'s ready spares that are best placed to fill a vacancy of `pool`. Spares
-/// with an overdue heartbeat come last, because they may have failed with the node beside them.
+/// Returns the ready spares of the pool `owner` that are best located to fill a vacancy in `pool`.
+/// Spares with an overdue heartbeat come last, because they may have failed with a nearby node.
 pub fn nearest_spares<'a>(
     fleet: &'a FleetState,
     owner: &'a Pool,
@@ -33,14 +33,14 @@ pub fn nearest_spares<'a>(
     let spec = fleet.pool_spec(owner.name.as_str());
     if let Some(spec) = spec.filter(|spec| spec.spares_per_nvlink_domain && owner.name == pool.name)
     {
-        // For each domain: its failed nodes, less the spares that it has used.
+        // For each NVLink domain, count its failed nodes minus the spares that it has activated.
         let mut gaps = BTreeMap::new();
         for node in failed.iter().filter(|node| !fleet.is_in_outage(node)).chain(&spares) {
             *gaps.entry(node.nvlink_domain()).or_insert(-i64::from(spec.spares)) += 1;
         }
         gaps.retain(|domain, gap| domain.is_some() && *gap > 0);
         let fills_gap = |node: &&Arc<Node>| gaps.contains_key(&node.nvlink_domain());
-        // A spare in another domain cannot take the place of a single machine.
+        // A spare in another NVLink domain cannot substitute for a single failed machine.
         if spares.iter().any(fills_gap) || i64::from(fleet.vacancies(pool)) <= gaps.values().sum() {
             spares.retain(fills_gap);
         }

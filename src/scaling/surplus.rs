@@ -9,12 +9,12 @@ use navarch_fleet::{
     Cause, Domain, FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
 };
 
-/// The sort key for scale-down: draining nodes first, then unhealthy ones, needless
-/// replacements, cordoned, least utilized, and oldest. Among equally utilized nodes, suspects go first,
-/// and then those of the domain that is easiest to empty.
+/// The sort key for scale-down: draining nodes first, then unhealthy ones, replacements that are no
+/// longer needed, cordoned, least utilized, and oldest. Among equally utilized nodes, those that
+/// fail repeatedly go first, and then those of the network domain that is easiest to empty.
 type Rank<'a> = (u8, u8, bool, Option<DomainRank<'a>>, LogTime);
 
-/// The number of a domain's nodes that are in use, and of all its nodes.
+/// A network domain with its number of nodes in use and its total number of nodes.
 type DomainRank<'a> = ((usize, usize), Domain<'a>);
 
 /// Returns how many of a pool's machines must be terminated to reach `target`. Unanswered launch
@@ -26,15 +26,6 @@ pub fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
     let unreachable = if fleet.is_retiring(pool) { 0 } else { fleet.nodes_in_outage(pool).len() };
     let surplus = counts.size().saturating_sub(wanted).saturating_sub(counts.provisioning);
     (surplus as usize).saturating_sub(unreachable)
-}
-
-/// Returns whether a machine is neither in an outage of its domain nor leaving for another cause.
-#[doc(hidden)]
-pub fn can_be_surplus(fleet: &FleetState, instance: &Instance) -> bool {
-    fleet.node_of_instance(instance.id.as_str()).is_none_or(|node| {
-        !fleet.leaves_unreplaced(node)
-            && (!fleet.is_in_outage(node) || fleet.is_retiring(instance.pool.as_str()))
-    })
 }
 
 /// Returns the instances that a scale-down may terminate, in order of preference. It excludes
@@ -64,7 +55,7 @@ pub fn removal_order<'a>(
         (*in_use, *all) = (*in_use + usize::from(utilization(node) > 0), *all + 1);
     }
     let rank = |one: &Arc<Instance>| match fleet.node_of_instance(one.id.as_str()) {
-        // A machine with a fault still goes before it.
+        // A replacement that is no longer needed is removed early, but after faulty machines.
         Some(node) if condition(node) > 1 && fleet.is_needless_replacement(one) => {
             (1, u8::MAX, true, None, one.created_at)
         }

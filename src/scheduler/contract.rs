@@ -117,7 +117,7 @@ pub struct Snapshot {
     pub nodes: Vec<SchedulerNode>,
     /// Pending work that has not been assigned a node.
     pub waiting: Vec<WaitingWork>,
-    /// Why the pending work may be described inexactly, if that is so.
+    /// A warning that the description of the pending work may be inaccurate, with the reason.
     pub warning: Option<String>,
 }
 
@@ -155,8 +155,8 @@ pub struct SchedulerNode {
     pub is_cordoned_automatically: bool,
     /// Describes maintenance that a person has announced without a cordon, so that jobs may still start.
     pub maintenance: Option<String>,
-    /// Whether the scheduler shows that Navarch never cordoned this node object. If Navarch did
-    /// cordon the machine, the machine has registered again, and no operator lifted the cordon.
+    /// Whether the scheduler shows that Navarch never cordoned this node object. For a machine that
+    /// Navarch did cordon, this means that it registered again, not that an operator uncordoned it.
     pub was_never_cordoned: bool,
     /// The reason why a scale-down must keep the machine even if it is idle, or `None`.
     pub protection: Option<String>,
@@ -168,9 +168,10 @@ pub struct SchedulerNode {
     pub gpus: Option<u32>,
     /// When the node joined, in milliseconds since the Unix epoch, if known.
     pub joined_ms: Option<u64>,
-    /// What the scheduler can place on the node beside its per-node daemons, if known.
+    /// The resources, labels and taints that the node offers to work, excluding the resources of
+    /// its per-node daemons, if known.
     pub shape: Option<NodeShape>,
-    /// The requests of Pods that neither belong to the node nor count as work.
+    /// The resource requests of service Pods, which are neither node-bound nor counted as work.
     pub used_by_services: Resources,
     /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,

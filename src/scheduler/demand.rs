@@ -8,7 +8,7 @@ use crate::{
     packing::Packing,
 };
 
-/// The most jobs that [`Demand::not_counted`] names.
+/// The maximum number of jobs listed in [`Demand::not_counted`].
 const NAMED: usize = 10;
 
 /// A pool's demand from pending work.
@@ -18,18 +18,18 @@ pub struct Demand {
     pub nodes: u32,
     /// The number of jobs that are waiting for machines.
     pub jobs: u32,
-    /// The number of jobs for which only a node that has joined can show whether they fit.
+    /// The number of jobs whose fit is unknown until a node of the pool has joined the scheduler.
     pub unknown_fit: u32,
     /// The number of jobs that more machines would not help, by what they wait for.
     pub others: BTreeMap<String, u32>,
-    /// Sentences that name the first of those jobs. Jobs that do not fit come first.
+    /// Messages about the first few jobs in `others`. Jobs that do not fit come first.
     pub not_counted: Vec<String>,
-    /// A sentence that names a job that is for no pool at all.
+    /// A message about a job that matches no pool, if there is one.
     pub unserved: Option<String>,
 }
 
 impl Demand {
-    /// Records that `count` of the work's jobs wait for something else than machines.
+    /// Records that `count` of the work's jobs are waiting for something other than machines.
     fn exclude(&mut self, pool: &PoolWork<'_>, work: &WaitingWork, count: u32, why: &str) {
         let others = self.others.entry(why.to_owned()).or_default();
         *others = others.saturating_add(count);
@@ -47,12 +47,12 @@ impl Demand {
 /// Pending work that fits at least one pool.
 struct Job {
     left: u32,
-    /// The index of each of those pools, and how the job occupies its nodes.
+    /// The index of each pool that the job fits, and how the job occupies that pool's nodes.
     options: Vec<(usize, Placement)>,
 }
 
-/// How much of each quota the jobs that count so far will use. Jobs that fit no pool take nothing,
-/// because the scheduler lets other jobs pass them.
+/// The amount of each quota used by the jobs counted as demand so far. Jobs that fit no pool use no
+/// quota, because the scheduler starts other jobs ahead of them.
 #[derive(Default)]
 struct Taken<'a>(BTreeMap<&'a str, u64>);
 
@@ -78,8 +78,8 @@ impl<'a> Taken<'a> {
 /// Returns the number of machines that each pool needs for the pending work.
 ///
 /// A job goes to an idle or booting machine of any pool, or else to the first pool with room. If
-/// that pool is stalled, the job also goes to the next one, until either has a machine for it. Work
-/// that exceeds all capacity goes to the first pool.
+/// that pool cannot launch machines, the job also counts for the next pool, until either has a
+/// machine for it. Work that exceeds all capacity goes to the first pool.
 pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
     let mut demands = vec![Demand::default(); pools.len()];
     let (fitting, others): (Vec<_>, Vec<_>) =

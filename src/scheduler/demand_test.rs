@@ -39,7 +39,7 @@ fn pending_jobs_are_bin_packed_to_compute_the_required_node_count() {
 }
 
 #[test]
-fn jobs_that_machines_would_not_help_are_named() {
+fn demand_lists_the_pending_jobs_that_more_machines_would_not_help() {
     let pools = [PoolWork { partition: "train", ..pool(None) }];
     let of = |partitions: &[&str], work| WaitingWork {
         partitions: partitions.iter().map(|name| (*name).to_owned()).collect(),
@@ -62,7 +62,7 @@ fn jobs_that_machines_would_not_help_are_named() {
 }
 
 #[test]
-fn only_jobs_that_fit_a_pool_use_up_a_quota() {
+fn pending_jobs_too_large_for_any_pool_do_not_consume_a_shared_license_quota() {
     let quotas = vec![Quota { name: "license x".to_owned(), free: 7, per_job: 2 }];
     let licensed = |work| WaitingWork { quotas: quotas.clone(), ..work };
     let waiting = [jobs(3, 99, 8), jobs(2, 1, 8), jobs(3, 1, 8), jobs(1, 1, 8)].map(licensed);
@@ -71,7 +71,7 @@ fn only_jobs_that_fit_a_pool_use_up_a_quota() {
 }
 
 #[test]
-fn job_that_fits_two_pools_is_counted_once() {
+fn pending_job_that_fits_two_pools_adds_demand_to_only_one_of_them() {
     let pools = [pool(None), pool(None)];
     assert_eq!(nodes(vec![jobs(4, 1, 8)], &pools), [4, 0]);
     assert_eq!(nodes(vec![jobs(14, 1, 8)], &pools), [10, 4], "the second pool gets the overflow");
@@ -80,7 +80,7 @@ fn job_that_fits_two_pools_is_counted_once() {
 }
 
 #[test]
-fn job_falls_back_from_a_stalled_pool_until_one_pool_has_a_machine() {
+fn pending_jobs_also_add_demand_to_a_second_pool_while_launches_in_the_first_are_stalled() {
     let of = |first: (bool, u32), second: u32| {
         let first = PoolWork { is_stalled: first.0, present_nodes: first.1, ..pool(None) };
         nodes(vec![jobs(2, 1, 8)], &[first, PoolWork { present_nodes: second, ..pool(None) }])
@@ -92,7 +92,7 @@ fn job_falls_back_from_a_stalled_pool_until_one_pool_has_a_machine() {
 }
 
 #[test]
-fn gang_counts_only_if_the_pools_can_hold_all_of_it() {
+fn gang_scheduled_job_adds_demand_only_if_the_pools_can_fit_its_minimum_member_count() {
     let gang = |size| WaitingWork { gang: Some(Gang { size }), ..jobs(12, 1, 8) };
     assert_eq!(nodes(vec![gang(Some(12))], &[pool(None)]), [0]);
     assert_eq!(nodes(vec![gang(Some(10))], &[pool(None)]), [12]);

@@ -4,9 +4,9 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use navarch_proto::fleet::record_job_results::{Entry, Failure};
 
-/// A node's share of a failure that is wholly its own.
+/// The share of a job failure, in thousandths, for a node that is solely responsible for it.
 const WHOLE: u32 = 1_000;
-/// The fleet counts the failures of no more users on one node and day.
+/// The maximum number of users whose job failures are counted per node and day.
 const MAX_USERS: usize = 16;
 
 /// A job that succeeded or failed. Work that was canceled or evicted did neither.
@@ -33,8 +33,8 @@ pub enum WorkResult {
     NodeFailed(String),
 }
 
-/// Counts the jobs and failures of each node. `node_id` receives a scheduler's name of a node and
-/// the end of a job, and returns the node's ID if the job is to be counted for it.
+/// Counts the jobs and failures of each node. `node_id` receives a node's name in the scheduler and
+/// a job's end time, and returns the node's ID if the job should count for that node.
 pub fn count_results<'a>(
     finished: &[FinishedWork],
     node_id: impl Fn(&str, u64) -> Option<&'a str>,
@@ -46,7 +46,7 @@ pub fn count_results<'a>(
             let (jobs, shares) = counts.entry(id).or_default();
             *jobs = jobs.saturating_add(1);
             if share > 0 {
-                // A user counts only once per day, so the largest share is kept.
+                // A user's failures count once per node and day, so the largest share is kept.
                 let largest = shares.entry(user_hash(&work.user)).or_default();
                 *largest = share.max(*largest);
             }
@@ -91,7 +91,7 @@ mod tests {
         FinishedWork { user: user.to_owned(), nodes, ended_ms: 1, result }
     }
 
-    /// Returns the jobs and shares of the nodes `a`, `b` and `c`. Other nodes are unknown.
+    /// Returns the job counts and failure shares of nodes `a`, `b` and `c`. Others are unknown.
     fn counted(finished: &[FinishedWork]) -> Vec<(u32, Vec<u32>)> {
         let entries =
             count_results(finished, |name, _| ["a", "b", "c"].into_iter().find(|id| *id == name));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_is_shared_by_all_nodes_unless_it_names_one() {
+    fn blame_for_a_failed_job_is_split_among_its_nodes_unless_the_scheduler_names_one_node() {
         let finished = [
             work("ann", "a b foreign other", WorkResult::Failed),
             work("bob", "a b", WorkResult::NodeFailed("b".into())),
@@ -111,13 +111,13 @@ mod tests {
     }
 
     #[test]
-    fn one_users_failures_count_once_with_the_largest_share() {
+    fn repeated_job_failures_of_one_user_count_only_once_against_each_node() {
         let finished = ["a b", "a", "a b"].map(|nodes| work("ann", nodes, WorkResult::Failed));
         assert_eq!(counted(&finished), [(3, vec![1_000]), (2, vec![500])]);
     }
 
     #[test]
-    fn user_hash_is_fnv_1a() {
+    fn user_names_are_hashed_with_32_bit_fnv_1a() {
         assert_eq!([user_hash(""), user_hash("a")], [0x811c_9dc5, 0xe40c_292c]);
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     waiting::{CPU, MEMORY, raise, subtract},
 };
 
-/// The resources that a pool's machines are assumed to offer for their GPUs until one has joined.
+/// The GPU resource names that a pool's machines are assumed to offer until a node has joined.
 const GPUS: [&str; 2] = ["nvidia.com/gpu", "gres/gpu"];
 /// The domains of labels that the kubelet, a cloud controller or a device plugin sets.
 const WELL_KNOWN: [&str; 5] = ["kubernetes.io", "k8s.io", "nvidia.com", "amd.com", "intel.com"];
@@ -23,30 +23,30 @@ pub struct PoolWork<'a> {
     pub partition: &'a str,
     /// The configured labels of the pool's nodes.
     pub node_labels: BTreeMap<String, String>,
-    /// The shapes that the pool's nodes have had.
+    /// The node shapes (resources, labels and taints) that have been observed in the pool.
     pub shapes: Vec<&'a NodeShape>,
-    /// The number of GPUs per machine, or 0 if unknown. It applies while there is no shape.
+    /// The number of GPUs per machine, or 0 if unknown. It is used only while `shapes` is empty.
     pub gpus_per_node: u32,
     /// The pool's maximum number of machines.
     pub max_nodes: u32,
     /// The number of machines that could serve pending work: the maximum minus the unavailable ones.
     pub free_nodes: u32,
-    /// How many of the `free_nodes` are idle or on their way.
+    /// How many of the `free_nodes` are idle or being launched.
     pub present_nodes: u32,
     /// Whether the pool needs machines that it cannot launch.
     pub is_stalled: bool,
-    /// The work that kept waiting beside the pool's idle nodes: the scheduler's reason, by ID.
+    /// The scheduler's reason, by job ID, for work that stayed pending despite idle nodes.
     pub unplaceable: BTreeMap<String, String>,
 }
 
-/// Whether work fits a pool, from the worst answer to the best.
+/// Whether work fits a pool. The variants are ordered from the worst fit to the best.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
     /// The work is for another partition or other labels. The text names what it waits for.
     Elsewhere(String),
     /// The work cannot run on the pool. The text names what it waits for.
     No(String),
-    /// Only a node that has joined can show whether the work fits.
+    /// The fit is unknown until a node of the pool has joined the scheduler.
     Unknown,
     Yes(Placement),
 }
@@ -69,7 +69,7 @@ impl Placement {
         u32::try_from(times.unwrap_or(1)).unwrap_or(u32::MAX)
     }
 
-    /// Returns how many such jobs share their nodes.
+    /// Returns how many such jobs can run on the same nodes at once, which is at least 1.
     pub(crate) fn per_node(&self) -> u32 {
         self.times_in(&self.capacity).max(1)
     }
@@ -92,7 +92,7 @@ impl PoolWork<'_> {
         }
     }
 
-    /// Returns whether work fits beside the services on an idle node.
+    /// Returns whether work fits on an idle node, after subtracting its service Pods' requests.
     pub(crate) fn fits_node(&self, work: &WaitingWork, node: &SchedulerNode) -> bool {
         let Some(shape) = &node.shape else { return true };
         let mut shape = NodeShape { is_complete: true, ..shape.clone() };
@@ -108,7 +108,7 @@ impl PoolWork<'_> {
                 answer => answer,
             }
         };
-        // `None` means that a term is met, which is the best answer.
+        // `None` means that a node selector term is satisfied, which is the best result.
         let labels = work
             .node_selector
             .iter()
@@ -129,7 +129,7 @@ impl PoolWork<'_> {
         term.iter().filter_map(configured).reduce(|one, two| one && two).unwrap_or(false)
     }
 
-    /// Returns the answer if a new node may not meet a requirement, or `None` if it will.
+    /// Returns the fit if a new node may not meet a label requirement, or `None` if it will.
     fn unmet(
         &self,
         requirement: &Requirement,
@@ -160,7 +160,7 @@ impl PoolWork<'_> {
         })
     }
 
-    /// Places work on nodes of a known shape.
+    /// Determines how work fits on nodes whose resources are known.
     fn place(&self, work: &WaitingWork, shape: &NodeShape) -> Fit {
         let capacity = &shape.resources;
         let has = |name: &String| capacity.get(name).copied().unwrap_or(0);
@@ -188,7 +188,7 @@ impl PoolWork<'_> {
         Fit::Yes(Placement { nodes, request, capacity: capacity.clone() })
     }
 
-    /// Places work on machines of which only the number of GPUs may be known.
+    /// Determines how work fits on machines for which at most the GPU count is known.
     fn place_by_gpus(&self, work: &WaitingWork) -> Fit {
         let is_assumed = |name: &String| {
             GPUS.contains(&name.as_str())
@@ -214,7 +214,7 @@ impl PoolWork<'_> {
     }
 }
 
-/// Returns the answer if the work does not tolerate one of the shape's taints.
+/// Returns the fit if the work does not tolerate one of the node's taints, or else `None`.
 fn taint(work: &WaitingWork, shape: &NodeShape) -> Option<Fit> {
     let mut taints = shape.taints.iter();
     let taint = taints.find(|taint| !work.tolerations.iter().any(|one| one.covers(taint)))?;

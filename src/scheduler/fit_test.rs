@@ -51,7 +51,7 @@ fn answer(pool: &PoolWork<'_>, work: &WaitingWork) -> String {
 }
 
 #[test]
-fn resources_are_unknown_until_a_node_has_shown_them() {
+fn job_fit_for_cpu_and_memory_is_unknown_until_a_node_in_the_pool_reports_its_capacity() {
     let (complete, young) = (shape(), NodeShape { is_complete: false, ..shape() });
     let too_much = "more memory per node (1800Gi) than the pool's 1000Gi";
     let too_many = "more nvidia.com/gpu per node (9) than the pool's 8";
@@ -72,7 +72,7 @@ fn resources_are_unknown_until_a_node_has_shown_them() {
 }
 
 #[test]
-fn labels_come_from_the_configuration_and_then_from_the_nodes() {
+fn node_selector_is_matched_against_configured_labels_and_then_observed_node_labels() {
     let shape = shape();
     for (key, operator, value, before, after) in [
         ("pool", Operator::In, "a", "yes, on 1", "yes, on 1"),
@@ -101,7 +101,7 @@ fn labels_come_from_the_configuration_and_then_from_the_nodes() {
 }
 
 #[test]
-fn every_taint_must_be_tolerated() {
+fn job_fits_a_pool_only_if_it_tolerates_the_taints_of_the_pools_nodes() {
     let taint = Taint { key: "gpu".into(), value: "h100".into(), effect: "NoSchedule".into() };
     let shape = NodeShape { taints: vec![taint], ..shape() };
     for (key, operator, value, effect, fits) in [
@@ -119,7 +119,7 @@ fn every_taint_must_be_tolerated() {
 }
 
 #[test]
-fn total_request_spreads_over_as_many_nodes_as_the_job_allows() {
+fn total_gpu_request_of_a_job_is_divided_among_nodes_up_to_the_jobs_node_limit() {
     let shape = shape();
     let spread = |gpus: u64, max_nodes| {
         let work = WaitingWork { total: amounts(&[(GPU, gpus)]), max_nodes, ..work(1, &[]) };
@@ -131,7 +131,7 @@ fn total_request_spreads_over_as_many_nodes_as_the_job_allows() {
 }
 
 #[test]
-fn work_that_selects_the_pool_and_an_absent_label_is_reported_for_that_pool() {
+fn job_whose_node_selector_does_not_match_the_pool_is_reported_with_the_missing_label() {
     let equals = |key: &str| Requirement {
         key: key.to_owned(),
         operator: Operator::In,

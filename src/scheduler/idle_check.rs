@@ -1,12 +1,12 @@
-//! Checks whether a pool's machines help. Work that keeps waiting beside idle nodes needs something
-//! that Navarch cannot see, such as a quota or a volume in another zone.
+//! Detects pending work that more machines would not help. Work that stays pending despite idle
+//! nodes needs something that Navarch cannot see, such as a quota or a volume in another zone.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use crate::{Gang, PoolWork, SchedulerNode, WaitingWork, fit::Fit};
 
-/// How long unplaceable work does not count after its last idle node is gone. The time doubles with
-/// each attempt, and so does the scheduler's time to place the work.
+/// How long unplaceable work is excluded from demand after the pool's last idle node is gone. This
+/// time doubles with each attempt, as does the time that the scheduler is given to place the work.
 const FIRST_PAUSE_MS: u64 = 30 * 60_000;
 /// The most doublings, which limits the pause to 16 hours.
 const MAX_DOUBLINGS: u32 = 5;
@@ -23,11 +23,11 @@ pub struct IdleCheck {
 struct Observation {
     first_seen_ms: u64,
     count: u32,
-    /// Since when the job has had enough idle nodes.
+    /// The time since which the pool has had enough idle nodes for the job.
     beside_idle_ms: Option<u64>,
     /// How often the job was found to be unplaceable.
     failures: u32,
-    /// The time until which the job does not count, and the scheduler's reason.
+    /// The time until which the job is excluded from demand, and the scheduler's pending reason.
     pause: Option<(u64, String)>,
 }
 
@@ -36,7 +36,7 @@ struct Observation {
 struct Candidate<'a> {
     work: Vec<&'a WaitingWork>,
     count: u32,
-    /// The number of idle nodes with which it should start.
+    /// The number of idle nodes that the work needs in order to start.
     nodes: u32,
     is_certain: bool,
 }
@@ -73,8 +73,8 @@ impl IdleCheck {
         self.track(&candidates, now_ms);
         let counted: Vec<_> =
             candidates.iter().filter(|(id, _)| self.jobs[**id].pause.is_none()).collect();
-        // A node that became idle later than the job appeared may have been launched for it. If it
-        // did not count as usable, the pool would launch one such node after another.
+        // A node that became idle after the job appeared may have been launched for it. Such a node
+        // counts as usable, because the pool would otherwise keep launching more of them.
         let is_usable = |node: &SchedulerNode, (id, job): &(&&str, &Candidate<'_>)| {
             !job.is_certain
                 || self.idle_since_ms[&node.name] > self.jobs[**id].first_seen_ms
@@ -99,7 +99,7 @@ impl IdleCheck {
         obstructed
     }
 
-    /// Adds new jobs, and forgets those that are gone or of which a part has started.
+    /// Starts tracking new jobs, and stops tracking jobs that are gone or have partly started.
     fn track(&mut self, candidates: &BTreeMap<&str, Candidate<'_>>, now_ms: u64) {
         self.jobs.retain(|id, job| {
             candidates.get(id.as_str()).is_some_and(|current| current.count >= job.count)
@@ -153,7 +153,8 @@ fn candidates<'a>(
             (Some(one), Some(Gang { size })) => {
                 let members = work.count.min(size.unwrap_or(u32::MAX));
                 let nodes = job.nodes.saturating_add(members.div_ceil(one.per_node()));
-                // A gang of a known size that exceeds this pool also waits for another one.
+                // A gang of known size is not capped at the pool's maximum, because one that
+                // exceeds it also waits for nodes of another pool.
                 if size.is_some() { nodes } else { nodes.min(pool.max_nodes) }
             }
         };

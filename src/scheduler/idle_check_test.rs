@@ -13,8 +13,8 @@ fn node(name: &str) -> SchedulerNode {
     SchedulerNode { name: name.to_owned(), shape: Some(shape()), ..SchedulerNode::default() }
 }
 
-/// Observes a pool whose machines are `idle`. Returns whether the first job counts,
-/// and the number of obstructed nodes.
+/// Records a snapshot in which the pool's nodes are `idle`. Returns whether the first job counts as
+/// demand, and the number of idle nodes that the jobs cannot use.
 fn observe(
     check: &mut IdleCheck,
     second: u64,
@@ -28,7 +28,7 @@ fn observe(
 }
 
 #[test]
-fn job_beside_an_idle_node_stops_counting_and_is_retried_with_a_backoff() {
+fn job_that_stays_pending_despite_an_idle_node_is_temporarily_excluded_from_demand() {
     let (mut check, one, waiting) = (IdleCheck::default(), node("a"), [work(1, &[(GPU, 8)])]);
     let mut counts =
         |second, idle: &[&SchedulerNode]| observe(&mut check, second, idle, &waiting).0;
@@ -41,7 +41,7 @@ fn job_beside_an_idle_node_stops_counting_and_is_retried_with_a_backoff() {
 }
 
 #[test]
-fn idle_nodes_prove_nothing_while_the_scheduler_may_be_collecting_them() {
+fn pending_job_still_adds_demand_while_the_scheduler_may_be_reserving_the_idle_nodes() {
     let (one, two, small) = (node("a"), node("b"), || work(1, &[(GPU, 8)]));
     let wide = WaitingWork { id: "wide".to_owned(), nodes: 2, ..small() };
     let gang = WaitingWork { gang: Some(Gang::default()), ..work(2, &[(GPU, 8)]) };
@@ -59,7 +59,7 @@ fn idle_nodes_prove_nothing_while_the_scheduler_may_be_collecting_them() {
 }
 
 #[test]
-fn job_counts_again_when_a_part_of_it_starts() {
+fn job_marked_unschedulable_adds_demand_again_once_some_of_its_tasks_start() {
     let (mut check, one) = (IdleCheck::default(), node("a"));
     observe(&mut check, 0, &[&one], &[work(3, &[(GPU, 8)])]);
     assert!(!observe(&mut check, 30, &[&one], &[work(3, &[(GPU, 8)])]).0);
@@ -67,7 +67,7 @@ fn job_counts_again_when_a_part_of_it_starts() {
 }
 
 #[test]
-fn tainted_node_is_proof_only_if_it_came_after_the_job() {
+fn job_is_excluded_from_demand_if_a_tainted_node_becomes_idle_while_the_job_is_pending() {
     let taints = vec![Taint { key: "debug".to_owned(), ..Taint::default() }];
     let tainted = |name| SchedulerNode {
         shape: Some(NodeShape { taints: taints.clone(), ..shape() }),

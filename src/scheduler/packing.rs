@@ -2,7 +2,7 @@
 
 use crate::{Resources, fit::Placement, waiting::subtract};
 
-/// The most groups of partly used nodes that are searched, which keeps the time linear.
+/// The maximum number of groups of partly used nodes to search, which keeps the run time linear.
 const MAX_OPEN: usize = 256;
 
 /// The nodes that a pool needs for the jobs that were placed so far.
@@ -42,7 +42,7 @@ impl Packing {
     }
 }
 
-/// Puts `times` jobs on each set of a group until no job or set is left. Adds the sets that it used
+/// Places `times` jobs on each node set of a group until no job or set is left. Adds the used sets
 /// to `filled`, and returns their number.
 fn fill(
     group: &Group,

@@ -9,17 +9,17 @@ use crate::waiting::raise;
 /// The labels whose value is a node's own name or ID, which no new machine will have.
 pub(crate) const IDENTITY_LABELS: [&str; 3] =
     ["kubernetes.io/hostname", "navarch.dev/instance", "metadata.name"];
-/// The most labels or resources of a shape. Node Feature Discovery sets about 100 labels.
+/// Maximum labels or resources in a node shape. Node Feature Discovery sets about 100 labels.
 const MAX_ENTRIES: usize = 500;
-/// The most values of one label. A label with more, such as a rack number, identifies nodes.
+/// Maximum values kept per label. A label with more, such as a rack number, identifies nodes.
 const MAX_VALUES: usize = 8;
 
-/// Returns the shape of the nodes at one launch location.
+/// Returns the shape (resources, labels and taints) of the nodes at one launch location.
 ///
-/// `nodes` are the shapes of its ready nodes, each with whether the node has had time to announce
-/// all its labels and devices. `known` is the last result. What one node has by
-/// accident, such as an operator's taint, must not keep work from the pool. The result therefore
-/// has the most generous view of all of them, and the check after a launch corrects it.
+/// `nodes` are the shapes of the location's ready nodes, each with whether the node has had time to
+/// announce all its labels and devices. `known` is the last result. A peculiarity of one node, such
+/// as an operator's taint, must not exclude work from the pool. The result is therefore the most
+/// permissive combination of the shapes, and `IdleCheck` detects work that still does not fit.
 pub fn learn<'a>(
     known: Option<&NodeShape>,
     nodes: impl IntoIterator<Item = (&'a NodeShape, bool)>,
@@ -37,8 +37,8 @@ pub fn learn<'a>(
         shape.taints.retain(|taint| node.taints.contains(taint));
         add_labels(&mut shape, node);
     }
-    // The amounts follow the current nodes, whose daemons may have changed. A device that they lack
-    // may only be restarting its plugin.
+    // Resource amounts come from the current nodes, whose daemons may have changed. A resource that
+    // they lack is kept, because its device plugin may only be restarting.
     for (name, amount) in complete.iter().flat_map(|known| &known.resources) {
         shape.resources.entry(name.clone()).or_insert(*amount);
     }
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn shape_is_the_most_generous_view_of_the_settled_nodes() {
+    fn node_template_of_a_pool_merges_initialized_nodes_using_the_most_permissive_values() {
         let (one, two) = (node(7, "a", &["gpu", "debug"]), node(6, "b", &["gpu"]));
         let young = node(8, "c", &[]);
         let shape = learn(None, [(&one, true), (&two, true), (&young, false)]).unwrap();
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn shape_of_a_young_node_is_replaced_when_the_node_has_settled() {
+    fn provisional_node_template_of_a_pool_is_replaced_once_a_node_is_fully_initialized() {
         let first = learn(None, [(&node(8, "a", &[]), false)]).unwrap();
         assert!(!first.is_complete);
         let shape = learn(Some(&first), [(&node(7, "a", &["gpu"]), true)]).unwrap();

@@ -30,18 +30,18 @@ pub struct WaitingWork {
     pub total: Resources,
     /// Whether a job shares its nodes with no other job.
     pub is_exclusive: bool,
-    /// Whether the jobs must start together with the other work that has this ID.
+    /// Set if the jobs must start together with all other pending work that has the same `id`.
     pub gang: Option<Gang>,
     /// Alternatives, each a list of requirements on a node's labels. Empty means any node.
     pub node_selector: Vec<Vec<Requirement>>,
     /// The taints that the work tolerates.
     pub tolerations: Vec<Toleration>,
-    /// The limited amounts that the jobs share with other pending work.
+    /// The quotas, such as licenses, that the jobs share with other pending work.
     pub quotas: Vec<Quota>,
     /// Whether the scheduler accepted the work only after comparing it with the nodes that its
     /// configuration defines.
     pub is_validated: bool,
-    /// Whether the work may wait for a while even beside enough idle nodes.
+    /// Whether the work may stay pending for a while even if enough nodes are idle.
     pub is_delayed: bool,
     /// The scheduler's reason for not starting the work. It may be empty.
     pub reason: String,
@@ -52,9 +52,9 @@ pub struct WaitingWork {
 /// A limited amount that pending jobs compete for, such as a license.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Quota {
-    /// What a job waits for if too little is left. Quotas with the same name are one quota.
+    /// The name shown when a job waits for this quota. Quotas with the same name are one quota.
     pub name: String,
-    /// The amount that running jobs leave.
+    /// The amount that running jobs do not use.
     pub free: u64,
     /// The amount that each job needs.
     pub per_job: u64,
@@ -115,14 +115,15 @@ impl Requirement {
             Operator::DoesNotExist => value.is_none(),
             Operator::Gt => numbers().is_some_and(|(value, limit)| value > limit),
             Operator::Lt => numbers().is_some_and(|(value, limit)| value < limit),
-            // The check after the launch decides.
+            // An unknown operator matches any node. Whether the Pod starts is checked after a
+            // launch.
             Operator::Other => true,
         }
     }
 }
 
 impl fmt::Display for Requirement {
-    /// Formats the requirement as kubectl's `--selector` has it.
+    /// Formats the requirement in the syntax of kubectl's `--selector`.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (key, values) = (&self.key, self.values.join(","));
         match self.operator {
@@ -181,7 +182,7 @@ pub(crate) fn raise(most: &mut Resources, other: &Resources) {
     }
 }
 
-/// Subtracts `times` the `request` from `free`, down to 0.
+/// Subtracts `request` multiplied by `times` from `free`, saturating at 0.
 pub(crate) fn subtract(free: &mut Resources, request: &Resources, times: u32) {
     for (name, amount) in request {
         if let Some(left) = free.get_mut(name) {

@@ -2,10 +2,9 @@ use std::{path::absolute, sync::Arc};
 
 use navarch_cluster::Replica;
 use navarch_config::BackupConfig;
-use navarch_controllers::{BackupParts, Backups};
 use navarch_store::{
     FleetStore,
-    backup::{BackupDirectory, Outcomes, Owner, find_program},
+    backup::{BackupDirectory, BackupParts, Backups, Outcomes, Owner, find_program},
     leader::ControllerSet,
 };
 

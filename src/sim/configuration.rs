@@ -33,7 +33,8 @@ impl Configuration {
     }
 }
 
-/// A fake cloud has one price per type, so the most expensive market in use counts.
+/// Returns the configured prices by provider and instance type. A fake cloud has one price per
+/// type, so the price of the most expensive market in use applies.
 fn prices(fleet: &FleetSpec) -> BTreeMap<(String, String), f64> {
     let mut prices = BTreeMap::new();
     for pool in &fleet.pools {
@@ -78,7 +79,8 @@ fn simulate_pool(pool: &mut PoolSpec) {
     }
 }
 
-/// A fake cloud knows the GPUs and the prices of abstract types only.
+/// Converts a cloud's own instance type name to Navarch's generic name, such as `h100-8x`. A fake
+/// cloud knows the GPUs and prices of generic types only.
 fn make_abstract(instance_type: &mut String) {
     let is_native = |name: &&str| {
         [ProviderType::Aws, ProviderType::Gcp, ProviderType::Lambda]

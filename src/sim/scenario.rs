@@ -42,7 +42,7 @@ pub(super) struct CloudPlan {
     pub(super) capacity: BTreeMap<String, u32>,
     /// The provider name that agents report, if it differs from the configured name.
     pub(super) agents_name: Option<String>,
-    /// US dollars per hour by instance type, in place of the made-up prices.
+    /// US dollars per hour by instance type. These override the fake cloud's default prices.
     pub(super) prices: BTreeMap<String, f64>,
 }
 
@@ -110,7 +110,7 @@ impl Scenario {
         self.training.is_some()
     }
 
-    /// Returns a line that counts the faults of the scenario's trace by symptom, if it has a trace.
+    /// Returns a one-line count of the faults by symptom, if the scenario replays a fault trace.
     #[doc(hidden)]
     pub fn trace_summary(&self) -> Option<String> {
         Some(self.training.as_ref()?.trace.as_ref()?.to_string())

@@ -217,8 +217,8 @@ fn why(errors: &str, target: &Target) -> String {
     let excerpt = last_lines(errors);
     if errors.contains("Permission denied") {
         format!(
-            "{user}@{host} port {port} refuses the key {key}: check ssh_user, and that ssh_keys names the public half of \
-             that key as the provider knows it ({excerpt})"
+            "{user}@{host} port {port} refuses the key {key}: check ssh_user, and that ssh_keys \
+             has the provider's name for the matching public key ({excerpt})"
         )
     } else if errors.contains("Host key verification failed") {
         format!(

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn reported_output_omits_secrets_and_control_characters() {
+    fn reported_ssh_command_output_omits_secrets_and_control_characters() {
         for (output, expected) in [
             ("a\n\nb\r\nc\u{7}d\n", "a; b; c d"),
             ("1\n2\n3\n4\n5\n6\n", "2; 3; 4; 5; 6"),

@@ -53,7 +53,7 @@ fn failed_command_reports_output_and_can_be_rerun() {
 }
 
 #[test]
-fn command_is_killed_at_timeout_and_background_jobs_do_not_block() {
+fn setup_command_is_killed_at_its_timeout_and_background_jobs_do_not_block_the_next_one() {
     let home = tempfile::tempdir().unwrap();
     let slow = Command { limit_s: 1, ..command("echo begun; sleep 30") };
     assert_eq!(run(home.path(), &slow), CommandResult::TimedOut { output: "begun\n".to_owned() });
@@ -77,7 +77,7 @@ fn identical_setup_commands_get_distinct_and_stable_completion_markers() {
 }
 
 #[test]
-fn result_parser_skips_login_banner_and_rejects_partial_lines() {
+fn setup_command_result_parser_skips_the_ssh_login_banner_and_rejects_truncated_output() {
     assert_eq!(read("hi\nnavarch-set-up: ended 0 3\n", 5), Some(CommandResult::Succeeded));
     assert_eq!(
         read("\nnavarch-set-up: ended 137 3\nx", 5),

@@ -1,5 +1,5 @@
-//! The orphaned machines that are too many to be terminated without an operator. The orphans
-//! controller writes them, and the API releases them.
+//! Orphaned machines that are not terminated automatically because there are too many. The orphans
+//! controller records them, and an operator releases them for termination through the API.
 
 use std::{
     collections::BTreeMap,
@@ -8,7 +8,8 @@ use std::{
 
 use navarch_proto::api::OrphanInfo;
 
-/// The held and released orphans of each provider that this leader has listed.
+/// The orphaned machines of each provider that this leader has listed: those that await an
+/// operator's approval (held), and those approved for termination (released).
 #[derive(Debug, Default)]
 pub struct HeldOrphans(Mutex<BTreeMap<String, Listing>>);
 
@@ -21,7 +22,7 @@ struct Listing {
 }
 
 impl HeldOrphans {
-    /// Replaces a provider's orphans. Those that were released stay released.
+    /// Replaces a provider's list of orphans. Those already released for termination stay released.
     pub fn listed(&self, provider: &str, orphans: Vec<OrphanInfo>) {
         let mut all = self.lock();
         let listing = all.entry(provider.to_owned()).or_default();
@@ -50,7 +51,8 @@ impl HeldOrphans {
         self.lock().values().flat_map(|listing| listing.held.clone()).collect()
     }
 
-    /// Releases the orphans that are held now, and returns them. Later ones are held again.
+    /// Releases the currently held orphans for termination, and returns them. Orphans that are
+    /// found later need a new release.
     pub fn release(&self, description: &str) -> Vec<OrphanInfo> {
         let mut released = Vec::new();
         for listing in self.lock().values_mut() {

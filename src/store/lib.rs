@@ -41,6 +41,8 @@ pub mod refused_connections;
 #[doc(hidden)]
 pub mod scheduler_work;
 mod session_clock;
+#[doc(hidden)]
+pub mod silence;
 mod snapshot_file;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]

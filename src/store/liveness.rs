@@ -122,15 +122,19 @@ impl Liveness {
         &self.scheduler_work
     }
 
-    /// Returns whether a node has work according to its scheduler, or else whether its GPUs were in
-    /// use at its last heartbeat. Returns `None` if neither is known.
+    /// Returns whether a node is busy according to its scheduler, or else according to the GPU
+    /// utilization in its last heartbeat, unless the node is silent. Returns `None` if neither is
+    /// known.
     #[doc(hidden)]
     pub fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
-        let by_gpus = || Some(self.last_seen(fleet, node.number)?.utilization? > 0);
+        let by_gpus = || {
+            let is_busy = self.last_seen(fleet, node.number)?.utilization? > 0;
+            (!self.is_silent(fleet, node, LogTime::from_ms(now_ms))).then_some(is_busy)
+        };
         self.scheduler_work.is_busy(fleet, node, now_ms).or_else(by_gpus)
     }
 
-    /// Returns the nodes whose agent this replica has refused for lack of their secret.
+    /// Returns the nodes whose agent this replica rejected because it lacked the node's secret.
     #[doc(hidden)]
     pub fn refused_agents(&self) -> &RefusedAgents {
         &self.refused_agents

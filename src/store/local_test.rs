@@ -74,7 +74,7 @@ fn in_memory_raft_group_accepts_proposals_only_from_the_leader() {
 }
 
 #[test]
-fn injected_faults_determine_response_and_whether_proposal_is_applied() {
+fn injected_raft_faults_control_the_response_to_a_proposal_and_whether_it_is_applied() {
     let unknown = || Some(Err(unknown()));
     let table = [
         (LocalFault::Refuse, Some(Err(ProposeError::Overloaded { limit: 0 })), vec!["next"]),

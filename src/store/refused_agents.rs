@@ -3,7 +3,8 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// How long after a refusal an agent is expected to try again. Agents back off for a minute at most.
+/// How long after its rejection an agent is expected to retry. Agents back off for a minute at
+/// most.
 const RETRY_WITHIN_MS: u64 = 90_000;
 
 /// The nodes whose agent was recently refused because it has lost its secret. Such an agent is

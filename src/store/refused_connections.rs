@@ -8,8 +8,8 @@ use navarch_fleet::FleetState;
 
 use crate::liveness::{interval_hint_ms, timeout_ms};
 
-/// Tracks whether the leader refuses connections, at its limit or under overload. A silent node may
-/// then be one that it refused.
+/// Tracks whether the leader is refusing connections because of its connection limit or overload.
+/// If so, a node may be missing heartbeats only because its connection was refused.
 #[derive(Default)]
 pub struct RefusedConnections {
     counter: OnceLock<Box<dyn Fn() -> u64 + Send + Sync + RefUnwindSafe + UnwindSafe>>,
@@ -19,7 +19,7 @@ pub struct RefusedConnections {
 #[derive(Debug, Default)]
 struct Reading {
     total: u64,
-    /// When the total was first seen, unless it dates from before the leader session.
+    /// When `total` was first observed, or `None` if it has not changed in this leader session.
     increased_ms: Option<u64>,
 }
 
@@ -32,8 +32,8 @@ impl RefusedConnections {
         let _ = self.counter.set(Box::new(counter));
     }
 
-    /// Returns whether a connection was refused within the heartbeat timeout. A refusal is dated by
-    /// the first call after it.
+    /// Returns whether a connection was refused within the heartbeat timeout. A refusal counts as
+    /// having occurred at the first call that observes it.
     pub fn any_recent(&self, fleet: &FleetState, now_ms: u64) -> bool {
         let settings = fleet.settings();
         let window_ms = timeout_ms(settings, interval_hint_ms(settings, fleet.node_count()));

@@ -5,8 +5,8 @@ use std::{
 
 use navarch_fleet::{FleetState, Node};
 
-/// Returns whether a node's scheduler reports work on it at a time, or `None` if it has no
-/// scheduler or no recent report.
+/// A function that returns whether a node's scheduler reports work on the node at the given time,
+/// or `None` if the node has no scheduler or no recent report.
 pub type WorkQuery = Arc<dyn Fn(&FleetState, &Node, u64) -> Option<bool> + Send + Sync>;
 
 /// Gives the API access to what the leader's controllers have read from the schedulers.
@@ -14,7 +14,7 @@ pub type WorkQuery = Arc<dyn Fn(&FleetState, &Node, u64) -> Option<bool> + Send 
 pub struct SchedulerWork(Mutex<Option<WorkQuery>>);
 
 impl SchedulerWork {
-    /// Sets the source of the current leader session.
+    /// Sets the function that answers queries during the current leader session.
     pub fn set(&self, query: WorkQuery) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(query);
     }

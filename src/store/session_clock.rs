@@ -9,9 +9,9 @@ use navarch_host::{Clock, Instant};
 /// elapsed time. A wall-clock jump therefore does not make deadlines expire immediately.
 const SLEW_DIVISOR: u32 = 100;
 
-/// A session that opens further ahead of a majority's wall clocks runs at half speed until the lead
-/// is gone. Time cannot step back, because deadlines would then stand still; slower time only delays
-/// them.
+/// If the replicated clock is more than this far ahead of the majority's wall clocks when a session
+/// opens, it runs at half speed until they catch up. It cannot be set back, because deadlines would
+/// then stall; running slower only delays them.
 const LARGE_LEAD: Duration = Duration::from_secs(60);
 
 /// The replicated clock within a leader session: the time at which the session opened plus the
@@ -26,7 +26,7 @@ pub struct SessionClock {
 struct Reading {
     log_time: Duration,
     at: Instant,
-    /// The remaining lead that is removed at half speed.
+    /// How far the clock is still ahead of the wall clock. It runs at half speed until this is 0.
     lead: Duration,
 }
 
@@ -43,7 +43,8 @@ impl SessionClock {
         self.open_beside(log_time_ms, log_time_ms);
     }
 
-    /// Like [`SessionClock::open`], with the wall clock of a majority of the replicas.
+    /// Like [`SessionClock::open`], but slows the clock if it is far ahead of `majority_ms`, the
+    /// wall-clock time of a majority of the replicas.
     pub(crate) fn open_beside(&self, log_time_ms: u64, majority_ms: u64) {
         let lead = Duration::from_millis(log_time_ms.saturating_sub(majority_ms));
         let lead = if lead > LARGE_LEAD { lead } else { Duration::ZERO };
@@ -104,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lead_of_eight_hours_over_the_majority_is_gone_after_sixteen() {
+    async fn replicated_clock_8_hours_ahead_of_most_replicas_wall_clocks_converges_in_16_hours() {
         let fake = FakeClock::new(0);
         let session = SessionClock::new(Clock::fake(fake.clone()));
         session.open_beside(8 * 3_600_000, 0);

@@ -35,7 +35,7 @@ use crate::{
 
 /// The value of the cluster label on the fleet's machines.
 pub(crate) const CLUSTER: &str = "swarm";
-/// The controller that would raise the feature level, which a scenario decides instead.
+/// The name of the feature level controller. It does not run, because scenarios set the level.
 const LEVEL_CONTROLLER: &str = "level";
 
 /// The real state machine and controllers. The controllers run in a fixed order whenever
@@ -147,14 +147,14 @@ impl ControlPlane {
                 continue;
             }
             finish(&self.time, controller.reconcile(session));
-            // No event wakes a controller here, so a long period is cut short.
+            // Events do not trigger controllers here, so the period is capped at one minute.
             let period = controller.period(&session.view().fleet, now).as_millis();
             *due = now + u64::try_from(period).unwrap_or(MINUTE).min(MINUTE);
         }
     }
 
-    /// Proposes a machine's termination as a controller, without asking the gate. From level 2 on,
-    /// apply must refuse it.
+    /// Proposes a machine's termination as a controller, bypassing the safety rules. From feature
+    /// level 2 on, the state machine must reject the proposal.
     pub(crate) fn terminate_undrained(&self, machine: &str) {
         let fleet = self.fleet();
         let instance = fleet.find_instance(machine).filter(|_| fleet.has_operations());

@@ -1,4 +1,5 @@
-//! Counts the situations in which the gate decided. The oracle does not use any of this.
+//! Counts which decisions of the gate (the safety rules for disruptive steps) the runs have
+//! covered. The oracle does not use these counts.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use navarch_proto::fleet::Witness;
 
 use crate::world::World;
 
-/// The cells of the gate's table in docs/repairs.md, as decisions with their causes.
+/// Each gate decision with the operation causes that it applies to, as in docs/repairs.md.
 const TABLE: &[(Decision, &[Cause])] = &[
     (Decision::Denied(GateRule::Suspended), &[Fault, Unreachable, Interruption]),
     (Decision::Denied(GateRule::Observe), &[Fault, Unreachable, Interruption, Operator, Planned]),
@@ -51,11 +52,11 @@ const TABLE: &[(Decision, &[Cause])] = &[
 enum Decision {
     Denied(GateRule),
     Allowed,
-    /// A step started although the rule would have denied it for another cause.
+    /// A step started because its operation's cause is exempt from this rule.
     Exempt(GateRule),
 }
 
-/// How many runs reached each cell of the gate's table.
+/// How many runs reached each combination of gate decision and operation cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage(BTreeMap<(Decision, Cause), u64>);
 
@@ -67,7 +68,7 @@ impl Coverage {
         }
     }
 
-    /// Returns the name of every cell, such as `fault denied by pause`, with its number of runs.
+    /// Returns the name and run count of every combination, such as `fault denied by pause`.
     pub fn cells(&self) -> impl Iterator<Item = (String, u64)> {
         let cells = TABLE
             .iter()
@@ -82,7 +83,7 @@ impl Coverage {
         })
     }
 
-    /// Marks the cells that the current operations of one run are in.
+    /// Records the gate's decisions on the current operations of one run.
     pub(crate) fn observe(&mut self, world: &World, fleet: &FleetState) {
         let now = LogTime::from_ms(world.now);
         let mut gate = fleet.gate(now);

@@ -17,7 +17,7 @@ const HOUR: u32 = 60 * MINUTE;
 const WARM_UP: u32 = 10 * MINUTE;
 /// One in this many seeds runs for days, with the default timeouts.
 const LONG_RUN_EVERY: u64 = 100;
-/// In one in this many seeds with a scheduler, the pools scale by its queue.
+/// Of the seeds with a scheduler, one in this many has pools that scale by the job queue.
 const QUEUE_EVERY: u64 = 7;
 /// One seed in this many has a cloud with zones and slow boots.
 const SITE_EVERY: u64 = 4;
@@ -158,8 +158,9 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
     }
 }
 
-/// Draws zones of which the first are full or nearly so. Machines with eight GPUs boot for about 5
-/// minutes at AWS, 16 at Google and 25 at Lambda (the timeouts of dstack, and its issue 2342).
+/// Generates a cloud whose first zones have little or no capacity. Machines with eight GPUs boot in
+/// about 5 minutes at AWS, 16 at Google and 25 at Lambda (source: dstack's timeouts and issue
+/// 2342).
 fn site(dice: &Dice, setup: &Setup) -> Site {
     let needed: u32 = setup.pools.iter().map(|pool| pool.nodes + pool.spares).sum();
     let zones = [dice.pick(&[0, 0, 2]), needed / 2, dice.pick(&[needed.div_ceil(2), 3 * needed])];
@@ -223,7 +224,7 @@ fn events(dice: &Dice, end: u32) -> Vec<Event> {
     events
 }
 
-/// Draws jobs, jobs that cannot be placed, and machines that do not join.
+/// Generates jobs, unschedulable jobs, and machines that fail to join the scheduler.
 fn queue_events(dice: &Dice, setup: &Setup, end: u32) -> Vec<Event> {
     let event = |at, target, fault| Event { at, target, action: Action::Fault(fault) };
     let first = setup.pools.iter().enumerate();
@@ -258,7 +259,8 @@ fn operation_command(dice: &Dice, events: &[Event]) -> Event {
     Event { at: at + dice.between(10, 8 * MINUTE), target, action: Action::Command(command) }
 }
 
-/// Draws a scale-down and something that happens while it drains. Independent draws rarely do that.
+/// Generates a scale-down and a maintenance notice or pause during its drain. Independent random
+/// events rarely overlap in this way.
 fn scale_down_with_interference(dice: &Dice, end: u32) -> [Event; 2] {
     let (at, target) = (dice.between(WARM_UP, end), dice.0.below(40));
     let notice =

@@ -12,7 +12,7 @@ use crate::{
     world::{AgentLink, SharedWorld},
 };
 
-/// The time between two steps while things happen. It doubles with each step in which nothing does.
+/// The time step while there is activity. It doubles after each step without activity.
 const SHORTEST_STEP: u64 = 5 * SECOND;
 const LONGEST_STEP: u64 = MINUTE;
 
@@ -29,7 +29,7 @@ pub struct Outcome {
     pub violation: Option<Violation>,
     /// The scenario's events and the fleet's event log, one line each, in order.
     pub log: Vec<String>,
-    /// The cells of the gate's table that the run reached.
+    /// The combinations of gate decision and operation cause that the run reached.
     pub coverage: Coverage,
 }
 

@@ -57,7 +57,7 @@ pub(crate) enum Fault {
     Partition {
         lasts: u32,
     },
-    /// A partition of all machines in one rack.
+    /// A network partition that isolates all machines in one rack.
     DarkRack {
         lasts: u32,
     },
@@ -99,7 +99,7 @@ pub(crate) enum Fault {
     UnplaceableJobs {
         count: u32,
         lasts: u32,
-        /// Whether the jobs' requests show that. Otherwise only the scheduler knows.
+        /// Whether the jobs' requests show that no machine fits. If not, only the scheduler knows.
         is_evident: bool,
     },
     LeaderChange,
@@ -181,7 +181,7 @@ pub(crate) enum PlannedWork {
     ResetGpu,
     /// A program that unloads the driver, and then a reboot.
     Upgrade,
-    /// The same, but the program fails on every third machine, and leaves the driver unloaded.
+    /// Like `Upgrade`, but the program fails on every third machine and leaves the driver unloaded.
     FlawedUpgrade,
 }
 

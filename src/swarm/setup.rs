@@ -20,7 +20,8 @@ pub(crate) struct Setup {
     /// The longest time that a machine in service waits for its next job, in seconds.
     pub(crate) job_gap: u64,
     pub(crate) pools: Vec<PoolSetup>,
-    /// Without this, the cloud has no zones, and its machines boot in two minutes.
+    /// The cloud's zones and boot time. With `None`, it has no zones and machines boot in two
+    /// minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) site: Option<Site>,
     /// How many consecutive machines share a rack. Without this, no location is known.
@@ -28,7 +29,7 @@ pub(crate) struct Setup {
     pub(crate) rack_size: Option<std::num::NonZeroUsize>,
 }
 
-/// A cloud that is as slow and as short of machines as a real one.
+/// A cloud with realistic boot times and limited capacity per zone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Site {
@@ -62,7 +63,7 @@ pub(crate) struct PoolSetup {
     pub(crate) max_nodes: u32,
     pub(crate) spares: u32,
     pub(crate) auto_replace: bool,
-    /// The repairs before a replacement.
+    /// The repairs to try before a machine is replaced.
     pub(crate) repairs: Vec<Remedy>,
     pub(crate) preflight: Option<Preflight>,
     /// Whether the machines fill a reservation, so that the cloud has no further ones.
@@ -148,7 +149,7 @@ impl PoolSetup {
         self.autoscaling == Some(Autoscaling::Demand)
     }
 
-    /// Returns the keys that say where the pool launches. `site` comes with the pool's number.
+    /// Returns the pool's `providers` and `zones` settings. `site` is paired with the pool's index.
     fn places(&self, provider: &str, site: Option<(&Site, usize)>) -> Vec<String> {
         let reservation = site.map_or(1, |(_, pool)| pool);
         let mut entries = Vec::new();

@@ -12,13 +12,14 @@ const REGRESSIONS: &[u64] = &[
     4197, 4221, 4334, 4337, 4346, 4424, 4452, 4585, 4830,
 ];
 
-/// Seeds that once failed with their zones and racks.
+/// Seeds that once failed in a cloud with zones or racks.
 const REGRESSIONS_WITH_SITE: &[u64] = &[
     187, 1531, 1881, 2126, 2770, 2981, 3554, 3588, 4674, 5302, 5718, 6083, 6725, 6771, 7200, 7390,
     7707, 7808, 7981, 8271, 8687, 8847, 8909, 9202, 9406, 9616,
 ];
 
-/// As many seeds as run in three minutes in a debug build, together with the other tests here.
+/// The number of seeds to test, chosen so that this file's tests take three minutes in a debug
+/// build.
 const FIRST_SEEDS: u64 = 160;
 
 /// Seeds that find a known bug of the planner of release 0.2.0, which runs at feature level 1.
@@ -54,13 +55,13 @@ fn violations(scenarios: impl Iterator<Item = Scenario>) -> Vec<String> {
 }
 
 #[test]
-fn seeds_that_once_failed_violate_no_invariant() {
+fn random_scenarios_from_regression_seeds_violate_no_invariant() {
     let whole = REGRESSIONS_WITH_SITE.iter().map(|seed| Scenario::generate(*seed, HIGHEST_LEVEL));
     assert_eq!(violations(REGRESSIONS.iter().copied().map(without_site).chain(whole)), [""; 0]);
 }
 
 #[test]
-fn first_seeds_violate_no_invariant() {
+fn random_scenarios_from_a_fixed_range_of_seeds_violate_no_invariant() {
     assert_eq!(
         violations((0..FIRST_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
         [""; 0]
@@ -69,7 +70,7 @@ fn first_seeds_violate_no_invariant() {
 
 #[test]
 #[cfg(debug_assertions)]
-fn removing_any_rule_of_the_gate_violates_an_invariant() {
+fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation() {
     use navarch_fleet::GateRule;
 
     for &rule in GateRule::ALL {
@@ -94,7 +95,7 @@ fn removing_any_rule_of_the_gate_violates_an_invariant() {
 }
 
 #[test]
-fn oracle_finds_the_known_bugs_of_feature_level_1() {
+fn invariant_checker_detects_the_known_bugs_of_feature_level_1() {
     let swarm = Swarm::default();
     for (seed, invariant, bug) in RELEASED_BUGS {
         let violation = swarm.run(&Scenario::generate(*seed, 1)).unwrap().violation;
@@ -103,7 +104,7 @@ fn oracle_finds_the_known_bugs_of_feature_level_1() {
 }
 
 #[test]
-fn oracle_finds_that_feature_level_1_replaces_the_machines_of_a_dark_rack() {
+fn invariant_checker_detects_replacement_of_an_unreachable_rack_at_feature_level_1() {
     let dark_racks = (0..FIRST_SEEDS).filter_map(|seed| {
         let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
         scenario.events.retain(|one| matches!(one.action, Action::Fault(Fault::DarkRack { .. })));
@@ -119,7 +120,7 @@ fn oracle_finds_that_feature_level_1_replaces_the_machines_of_a_dark_rack() {
 }
 
 #[test]
-fn shrunk_scenario_is_replayed_from_its_file_with_the_same_log() {
+fn minimized_failing_scenario_gives_the_same_outcome_after_a_yaml_round_trip() {
     let (swarm, scenario) = (Swarm::default(), Scenario::generate(8, 1));
     let shrunk = swarm.shrink(scenario.clone(), Invariant::InterruptionsAreDrained);
     assert!(scenario.events.len() > 2);
@@ -130,7 +131,7 @@ fn shrunk_scenario_is_replayed_from_its_file_with_the_same_log() {
 }
 
 #[test]
-fn every_generated_scenario_is_valid_and_survives_its_file_format() {
+fn every_generated_scenario_is_valid_and_survives_a_yaml_round_trip() {
     for seed in 0..200 {
         let scenario = Scenario::generate(seed, HIGHEST_LEVEL);
         scenario.setup.spec().unwrap();

@@ -1,5 +1,6 @@
-//! A fat tree is not a tree: a machine has links to several leaves, and a leaf to several spines. So
-//! each element of a path is a set of switches, which is named after one of them.
+//! Derives switch paths from a fat-tree network, in which a machine links to several leaf switches
+//! and a leaf to several spines. Each path element is therefore a set of switches, named after one
+//! of them.
 
 use std::{
     cmp::Reverse,
@@ -16,12 +17,12 @@ use crate::{
 pub(crate) type Switches = BTreeSet<Guid>;
 type Names = BTreeMap<Guid, String>;
 
-/// One element of a path.
+/// A set of switches that forms one element of a switch path.
 struct Group {
     switches: Switches,
     /// The number of nodes under the group.
     nodes: usize,
-    /// The positions of the groups under it in the level below, or of the nodes under a leaf group.
+    /// The indexes of the child groups in the level below or, for a leaf group, of its nodes.
     children: Vec<usize>,
 }
 
@@ -45,8 +46,8 @@ fn host_name(description: &str) -> &str {
     managed.map_or(description, |(name, _)| name)
 }
 
-/// Maps each nonempty set in `leaves`, which has one set per node, to the node's path and to the
-/// leaves that most nodes with that path have.
+/// `leaves` has each node's set of leaf switches. Maps each nonempty set to the node's switch path
+/// and to the leaf switches that most nodes with that path are linked to.
 pub(crate) fn domains(
     listing: &Listing,
     names: &Names,
@@ -55,7 +56,8 @@ pub(crate) fn domains(
     let used: Switches = leaves.iter().flatten().copied().collect();
     let mut reached = all_leaves(listing, &used);
     let mut lowest = group(leaves.iter().map(|own| (own, 1)));
-    // The other leaves take part, so that a path does not depend on which racks have registered.
+    // Leaves without a node are included, so that paths do not depend on which racks have
+    // registered.
     let grouped: Switches = lowest.iter().flat_map(|one| &one.switches).copied().collect();
     let alone = |guid: &Guid| Group { switches: [*guid].into(), nodes: 0, children: Vec::new() };
     lowest.extend(reached.difference(&grouped).map(alone));
@@ -88,7 +90,7 @@ pub(crate) fn domains(
             path.push((name, children));
             next = parent;
         }
-        // A top level with one child separates nothing, and may be a leaf whose machines are off.
+        // A top level with one child adds no information, and may be a leaf whose machines are off.
         while path.len() > 1 && path.last().is_some_and(|(_, children)| *children == 1) {
             path.pop();
         }
@@ -100,8 +102,8 @@ pub(crate) fn domains(
     domains
 }
 
-/// Returns the switches with adapters. A switch with only other machines' adapters that is next to
-/// a leaf in `used` is not a leaf, but a spine with a management server.
+/// Returns the leaf switches, which are those with adapters. A switch that is not in `used` but
+/// links to a leaf in `used` is excluded, because it is a spine with a management server.
 fn all_leaves(listing: &Listing, used: &Switches) -> Switches {
     let attached = listing.adapters.values().flat_map(|adapter| &adapter.leaves);
     let is_leaf =
@@ -119,7 +121,8 @@ fn level_above(listing: &Listing, level: &[Group], reached: &mut Switches) -> Ve
     reached.extend(sets.iter().flatten());
     let mut groups = group(sets.iter().zip(level).map(|(set, one)| (set, one.nodes)));
     for Group { switches, children, .. } in &mut groups {
-        // A leaf whose machines are off seems to be above its spines, but joins no two groups.
+        // A leaf whose machines are off looks like a parent of its spines, but links to only one
+        // group.
         let links = counts(children.iter().flat_map(|child| &sets[*child]));
         let joins = |guid: &&Guid| links.get(guid).is_some_and(|count| *count > 1);
         let joining: Switches = switches.iter().filter(joins).copied().collect();

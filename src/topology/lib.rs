@@ -21,7 +21,7 @@ use navarch_proto::api::NodeInfo;
 pub use slurm::{Export, NodeNames, slurm_block, slurm_tree};
 pub use tree::{Branch, Neighborhood, neighborhoods, tree};
 
-/// What the topology needs to know about a node. What is unknown is empty.
+/// The topology information of one node. Unknown values are empty.
 ///
 /// The results of this crate refer to nodes by their position in the given slice.
 #[derive(Clone, Copy, Debug, Default)]

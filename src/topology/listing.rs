@@ -165,7 +165,7 @@ mod tests {
         Rt\t1 \"R-00000000000000d1\"\t\t# \"router\"\n";
 
     #[test]
-    fn parts_of_switches_and_routers_are_not_adapters_even_with_bom_and_crlf() {
+    fn ibnetdiscover_parser_accepts_bom_and_crlf_and_counts_only_host_adapters_as_adapters() {
         let listing =
             Listing::parse(&format!("\u{feff}{}", LISTING.replace('\n', "\r\n"))).unwrap();
         assert_eq!(listing.switches[&0xa1].description, "rack \"7\" #1");
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_malformed_and_unrelated_texts_are_rejected() {
+    fn truncated_or_malformed_ibnetdiscover_output_and_unrelated_text_are_rejected() {
         let truncated = LISTING.split_once("Ca\t").unwrap().0;
         for (text, problem) in [
             (truncated, "line 8 has a link to 00000000000000b1"),
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn device_with_more_links_than_port_numbers_is_rejected() {
+    fn ibnetdiscover_output_with_too_many_links_on_one_device_is_rejected() {
         let parse =
             |links| Listing::parse(&format!("Switch 8 \"S-1\"{}", "\n[1] \"S-1\"".repeat(links)));
         assert!(parse(MAX_LINKS).is_ok());
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_listing_is_rejected_or_yields_paths_that_can_be_stored_and_exported() {
+    fn fuzz_ibnetdiscover_output_is_rejected_or_yields_valid_switch_paths() {
         const WORDS: [&str; 9] =
             ["S-1", "S-2", "S-3", "H-4", "H-5", "a x", "a/b", "MF0;root:x", "top"];
         let fabric = "Switch \"S-1\" # \"top\"\n[] \"S-2\"\n[] \"S-3\"\n\

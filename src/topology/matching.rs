@@ -10,7 +10,7 @@ use crate::{
     short_host_name,
 };
 
-/// What a listing says about a set of nodes.
+/// The result of matching a set of nodes against `ibnetdiscover` output.
 #[derive(Clone, Debug)]
 pub struct Import<'a> {
     /// The result for each node, in the order of the nodes.
@@ -19,7 +19,7 @@ pub struct Import<'a> {
     pub other_adapters: Vec<&'a Adapter>,
 }
 
-/// A node's location in a listing.
+/// A node's location according to `ibnetdiscover` output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
     /// The switch path.
@@ -41,7 +41,7 @@ pub enum MatchedBy {
     HostName,
 }
 
-/// The reason why a listing gives a node no path.
+/// The reason that no switch path can be derived for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unmatched {
     /// No adapter has one of the node's GUIDs, or its host name.
@@ -129,7 +129,8 @@ fn host_key(name: &str) -> Option<String> {
     Some(short_host_name(name).to_lowercase()).filter(|name| !["", "localhost"].contains(&&**name))
 }
 
-/// One machine has no two devices of the same name, such as `mlx5_0`.
+/// Returns whether a device name, such as `mlx5_0`, occurs twice, which is impossible on one
+/// machine.
 fn are_of_several_machines(adapters: &[&Adapter]) -> bool {
     let devices = adapters.iter().filter_map(|one| one.description.split_once(' '));
     let mut names = BTreeSet::new();

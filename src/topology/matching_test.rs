@@ -36,7 +36,7 @@ const TWO_PODS: [&str; 8] =
     ["x1", "x2", "p1 x1 x2", "q1 x1 x2", "a p1", "b p1", "c q1", "empty p1"];
 
 #[test]
-fn missing_or_misplaced_cable_is_reported_and_changes_no_domain() {
+fn missing_or_misplaced_cable_is_reported_and_changes_no_switch_path() {
     let machines = ["m a1 a2", "n a1 a2", "down a2", "astray a1 b2", "o b1 b2", "p b1 b2"];
     let listing = listing(&TWO_RACKS, &machines);
     let hosts = ["m", "n", "down", "astray", "o", "p"];
@@ -49,14 +49,14 @@ fn missing_or_misplaced_cable_is_reported_and_changes_no_domain() {
 }
 
 #[test]
-fn path_does_not_depend_on_the_order_of_the_listing_or_on_other_racks_registering() {
+fn switch_path_of_a_node_is_independent_of_input_order_and_of_other_registered_nodes() {
     let mut reversed = TWO_RACKS;
     reversed.reverse();
     assert_eq!(paths(&listing(&reversed, &["o b2 b1", "m a2 a1"]), &["m"]), ["s1/a1"]);
 }
 
 #[test]
-fn three_levels_are_found_and_a_leaf_without_machines_is_not_a_level() {
+fn switch_path_has_one_entry_per_fabric_tier_and_unused_leaf_switches_add_no_tier() {
     let three = listing(&TWO_PODS, &["m a", "n b", "o c"]);
     assert_eq!(paths(&three, &["m", "n", "o"]), ["x1/p1/a", "x1/p1/b", "x1/q1/c"]);
     let two = listing(&["s", "a s", "b s", "empty s"], &["m a", "n b"]);
@@ -64,7 +64,7 @@ fn three_levels_are_found_and_a_leaf_without_machines_is_not_a_level() {
 }
 
 #[test]
-fn spine_with_a_management_server_is_not_a_leaf() {
+fn spine_switch_with_an_attached_management_server_is_not_treated_as_a_leaf_switch() {
     let listing = listing(&["s", "a s", "b s"], &["m a", "n b", "manager s"]);
     assert_eq!(paths(&listing, &["m", "n"]), ["s/a", "s/b"]);
 }
@@ -78,7 +78,7 @@ fn switch_without_a_valid_and_unique_name_is_named_by_its_guid() {
 }
 
 #[test]
-fn path_through_a_deep_fabric_is_valid() {
+fn switch_paths_in_a_fabric_with_13_tiers_pass_validation() {
     let chain = (1..12).map(|n| [format!("l{n} l{}", n + 1), format!("r{n} r{}", n + 1)]);
     let mut switches: Vec<_> = chain.flatten().collect();
     switches.extend(["l12 top", "r12 top", "top"].map(str::to_owned));
@@ -89,7 +89,7 @@ fn path_through_a_deep_fabric_is_valid() {
 }
 
 #[test]
-fn guid_is_preferred_and_a_host_name_must_identify_one_machine() {
+fn nodes_are_matched_to_infiniband_adapters_by_guid_or_else_by_unambiguous_host_name() {
     let machines = ["old a", "GPU-2.example b", "twin a", "clone a", "clone b", "localhost a"];
     let listing = listing(&["a", "b"], &machines);
     let members = [
@@ -113,7 +113,7 @@ fn guid_is_preferred_and_a_host_name_must_identify_one_machine() {
 }
 
 #[test]
-fn adapter_without_a_link_gives_no_path() {
+fn node_whose_infiniband_adapter_has_no_link_is_reported_as_not_connected() {
     let listing = Listing::parse("Switch 8 \"S-1\"\nCa 1 \"H-2\" # \"m mlx5_0\"").unwrap();
     assert_eq!(listing.locate(&crate::members(&["m"])).nodes, [Err(Unmatched::NotConnected)]);
 }

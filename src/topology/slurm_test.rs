@@ -6,7 +6,7 @@ fn lines(export: &Export) -> Vec<&str> {
 }
 
 #[test]
-fn tree_has_a_root_a_leaf_for_unknown_nodes_and_unique_names_at_any_depth() {
+fn slurm_tree_export_has_one_root_unique_switch_names_and_a_switch_for_unlocated_nodes() {
     let nodes = members(&["a s1/l", "b s2/l", "c s2/m", "d s2", "e -", "n10 top", "n9 top"]);
     let expected = [
         "SwitchName=root Switches=s1,s2,top,unknown",
@@ -40,7 +40,7 @@ fn reserved_long_and_colliding_switch_names_become_valid_and_unique() {
 }
 
 #[test]
-fn blocks_are_nvlink_domains_or_leaves_and_few_unknown_nodes_do_not_shrink_them() {
+fn slurm_block_export_groups_nodes_by_nvlink_domain_or_else_by_leaf_switch() {
     let nodes = members(&["a s/2 x", "b s/3 x", "c s/3 x", "d s/1 own", "e s/1", "f -"]);
     let export = slurm_block(&nodes, NodeNames::NodeId, &[]).unwrap();
     let expected = [
@@ -55,14 +55,14 @@ fn blocks_are_nvlink_domains_or_leaves_and_few_unknown_nodes_do_not_shrink_them(
 }
 
 #[test]
-fn nvlink_name_from_an_agent_cannot_add_a_line() {
+fn newline_in_an_nvlink_domain_name_cannot_inject_a_line_into_topology_conf() {
     let nodes = members(&["a - x\nInclude=y", "b - x\nInclude=y"]);
     let export = slurm_block(&nodes, NodeNames::NodeId, &[]).unwrap();
     assert!(lines(&export)[0].starts_with("BlockName=xIncludey-"), "{}", export.text);
 }
 
 #[test]
-fn block_sizes_that_slurm_rejects_are_errors() {
+fn slurm_block_export_rejects_invalid_block_sizes() {
     let nodes = members(&["a l", "b l"]);
     for (sizes, problem) in [
         (&[0][..], "0 is not"),
@@ -78,7 +78,7 @@ fn block_sizes_that_slurm_rejects_are_errors() {
 }
 
 #[test]
-fn host_names_lose_their_dns_domain_and_must_be_valid_and_unique() {
+fn slurm_export_strips_dns_domains_and_rejects_invalid_or_duplicate_host_names() {
     let export = |hosts: &[&str]| {
         let node = |(host_name, id)| Member { id, host_name, ..Member::default() };
         let nodes: Vec<_> = hosts.iter().copied().zip(["i-1", "i-2"]).map(node).collect();

@@ -15,7 +15,7 @@ pub struct Branch<'a> {
     pub members: Vec<usize>,
 }
 
-/// The nodes that have the same path and the same NVLink domain. What is unknown is empty.
+/// The nodes that have the same switch path and the same NVLink domain. Unknown values are empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Neighborhood<'a> {
     /// The switch path.
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn switch_precedes_its_children_in_natural_order_and_unknown_nodes_come_last() {
+    fn topology_tree_lists_switches_depth_first_in_natural_order_and_unlocated_nodes_last() {
         assert_eq!(
             outline(&["a s/l10", "b -", "c s/l2", "d s-2/l2", "e s"]),
             ["0 s eca", "1 s/l2 c", "1 s/l10 a", "0 s-2 d", "1 s-2/l2 d", "0 ? b"]
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn nvlink_domain_is_under_the_nearest_switch_that_has_all_its_nodes() {
+    fn nvlink_domain_is_listed_under_the_lowest_switch_common_to_all_its_nodes() {
         let nodes = ["a s/l1 x", "b s/l1 x", "c s/l1 y", "d s/l2 y", "e s/l2 z", "f - z"];
         let expected = [
             "0 s abcde",
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn single_node_is_not_an_nvlink_domain() {
+    fn nvlink_domain_with_only_one_node_is_omitted_from_the_topology_tree() {
         assert_eq!(outline(&["a l x", "b - y"]), ["0 l a", "0 ? b"]);
     }
 }

@@ -1,18 +1,18 @@
-//! The limits that the texts name. `navarch_fleet::limits` describes them.
+//! The limits that appear in messages. They are documented in `navarch_fleet::limits`.
 
-/// Unfinished commands per node.
+/// The maximum number of unfinished commands per node.
 pub const MAX_OPEN_COMMANDS: usize = 100;
-/// Instances per pool.
+/// The maximum number of instances per pool.
 pub const MAX_POOL_NODES: u32 = 200_000;
-/// The time to live of pool metrics.
+/// The maximum time to live of pool metrics.
 pub const LONGEST_METRICS_TTL_MS: u64 = 60 * 60 * 1000;
-/// API tokens.
+/// The maximum number of API tokens.
 pub const MAX_TOKENS: usize = 1_000;
-/// Pools per token.
+/// The maximum number of pools per token.
 pub const MAX_TOKEN_POOLS: usize = 100;
-/// Bytes in a token's name.
+/// The maximum length of a token's name, in bytes.
 pub const MAX_TOKEN_NAME_BYTES: usize = 64;
-/// Breaker records.
+/// The maximum number of circuit breaker records.
 pub const MAX_BREAKERS: usize = 10_000;
-/// Firing alerts.
+/// The maximum number of firing alerts.
 pub const MAX_ALERTS: usize = 10_000;

@@ -9,7 +9,7 @@ use serde_json::Value;
 use self::replica::{MockServer, data, errors};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn list_follows_pagination_in_every_output_format() {
+async fn list_command_prints_nodes_from_all_result_pages_in_every_output_format() {
     let mock = MockServer::start().await;
     let empty = mock.run("list").await;
     assert_eq!((data(&empty).as_str(), errors(&empty).trim()), ("", "no nodes"));
@@ -126,7 +126,7 @@ async fn replica_list_columns_and_json_keys_match_cli_contract() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bench_counts_match_calls_received_by_replica() {
+async fn bench_command_reports_the_same_request_counts_as_the_server_received() {
     let mock = MockServer::start().await;
     let writes = mock.json("bench writes --clients 4 --duration 300ms -o json").await;
     let nodes = mock.replica.nodes.lock().unwrap().len();

@@ -68,7 +68,7 @@ fn assert_refused(fleet: &mut Fleet, proposal: AdoptMachine, part: &str) {
 }
 
 #[test]
-fn adding_existing_machine_to_pool_neither_exceeds_target_size_nor_widens_the_shortfall() {
+fn importing_a_machine_raises_the_pools_target_size_only_if_the_pool_would_exceed_it() {
     // The columns are spares, target, machines, and the expected target after adoption.
     let table =
         [(0, 0, 0, 1), (0, 2, 2, 3), (0, 3, 1, 3), (1, 2, 3, 3), (1, 2, 2, 3), (2, 2, 1, 2)];
@@ -90,7 +90,7 @@ fn adding_existing_machine_to_pool_neither_exceeds_target_size_nor_widens_the_sh
 }
 
 #[test]
-fn importing_machine_keeps_pool_paused_and_autoscaler_suspended_and_delays_scale_down() {
+fn importing_a_machine_starts_the_scale_down_cooldown_and_does_not_resume_a_paused_pool() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
     let (pool, hold_until_ms) = ("a".to_owned(), fleet.now_ms + 9_000);
     let hold = ScalePool { pool: pool.clone(), target: 1, hold_until_ms, ..ScalePool::default() };
@@ -106,7 +106,7 @@ fn importing_machine_keeps_pool_paused_and_autoscaler_suspended_and_delays_scale
 }
 
 #[test]
-fn importing_an_existing_machine_into_a_pool_by_an_operator_requires_feature_level_2() {
+fn operator_can_import_an_existing_machine_only_from_feature_level_2() {
     assert_eq!(required_level(&adopt("own")), 2);
     let mut fleet = fleet_of(1, pool_spec("a", 0, 4), 0, 0);
     fleet.accept(register_plain("own"));
@@ -174,7 +174,7 @@ fn machine_import_is_refused_if_the_machine_has_a_quarantined_gpu() {
 }
 
 #[test]
-fn imported_machine_skips_preflight_check_and_its_failure_is_not_a_launch_failure() {
+fn imported_machine_skips_the_preflight_check_and_never_counts_as_a_failed_launch() {
     let mut fleet = fleet_of(2, with_preflight(), 0, 0);
     fleet.accept(register_plain("own"));
     fleet.accept(adopt("own"));
@@ -210,7 +210,7 @@ fn machines_launched_before_a_restore_skip_the_preflight_check_from_feature_leve
 }
 
 #[test]
-fn registration_timeout_of_booted_machine_restarts_when_post_restore_adopt_mode_ends() {
+fn registration_timeout_of_a_booted_machine_restarts_when_recovery_from_a_backup_ends() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 0);
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_result("i1", "m1"));

@@ -98,7 +98,7 @@ fn mutating_proposals(node_revision: u64) -> BTreeMap<&'static str, Kind> {
 }
 
 #[test]
-fn post_restore_adopt_mode_rejects_launches_terminations_and_autoscaling() {
+fn launches_terminations_and_autoscaling_are_rejected_during_recovery_from_a_backup() {
     let mut fleet = restored();
     let revision = fleet.state.node("m1").unwrap().revision.0;
     for (what, kind) in mutating_proposals(revision) {
@@ -153,7 +153,7 @@ fn importing_an_unrecorded_machine_after_a_restore_is_idempotent() {
 }
 
 #[test]
-fn quarantined_gpu_does_not_fail_an_instance_in_post_restore_adopt_mode() {
+fn instance_with_a_quarantined_gpu_is_not_marked_failed_during_recovery_from_a_backup() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "m1");
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
@@ -205,7 +205,7 @@ fn machine_import_that_conflicts_with_existing_instance_records_is_rejected() {
 }
 
 #[test]
-fn node_registration_timeout_restarts_when_post_restore_adopt_mode_ends() {
+fn node_registration_timeout_restarts_when_recovery_from_a_backup_ends() {
     let mut fleet = restored();
     fleet.accept(adopt("i7", "b", "m7"));
     fleet.advance(3_600_000);
@@ -215,7 +215,7 @@ fn node_registration_timeout_restarts_when_post_restore_adopt_mode_ends() {
 }
 
 #[test]
-fn forecast_lists_launches_and_terminations_due_when_post_restore_adopt_mode_ends() {
+fn restored_cluster_previews_the_launches_and_terminations_due_once_recovery_ends() {
     let mut fleet = restored();
     fleet.accept(adopt("i7", "b", "m7"));
     let forecast = fleet.state.forecast();
@@ -240,7 +240,7 @@ fn forecast_lists_launches_and_terminations_due_when_post_restore_adopt_mode_end
 }
 
 #[test]
-fn post_restore_adopt_mode_and_cluster_id_survive_a_snapshot() {
+fn snapshot_preserves_the_cluster_id_and_an_unfinished_recovery_from_a_backup() {
     let mut fleet = restored();
     let format = |state: &FleetState| {
         let mut bytes = Vec::new();

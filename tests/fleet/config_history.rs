@@ -73,7 +73,7 @@ fn open_sessions(fleet: &Fleet) -> Vec<String> {
 }
 
 #[test]
-fn history_begins_at_level_2_with_the_earlier_configuration_and_keeps_50_revisions() {
+fn config_history_is_recorded_from_feature_level_2_and_keeps_the_last_50_revisions() {
     for (level, changes, expected) in [(1, 1, 0..0), (2, 1, 1..3), (2, 60, 12..62)] {
         let mut fleet = fleet(level);
         for _ in 0..changes {
@@ -84,7 +84,7 @@ fn history_begins_at_level_2_with_the_earlier_configuration_and_keeps_50_revisio
 }
 
 #[test]
-fn change_or_sign_in_that_was_checked_against_an_older_configuration_is_stale() {
+fn config_change_or_sign_in_based_on_an_outdated_configuration_is_rejected_as_stale() {
     let mut fleet = fleet(2);
     let late = [grow(&fleet), sign_in(&fleet, "a")];
     set_issuer(&mut fleet, "navarch");
@@ -94,7 +94,7 @@ fn change_or_sign_in_that_was_checked_against_an_older_configuration_is_stale() 
 }
 
 #[test]
-fn sessions_end_one_by_one_or_with_their_issuer_and_their_id_tokens_stay_used() {
+fn user_sessions_end_on_revocation_or_issuer_change_and_id_tokens_cannot_be_reused() {
     let mut fleet = fleet(2);
     set_issuer(&mut fleet, "navarch");
     for id in ["a", "b"] {

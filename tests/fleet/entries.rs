@@ -91,14 +91,14 @@ fn retried_request_returns_the_stored_outcome() {
 
 /// A delayed duplicate must not succeed after the client has received a rejection.
 #[test]
-fn retried_request_gets_its_stored_rejection_unless_it_was_rejected_as_stale() {
+fn retry_of_a_rejected_request_gets_the_same_rejection_except_for_stale_revision_errors() {
     let mut fleet = Fleet::configured();
     let forget = || Kind::ForgetNode(ForgetNode { node_id: "n".to_owned() });
     let first = fleet.apply_request("id-1", 1, forget());
     assert_eq!(rejection(&first).code(), RejectionCode::NotFound);
     fleet.accept(register_plain("n"));
     assert_eq!(fleet.apply_request("id-1", 1, forget()).outcome, first.outcome);
-    // A stale verdict is evaluated again under the same id.
+    // A health verdict that was rejected as stale is evaluated again under the same request ID.
     let unknown = navarch_proto::api::HealthStatus::Healthy;
     let stale = navarch_proto::fleet::RecordVerdict {
         policy_revision: 9,

@@ -1,4 +1,4 @@
-//! Tests of locations, track records and the records of sweeps.
+//! Tests of node locations, per-node job failure counts and active check sweeps.
 
 use navarch_fleet::{ACTIVE_CHECKS_LABEL, FleetState, PROGRAMS_LABEL, TOPOLOGY_LABEL};
 use navarch_proto::{
@@ -13,7 +13,8 @@ use super::harness::*;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Returns a fleet at level 2 whose nodes `n1` to `n3` registered before it, `n1` with a path.
+/// Returns a fleet at feature level 2 whose nodes `n1` to `n3` registered before the level was
+/// raised. Only `n1` has a valid switch path.
 fn fleet() -> Fleet {
     let mut fleet = Fleet::configured();
     for (id, path) in [("n1", "s/own"), ("n2", ""), ("n3", "not a path")] {
@@ -41,7 +42,7 @@ fn assert_survives_a_snapshot(fleet: &Fleet) {
 }
 
 #[test]
-fn preferred_source_keeps_its_location_until_it_withdraws_it() {
+fn node_location_is_taken_from_the_highest_priority_source_that_provides_one() {
     let mut fleet = fleet();
     let report = |fleet: &mut Fleet, source: &str, path: &str| {
         let entry = |id: &str| record_locations::Entry {
@@ -65,7 +66,7 @@ fn preferred_source_keeps_its_location_until_it_withdraws_it() {
 }
 
 #[test]
-fn failed_jobs_count_once_per_user_and_day_and_for_28_days() {
+fn failed_jobs_count_against_a_node_once_per_user_and_day_and_expire_after_28_days() {
     let mut fleet = fleet();
     let results = |fleet: &Fleet, users: &[u32]| {
         let failure = |user: &u32| record_job_results::Failure { user: *user, thousandths: 1_000 };
@@ -108,7 +109,7 @@ fn failed_jobs_count_once_per_user_and_day_and_for_28_days() {
 }
 
 #[test]
-fn operators_sweep_displaces_a_routine_one_and_releases_its_nodes() {
+fn operator_started_health_check_sweep_cancels_a_scheduled_sweep_and_uncordons_its_nodes() {
     let (mut fleet, mut spec) = (fleet(), spec());
     let ring = || "ring".to_owned();
     spec.pools.iter_mut().find(|pool| pool.name == "a").unwrap().active_checks =
@@ -125,7 +126,7 @@ fn operators_sweep_displaces_a_routine_one_and_releases_its_nodes() {
     };
     let sweep_id = fleet.accept(start(SweepTrigger::Weekly)).sweep_id;
     let run = CheckRun { round: 1, node_ids: node_ids.clone(), ..Default::default() };
-    // The second run is dropped, because the first holds its nodes.
+    // The second check run is dropped, because the first run already uses the same nodes.
     fleet.accept(Kind::AdvanceSweep(AdvanceSweep {
         sweep_id,
         prepare: vec![run; 2],

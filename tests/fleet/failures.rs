@@ -15,7 +15,7 @@ use super::{
 };
 
 #[test]
-fn machine_launched_after_timeout_is_terminated() {
+fn machine_that_appears_after_its_launch_request_timed_out_is_terminated() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(fail("i1", FailureKind::LaunchTimeout));
@@ -112,7 +112,7 @@ fn capacity_failure_starts_backoff_and_successful_launch_clears_it() {
 }
 
 #[test]
-fn refusal_closes_only_its_zone_market_and_reservation_from_level_2() {
+fn launch_failure_blocks_only_the_affected_zone_or_reservation_from_feature_level_2() {
     let offerings = [("a", "", ""), ("b", "", ""), ("a", "flex", ""), ("a", "reserved", "r")];
     let request = |id: &str, (zone, market, reservation): (&str, &str, &str)| {
         let Kind::RequestInstance(request) = launch_request(id, "a") else { unreachable!() };
@@ -142,7 +142,7 @@ fn refusal_closes_only_its_zone_market_and_reservation_from_level_2() {
 }
 
 #[test]
-fn invalid_request_closes_its_offering_only_for_its_own_pool_from_level_2() {
+fn invalid_launch_request_blocks_launches_only_in_its_own_pool_from_feature_level_2() {
     let mut fleet = Fleet::configured();
     for level in [1, 2] {
         fleet.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));

@@ -116,7 +116,7 @@ fn node_registered_before_the_launch_response_is_linked_to_its_instance() {
 }
 
 #[test]
-fn launch_response_unlinks_a_node_with_a_wrong_instance_label() {
+fn node_with_a_wrong_instance_label_is_unlinked_once_the_provider_returns_the_machine_id() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     let labels = [("navarch.instance", "i1"), ("pool", "b")];
@@ -138,7 +138,7 @@ fn launch_response_unlinks_a_node_with_a_wrong_instance_label() {
 }
 
 #[test]
-fn second_node_or_node_of_another_provider_is_not_linked_to_an_instance() {
+fn instance_is_never_linked_to_a_second_node_or_to_a_node_from_another_provider() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));
@@ -155,7 +155,7 @@ fn second_node_or_node_of_another_provider_is_not_linked_to_an_instance() {
 }
 
 #[test]
-fn node_label_can_relink_node_to_another_instance_only_until_launch_is_recorded() {
+fn instance_label_can_move_a_node_to_another_instance_only_until_the_machine_id_is_known() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_request("i2", "b"));
@@ -174,7 +174,7 @@ fn node_label_can_relink_node_to_another_instance_only_until_launch_is_recorded(
 }
 
 #[test]
-fn registration_on_terminating_or_failed_instance_is_rejected() {
+fn node_registration_is_rejected_if_the_nodes_instance_is_terminating_or_failed() {
     let mut fleet = Fleet::configured();
     for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
         fleet.accept(launch_request(id, "a"));

@@ -73,7 +73,7 @@ fn join_token_enforces_name_pattern_pool_and_use_limit() {
 }
 
 #[test]
-fn node_secret_is_kept_until_reset() {
+fn node_secret_survives_reregistration_and_snapshots_until_it_is_explicitly_reset() {
     let mut fleet = fleet(0);
     join(&mut fleet, request("rack-a-1", 7)).unwrap();
     fleet.accept(register(node_request("rack-a-1", &[]), ""));

@@ -90,7 +90,7 @@ fn launch_backoff_doubles_with_each_failed_attempt() {
 }
 
 #[test]
-fn instance_that_stays_ready_clears_launch_backoff() {
+fn launch_backoff_is_cleared_once_a_new_instance_stays_ready_for_the_minimum_time() {
     let mut fleet = fleet();
     scale(&mut fleet, 5);
     dead(&mut fleet, "i1");
@@ -138,7 +138,7 @@ fn unhealthy_new_node_counts_as_launch_failure_unless_other_nodes_are_healthy() 
 
 /// A provider may choose the zone or rename the region, which must not bypass the backoff.
 #[test]
-fn launch_failures_are_keyed_by_the_requested_location() {
+fn launch_failure_is_recorded_for_the_requested_location_not_the_one_the_provider_chose() {
     let mut fleet = fleet();
     dead(&mut fleet, "i1");
     let place = &failures(&fleet).unwrap().place;
@@ -148,7 +148,7 @@ fn launch_failures_are_keyed_by_the_requested_location() {
 }
 
 #[test]
-fn changed_launch_configuration_or_retry_clears_launch_backoff() {
+fn launch_backoff_is_cleared_by_changed_launch_settings_or_an_operators_retry_request() {
     let mut fleet = fleet();
     dead(&mut fleet, "i1");
     let mut changed = (**fleet.state.spec().unwrap()).clone();

@@ -33,7 +33,7 @@ fn feature_level_increases_by_one_and_never_decreases() {
 }
 
 #[test]
-fn applying_an_unsupported_feature_level_returns_a_fault() {
+fn log_entry_that_sets_an_unsupported_feature_level_fails_to_apply() {
     let mut fleet = Fleet::configured();
     let envelope = fleet.envelope(raise(HIGHEST_LEVEL + 1));
     let applied = fleet.state.apply(fleet.index, &envelope.encode_to_vec());
@@ -78,7 +78,7 @@ fn proposals_with_new_fields_require_a_higher_feature_level() {
 }
 
 #[test]
-fn pool_pause_stores_its_expiry_and_resume_with_an_old_revision_is_rejected() {
+fn pool_pause_records_its_end_time_and_an_outdated_resume_request_is_rejected() {
     let mut fleet = Fleet::configured();
     let until_ms = fleet.now_ms + 1_000;
     fleet.accept(pause(until_ms));
@@ -113,7 +113,7 @@ fn cordon_cancels_a_drain_from_feature_level_1() {
 }
 
 #[test]
-fn configuration_applied_event_lists_changes_unless_the_diff_is_stale() {
+fn event_for_an_applied_configuration_includes_the_diff_unless_the_diff_is_outdated() {
     let mut fleet = Fleet::configured();
     fleet.accept(raise(1));
     let mut apply = |max_nodes: u32, compared_revision: u64| {
@@ -137,7 +137,7 @@ fn configuration_applied_event_lists_changes_unless_the_diff_is_stale() {
 }
 
 #[test]
-fn boot_timeout_and_boot_records_require_feature_level_2() {
+fn setting_a_boot_timeout_or_recording_a_machine_boot_requires_feature_level_2() {
     let settings = Settings { boot_timeout_ms: 1, ..Settings::default() };
     let spec = FleetSpec { settings: Some(settings), ..FleetSpec::default() };
     let apply = Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..Default::default() });

@@ -5,6 +5,7 @@
 mod adopted_machines;
 mod adoption;
 mod backups;
+mod breaker_model;
 mod breaker_steps;
 mod breakers;
 mod checks;

@@ -33,7 +33,7 @@ fn register_at(node: &str, provider: &str, gpus: usize) -> Kind {
 }
 
 #[test]
-fn node_is_linked_to_instance_by_machine_id_despite_provider_mismatch_from_feature_level_1() {
+fn node_reporting_a_different_provider_is_linked_to_its_instance_from_feature_level_1() {
     for (level, expected) in [(0, None), (1, Some("i1".to_owned()))] {
         for launched_first in [true, false] {
             let mut fleet = fleet(level);

@@ -10,7 +10,7 @@ use super::harness::{Fleet, node_request, register};
 /// size.
 const MAP_FACTOR: usize = 2;
 
-/// 130,000 nodes of 8 GPUs must fit in 4 KiB each, their events included.
+/// At 130,000 nodes, each node with 8 GPUs must fit in 4 KiB, including its events.
 #[test]
 fn node_with_8_gpus_uses_under_3_kib() {
     let mut fleet = Fleet::configured();

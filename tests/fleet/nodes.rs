@@ -85,7 +85,7 @@ fn uncordon_clears_cordon_drain_and_unhealthy_status() {
 }
 
 #[test]
-fn drain_can_be_accepted_refused_or_finished_at_current_revision() {
+fn drain_status_updates_apply_only_if_based_on_the_current_node_revision() {
     let mut fleet = fleet_with_node();
     fleet.accept(cordon());
     let revision = fleet.accept(drain()).revision;
@@ -126,7 +126,7 @@ fn retried_health_report_counts_once() {
 }
 
 #[test]
-fn health_result_for_old_policy_or_earlier_node_registration_is_rejected_as_stale() {
+fn health_result_for_an_outdated_policy_or_node_registration_is_rejected_as_stale() {
     let mut fleet = fleet_with_node();
     let healthy = verdict("n", HealthStatus::Healthy, HealthStatus::Healthy);
     let old_policy = RecordVerdict { policy_revision: 1, ..healthy.clone() };

@@ -44,7 +44,7 @@ fn manual_scaling_sets_target_size_within_pool_limits_and_can_suspend_autoscalin
 }
 
 #[test]
-fn autoscaler_decision_checks_revision_logs_reason_and_starts_cooldown() {
+fn autoscaler_decision_logs_its_reason_starts_the_cooldown_and_is_rejected_if_outdated() {
     let mut fleet = Fleet::configured();
     let before = fleet.state.last_event_index();
     let revision = fleet.accept(Kind::SetPoolTarget(decide(2, "busy", 1))).revision;
@@ -102,7 +102,7 @@ fn blocking_or_unblocking_pool_launches_twice_logs_only_one_event() {
 }
 
 #[test]
-fn configuration_marked_only_if_unset_is_rejected_once_a_configuration_exists() {
+fn initial_configuration_is_rejected_if_the_cluster_is_already_configured() {
     let mut fleet = Fleet::empty();
     let seed = || {
         let spec = Some(spec());

@@ -72,8 +72,8 @@ fn check_retirement(state: &FleetState) {
     }
 }
 
-/// Asserts that one refresh brings every node to rest. Otherwise the leader would propose refreshes
-/// forever.
+/// Asserts that no node needs a refresh after one `RefreshNodes` proposal. Otherwise the leader
+/// would propose refreshes forever.
 fn check_refresh_settles(fleet: &Fleet) {
     if !fleet.state.has_operations() {
         return;
@@ -113,8 +113,8 @@ fn check_order(fleet: &Fleet, envelope: &Envelope) {
     }
 }
 
-/// Asserts that a verdict that the leader would not log changes nothing. That covers the step's own
-/// verdict if it is repeated, and a healthy report of each node.
+/// Asserts that a health verdict that the leader would skip as unchanged really changes nothing.
+/// Checks a repeat of this entry's verdict, and a healthy report for each node.
 fn check_skipped_verdicts(fleet: &Fleet, envelope: &Envelope) {
     let own = match envelope.proposal.clone().and_then(|proposal| proposal.kind) {
         Some(Kind::RecordVerdict(own)) => Some(RecordVerdict { request_id: "new".into(), ..own }),

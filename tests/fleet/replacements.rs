@@ -75,7 +75,7 @@ fn only_a_running_instance_can_be_replaced() {
 }
 
 #[test]
-fn launch_limited_to_pool_target_is_rejected_once_the_pool_is_at_target() {
+fn launch_to_reach_the_target_pool_size_is_rejected_once_the_pool_has_reached_that_size() {
     let within = |id: &str, replaces: &str| {
         let Kind::RequestInstance(order) = replacement(id, replaces) else { unreachable!() };
         Kind::RequestInstance(RequestInstance { within_target: true, ..order })
@@ -158,7 +158,7 @@ fn machine_with_quarantined_gpu_is_rejected_for_a_week() {
 
 /// A provider may offer the same faulty machine again as soon as it is terminated.
 #[test]
-fn launch_backoff_doubles_per_machine_with_quarantined_gpu_until_a_good_machine_launches() {
+fn launch_backoff_doubles_each_time_a_launched_machine_has_a_quarantined_gpu() {
     for requested_region in ["eu", ""] {
         let mut fleet = Fleet::configured();
         running(&mut fleet, "i1", "bad");
@@ -196,7 +196,7 @@ fn launch_backoff_doubles_per_machine_with_quarantined_gpu_until_a_good_machine_
 }
 
 #[test]
-fn quarantine_applies_when_agent_registers_before_launch_is_recorded() {
+fn instance_with_a_quarantined_gpu_fails_even_if_it_registers_before_the_launch_response() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "bad");
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
@@ -256,7 +256,7 @@ fn lost_node_does_not_quarantine_its_gpus() {
 }
 
 #[test]
-fn replacements_of_the_last_hour_are_counted() {
+fn pool_counts_only_instance_replacements_from_the_last_hour() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "g1");
     running(&mut fleet, "i2", "g2");

@@ -52,7 +52,7 @@ fn finished_instances_and_their_nodes_are_dropped_after_a_day() {
 }
 
 #[test]
-fn expired_request_outcomes_and_backoffs_are_dropped() {
+fn expired_idempotency_records_and_launch_backoffs_are_deleted() {
     let mut fleet = Fleet::configured();
     fleet.apply_request("id-1", 1, register_plain("n"));
     fleet.accept(launch_request("i1", "a"));

@@ -236,7 +236,7 @@ fn configuration_cannot_set_the_internal_pending_removal_flag() {
 
 /// The pool must remain so that machines missing from the snapshot can be adopted.
 #[test]
-fn pool_removal_does_not_complete_in_post_restore_adopt_mode() {
+fn pool_removal_does_not_complete_during_recovery_from_a_backup() {
     let mut fleet = retiring();
     terminate(&mut fleet, "i1");
     let mut bytes = Vec::new();

@@ -70,7 +70,7 @@ fn clearing_a_health_rule_that_marked_no_node_unhealthy_fails_and_lists_active_r
 }
 
 #[test]
-fn clearing_a_health_rule_cancels_drains_it_triggered_but_keeps_operator_actions() {
+fn clearing_a_health_rule_cancels_its_drains_but_keeps_operator_cordons_and_drains() {
     let mut fleet = unhealthy_fleet();
     let cordon = |node_id: &str| {
         let node_id = node_id.to_owned();
@@ -186,7 +186,7 @@ fn node_stays_unhealthy_until_every_matching_health_rule_is_cleared() {
 /// If the unhealthy event were not cleared too, later health reports would count toward replacing
 /// the node for a verdict that was already cleared.
 #[test]
-fn clearing_health_rule_that_matched_the_only_unhealthy_event_resets_unhealthy_count() {
+fn clearing_the_health_rule_that_flagged_an_event_resets_the_unhealthy_report_count() {
     let mut fleet = unhealthy_fleet();
     let report = |checks, events, rule: &str, deciding_event| {
         let rule = rule.to_owned();

@@ -108,7 +108,7 @@ fn pool_scoped_view_hides_commands_of_other_pools_and_reasons_of_shared_circuit_
 }
 
 #[test]
-fn quarantined_gpu_keeps_its_pool_after_the_instance_is_dropped() {
+fn quarantined_gpu_stays_associated_with_its_pool_after_the_instance_record_is_deleted() {
     let (mut fleet, scope) = fleet();
     fail_for_node(&mut fleet, "i-a", FailureKind::NodeUnhealthy);
     fleet.accept(terminate("i-a"));

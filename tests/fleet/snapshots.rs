@@ -162,7 +162,7 @@ fn items(items: Vec<Item>) -> Result<FleetState, SnapshotError> {
 }
 
 #[test]
-fn snapshot_with_unknown_format_or_misplaced_items_is_rejected() {
+fn snapshot_with_an_unknown_format_version_or_out_of_order_records_is_rejected() {
     let header = |format| Item::Header(Header { format, ..Header::default() });
     let message = items(vec![header(4)]).unwrap_err().to_string();
     assert_eq!(

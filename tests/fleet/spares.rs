@@ -19,8 +19,8 @@ use super::{
 const HOUR_MS: u64 = 3_600_000;
 const POOLS: [(&str, u32); 2] = [("a", 5), ("b", 2)];
 
-/// Pool `a` has `m0` and `m1` in service and the spares `m2` and `m3`. Pool `b` shares them, and is
-/// full with `m4` and `m5`.
+/// Pool `a` has `m0` and `m1` in service and the spares `m2` and `m3`. Pool `b` shares those
+/// spares, and is at its target size with `m4` and `m5`.
 fn fleet() -> Fleet {
     let mut fleet = Fleet::empty();
     fleet.accept(open_session());
@@ -141,7 +141,7 @@ proptest! {
 }
 
 #[test]
-fn failed_node_becomes_a_spare_node_once_uncordoned_if_a_spare_node_replaced_it() {
+fn repaired_node_becomes_a_spare_node_after_a_spare_node_has_replaced_it() {
     let mut fleet = fleet();
     fleet.accept(fail("m4"));
     fleet.accept(activate("m2", "b"));

@@ -86,7 +86,7 @@ fn proposal_with_a_revoked_token_is_rejected() {
 }
 
 #[test]
-fn audit_events_outlive_the_event_log_and_survive_a_snapshot() {
+fn audit_events_are_kept_after_the_event_log_is_trimmed_and_survive_a_snapshot() {
     let mut fleet = fleet();
     fleet.accept(create("a", "ada", 0));
     for number in 0..MAX_EVENTS + 100 {
@@ -113,7 +113,7 @@ fn audit_events_outlive_the_event_log_and_survive_a_snapshot() {
 }
 
 #[test]
-fn rotation_with_keep_lifetime_preserves_the_tokens_lifetime() {
+fn token_rotation_can_renew_the_expiry_time_by_the_tokens_original_lifetime() {
     let mut fleet = fleet();
     let end = fleet.now_ms + 3 * HOUR_MS;
     fleet.accept(create("a", "ada", end));

@@ -99,7 +99,7 @@ fn delayed_duplicate_health_report_is_ignored() {
 }
 
 #[test]
-fn health_history_is_bounded_per_kind_and_by_age() {
+fn health_history_limits_the_number_of_events_per_type_and_deletes_old_events() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(0)])));
     let storm = |first: u64| {

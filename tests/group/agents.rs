@@ -27,7 +27,7 @@ async fn commands_run_exactly_once_when_half_of_responses_are_lost() {
 
 /// `navarch-chaos outbox` is the longer version of this test.
 #[tokio::test]
-async fn agents_deliver_all_events_despite_partitions_and_kills() {
+async fn agents_deliver_all_health_events_despite_network_partitions_and_process_kills() {
     let turn = Turn::take().await;
     let cut = Duration::from_secs(10);
     let options = runs::OutboxOptions { agents: 2, cut, events: 60, kills: 2 };

@@ -68,7 +68,7 @@ async fn register(client: &Client, node_id: &str, secret: u8) -> Option<Code> {
 }
 
 #[tokio::test]
-async fn join_token_registers_only_its_own_machine_and_only_while_no_agent_is_connected() {
+async fn join_token_cannot_register_another_machine_or_displace_a_connected_agent() {
     let turn = Turn::take().await;
     let folder = tempfile::tempdir().unwrap();
     let group = start(&turn, folder.path()).await;

@@ -22,7 +22,7 @@ async fn freezing_or_killing_the_leader_never_marks_nodes_that_send_heartbeats_a
 
 /// `navarch-chaos observers` is the longer version of this test.
 #[tokio::test]
-async fn observers_receive_every_change_across_leader_failovers() {
+async fn observers_are_notified_of_every_node_health_change_across_leader_failovers() {
     let turn = Turn::take().await;
     let options = runs::ObserversOptions { failovers: 3, nodes: 10 };
     let report = runs::observers(&turn.host, group_with_default_timings(), options).await.unwrap();

@@ -98,7 +98,7 @@ pub(crate) async fn report_fatal_xid(client: &Client, node_id: &str) -> Option<C
 }
 
 #[tokio::test]
-async fn node_with_secret_cannot_be_impersonated_by_other_credentials() {
+async fn node_with_its_own_secret_cannot_be_impersonated_by_a_shared_token_or_another_node() {
     let turn = Turn::take().await;
     let group = start_with_tokens(&turn).await;
     let (operator, shared) = (client(&turn, &group, OPERATORS), client(&turn, &group, AGENTS));

@@ -1,4 +1,4 @@
-//! The CLI reports what it ignores, and what is wrong with any replica.
+//! Tests that the CLI reports ignored input and the problems of any replica.
 
 use std::{fs, path::Path};
 
@@ -17,7 +17,7 @@ use crate::group::{
 
 const BINARY: &str = env!("CARGO_BIN_EXE_navarch");
 
-/// Starts a group with the nodes n7 and n8, in the racks and zones of those numbers.
+/// Starts a group with node `n7` in rack and zone 7, and node `n8` in rack and zone 8.
 async fn start(turn: &Turn) -> Group {
     let group = Group::start(&turn.host, group()).await.unwrap();
     wait_for_status(turn, group.address(0), " 2\nCluster").await;
@@ -43,7 +43,7 @@ async fn expect(group: &Group, line: &str, code: char, part: &str) {
 }
 
 #[tokio::test]
-async fn selectors_choose_the_same_nodes_everywhere_and_a_misspelled_key_changes_none() {
+async fn label_selectors_match_the_same_nodes_in_all_commands_and_misspelled_keys_are_rejected() {
     let turn = Turn::take().await;
     let group = start(&turn).await;
     let arguments = ["-s", group.address(0), "list", "--watch"].map(str::to_owned).into();
@@ -86,7 +86,7 @@ async fn selectors_choose_the_same_nodes_everywhere_and_a_misspelled_key_changes
 }
 
 #[tokio::test]
-async fn ignored_settings_unknown_names_and_restored_tokens_are_named() {
+async fn cli_reports_ignored_settings_misspelled_names_and_tokens_restored_from_a_snapshot() {
     let turn = Turn::take().await;
     let (group, folder) = (start(&turn).await, tempfile::tempdir().unwrap());
     let [file, token, snapshot, data] =
@@ -115,7 +115,7 @@ async fn ignored_settings_unknown_names_and_restored_tokens_are_named() {
 }
 
 #[tokio::test]
-async fn status_names_a_wrong_clock_on_a_follower_and_on_the_leader() {
+async fn status_command_reports_clock_skew_on_a_follower_and_on_the_leader() {
     let turn = Turn::take().await;
     let shim = match Shim::build().await.unwrap() {
         Ok(shim) => Some(shim),
@@ -132,7 +132,7 @@ async fn status_names_a_wrong_clock_on_a_follower_and_on_the_leader() {
 }
 
 #[tokio::test]
-async fn status_names_the_unusable_certificate_of_every_replica() {
+async fn fleet_status_warns_about_each_replica_whose_tls_key_is_unusable() {
     let (turn, folder) = (Turn::take().await, tempfile::tempdir().unwrap());
     let security = Security::create(Path::new(BINARY), folder.path().join("tls")).await.ok();
     let group = Group::start(&turn.host, GroupOptions { security, ..group() }).await.unwrap();
@@ -152,7 +152,7 @@ async fn status_names_the_unusable_certificate_of_every_replica() {
 }
 
 #[tokio::test]
-async fn status_names_a_provider_that_does_not_respond() {
+async fn status_command_reports_an_unreachable_provider() {
     let (turn, folder) = (Turn::take().await, tempfile::tempdir().unwrap());
     let group = start(&turn).await;
     // A port that is bound but not listening refuses connections.

@@ -7,7 +7,7 @@ use crate::group::{Turn, group, skip};
 
 /// Third-party clients catch protocol mistakes that Navarch's client and server share.
 #[tokio::test]
-async fn third_party_clients_register_at_one_replica_and_read_from_others() {
+async fn third_party_rpc_clients_can_register_a_node_on_one_replica_and_read_it_from_others() {
     let python = Path::new("target/peers/bin/python");
     if !python.exists() {
         return skip("grpcio and buf curl against a group; run tests/peers/install.sh first");

@@ -1,4 +1,4 @@
-//! A healthy fleet causes no writes and no quorum reads, and still misses nothing.
+//! Tests that a healthy fleet causes no log writes or quorum reads, yet no change goes unnoticed.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) async fn metric(group: &Group, index: usize, name: &str) -> f64 {
     value.unwrap_or_else(|| panic!("no {name} in {text}")).parse().unwrap()
 }
 
-/// Starts a group at the highest level with node `n`, whose secret is `s`.
+/// Starts a group at the highest feature level with node `n`, whose secret is `s`.
 async fn start(turn: &Turn, options: GroupOptions) -> (Group, Client) {
     let group = Group::start(&turn.host, options).await.unwrap();
     let client = group.client().unwrap();
@@ -48,7 +48,7 @@ async fn start(turn: &Turn, options: GroupOptions) -> (Group, Client) {
 }
 
 #[tokio::test]
-async fn only_reports_that_change_something_are_logged_and_needed() {
+async fn repeated_reports_from_a_healthy_node_are_not_written_to_the_raft_log() {
     let turn = Turn::take().await;
     let (group, client) = start(&turn, GroupOptions { replicas: 1, ..group() }).await;
     let report = async |status: HealthStatus| {
@@ -109,7 +109,7 @@ async fn failed_poll(group: &Group, index: usize, meanwhile: impl Future) -> (Co
     let options = CallOptions { tries: 1, ..CallOptions::within(2 * LIMIT) };
     let request = api::PollCommandsRequest { node_id: node_id.clone() };
     let then = async {
-        // The read shares the poll's connection, so the poll has arrived when it returns.
+        // This read uses the poll's connection, so once it returns, the replica has the poll.
         read().await;
         meanwhile.await;
     };
@@ -119,7 +119,7 @@ async fn failed_poll(group: &Group, index: usize, meanwhile: impl Future) -> (Co
 }
 
 #[tokio::test]
-async fn waiting_poll_ends_without_a_leader_and_delivers_nothing_to_a_revoked_secret() {
+async fn command_long_poll_fails_when_the_leader_is_lost_or_the_node_secret_is_revoked() {
     let turn = Turn::take().await;
     let (mut group, client) = start(&turn, group()).await;
     let follower = (group.leader(LIMIT).await.unwrap() + 1) % 3;
@@ -142,7 +142,7 @@ async fn waiting_poll_ends_without_a_leader_and_delivers_nothing_to_a_revoked_se
 }
 
 #[tokio::test]
-async fn agents_that_crowd_one_replica_behind_a_load_balancer_move_to_the_others() {
+async fn agents_behind_a_load_balancer_rebalance_from_one_replica_to_the_others() {
     const AGENTS: usize = 24;
     let (turn, mut options) = (Turn::take().await, group());
     options.fleet.server = vec!["heartbeat_interval: 2s".to_owned()];
@@ -188,7 +188,7 @@ async fn agents_that_crowd_one_replica_behind_a_load_balancer_move_to_the_others
 }
 
 #[tokio::test]
-async fn search_for_a_ready_replica_skips_a_frozen_one_and_fails_without_a_quorum() {
+async fn client_skips_a_frozen_replica_and_finds_no_ready_replica_without_a_quorum() {
     let turn = Turn::take().await;
     let mut group = Group::start(&turn.host, group()).await.unwrap();
     let leader = group.leader(LIMIT).await.unwrap();

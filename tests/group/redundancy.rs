@@ -142,7 +142,7 @@ async fn follower_without_a_leader_reports_failure_tolerance_as_unknown() {
 }
 
 #[tokio::test]
-async fn status_waits_for_an_election_until_its_timeout() {
+async fn status_command_waits_for_a_leader_to_be_elected_and_then_succeeds() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, group()).await.unwrap();

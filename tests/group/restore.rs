@@ -280,6 +280,7 @@ async fn cluster_restored_from_a_snapshot_imports_machines_launched_after_the_sn
         "2 machines adopted; 1 unregistered agents are sending heartbeats (old-agent)",
     );
 
+    assert_verbs_name_adopt_mode(&group, &client).await;
     assert_forecast_of_ending_adopt_mode(&group).await;
     assert!(status(&client).await.unwrap().adopt_mode.is_some());
     assert_ends(&navarch(&group, &["snapshot", "end-adoption"]).await, 2, "--yes");
@@ -290,6 +291,17 @@ async fn cluster_restored_from_a_snapshot_imports_machines_launched_after_the_sn
     assert!(status(&client).await.unwrap().adopt_mode.is_none());
     let ended = navarch(&group, &["snapshot", "end-adoption", "--yes"]).await;
     assert_ends(&ended, 1, "not in adopt mode");
+}
+
+async fn assert_verbs_name_adopt_mode(group: &Group, client: &Client) {
+    let listed = call::<ListInstances>(client, api::ListInstancesRequest::default()).await.unwrap();
+    let api::InstanceInfo { instance_id, node_id, .. } = &listed.instances[0];
+    let refused = navarch(group, &["instance", "terminate", instance_id]).await;
+    assert_ends(&refused, 1, "no node was drained");
+    for verb in ["cordon", "uncordon"] {
+        let ended = navarch(group, &[verb, node_id]).await;
+        assert_ends(&ended, 0, "is not applied in Slurm or Kubernetes now");
+    }
 }
 
 async fn assert_forecast_of_ending_adopt_mode(group: &Group) {

@@ -22,7 +22,7 @@ steps:
 ";
 
 #[tokio::test]
-async fn invariants_hold_with_leader_in_minority_and_fsync_error() {
+async fn invariants_hold_when_the_leader_is_partitioned_from_the_majority_or_its_fsync_fails() {
     let shim = Shim::build().await.unwrap();
     let turn = Turn::take().await;
     let without_shim = shim.is_err();

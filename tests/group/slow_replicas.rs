@@ -24,7 +24,7 @@ pub(super) async fn wait_for_status(turn: &Turn, address: &str, expected: &str) 
 }
 
 #[tokio::test]
-async fn leader_survives_syncs_that_outlast_its_lease_but_does_not_count_on_a_hung_disk() {
+async fn slow_fsyncs_cause_no_failover_and_a_follower_with_a_hung_disk_is_reported_unreachable() {
     let turn = Turn::take().await;
     let shim = match Shim::build().await.unwrap() {
         Ok(shim) => Some(shim),
@@ -59,7 +59,7 @@ async fn leader_survives_syncs_that_outlast_its_lease_but_does_not_count_on_a_hu
 }
 
 #[tokio::test]
-async fn status_advises_timings_when_round_trips_do_not_fit_the_heartbeat() {
+async fn status_command_recommends_new_raft_timings_when_latency_between_replicas_is_high() {
     let turn = Turn::take().await;
     let mut group =
         Group::start(&turn.host, GroupOptions { linked: true, ..group() }).await.unwrap();

@@ -23,7 +23,7 @@ async fn leader_crash_mid_operation_neither_leaks_nor_duplicates_machines() {
 
 /// `navarch-chaos steps` runs every kind of operation.
 #[tokio::test]
-async fn gpu_reset_runs_each_step_once_when_the_leader_crashes_around_every_step() {
+async fn gpu_reset_runs_each_step_once_even_if_the_leader_crashes_before_or_after_any_step() {
     let turn = Turn::take().await;
     let group = group_with_default_timings();
     let report = runs::operation_steps(&turn.host, &group, &["fault-reset-gpu"]).await.unwrap();

@@ -1,4 +1,4 @@
-//! Tests of locations and the incidents of domains in the web UI.
+//! Tests of how the web UI shows node locations and failures of a whole rack.
 
 use navarch::client::{CallOptions, rpc::RegisterNode};
 use navarch_chaos::{
@@ -65,11 +65,11 @@ async fn web_ui_groups_nodes_by_topology_and_shows_a_failing_rack_as_one_problem
     let page = shows("/ui/", command).await.unwrap();
     assert_eq!(page.matches("Replacements are stopped in").count(), 1, "{page}");
     assert_eq!(page.matches("</a> is unhealthy").count(), 1, "{page}");
-    // The rack's other name does not release it, and no message may say so.
+    // Overriding the rack's NVLink domain leaves its switch breaker open, as the CLI must say.
     let (_, text) = run(address, &command.replace("spine/leaf-a", "nvlink:rack-a"));
-    assert!(text.contains("where no other breaker is open"), "{text}");
+    assert!(text.contains("unless another open breaker applies"), "{text}");
     let (_, text) = run(address, "explain node a0");
-    assert!(text.contains("not judged while a circuit breaker is open"), "{text}");
+    assert!(text.contains("timeout suspended while a circuit breaker is open"), "{text}");
     assert_eq!(run(address, command).0, 0);
     // The rack's four nodes now count as unhealthy, together with `c0`.
     shows("/ui/", "5 nodes</a> of <bdi>p</bdi> are unhealthy").await.unwrap();

@@ -15,7 +15,7 @@ pub(crate) async fn get(address: &str, path: &str) -> String {
     response.text().await.unwrap()
 }
 
-/// Sends the node's form, follows the redirect, and returns the status and the page.
+/// Posts the form on the node's page, follows the redirect, and returns the status and the page.
 async fn post(address: &str, fields: &str) -> (u16, String) {
     let request = browser()
         .post(format!("http://{address}{NODE}"))
@@ -62,7 +62,7 @@ async fn start(turn: &Turn) -> (Group, Client, String) {
 }
 
 #[tokio::test]
-async fn web_ui_form_without_an_action_changes_nothing() {
+async fn web_ui_rejects_a_form_submission_that_specifies_no_action() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     let (code, page) = post(&follower, "do=cordon").await;
@@ -111,7 +111,7 @@ async fn web_ui_uncordon_requires_confirmation_of_every_active_fault() {
 }
 
 #[tokio::test]
-async fn web_ui_uncordon_of_degraded_node_requires_confirmation_and_keeps_health_reason() {
+async fn web_ui_requires_confirmation_to_uncordon_a_degraded_node_and_still_shows_the_cause() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     assert_eq!(post(&follower, "do=cordon").await.0, 200);
@@ -138,7 +138,7 @@ async fn cli_uncordon_of_a_draining_node_prints_the_cleared_gpu_fault_and_does_n
 }
 
 #[tokio::test]
-async fn operation_is_shown_in_the_web_ui_and_the_metrics_and_can_be_canceled_there() {
+async fn node_repair_appears_in_the_web_ui_and_metrics_and_can_be_canceled_in_the_web_ui() {
     let turn = Turn::take().await;
     let (group, client, follower) = start(&turn).await;
     let labels = [("navarch.repair".to_owned(), "reset-gpu".to_owned())].into();

@@ -159,7 +159,7 @@ async fn status(client: &Client, node_id: &str) -> api::NodeStatus {
 }
 
 #[tokio::test]
-async fn workload_webhook_can_reject_drain_and_is_notified_across_failover() {
+async fn workload_webhook_can_reject_a_drain_and_is_still_notified_after_leader_failover() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let workloads = Workloads::default();

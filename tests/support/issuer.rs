@@ -9,7 +9,7 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
 
-/// Serves until the test's runtime ends.
+/// A mock OpenID Connect issuer that serves until the test's runtime ends.
 pub struct TestIssuer {
     /// The issuer URL.
     pub url: String,
@@ -51,7 +51,8 @@ impl TestIssuer {
         Self { url, published }
     }
 
-    /// Returns the `identity` block, in which the group `staff` has the given `role` and `pools`.
+    /// Returns an `identity` configuration block that gives the group `staff` the `role` and
+    /// `pools` in `grant`.
     pub fn block(&self, grant: &str) -> String {
         let rules = format!("[{{claim: groups, has: staff, {grant}}}]");
         format!(

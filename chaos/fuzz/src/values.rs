@@ -2,10 +2,11 @@ use std::ops::Range;
 
 use crate::{bytes::NUMBERS, random::Random};
 
-/// The length of a string that no message may quote in full.
+/// The length of an oversized test string, which error messages must not quote in full.
 const LONG: usize = 5_000;
 
-/// Replaces a number or a string. Returns `false` if the input has none of the chosen kind.
+/// Replaces a random number or string in `input`. It picks one of those two kinds first, and
+/// returns `false` if `input` has no value of that kind.
 pub(crate) fn mutate(input: &mut Vec<u8>, words: &[&str], random: &mut Random) -> bool {
     let is_number = random.once_in(2);
     let places = if is_number { numbers(input) } else { strings(input) };
@@ -25,7 +26,7 @@ fn numbers(input: &[u8]) -> Vec<Range<usize>> {
     runs(input, |byte| byte.is_ascii_digit())
 }
 
-/// Finds what is between quotes or XML tags, and whole lines without either.
+/// Returns the byte ranges of quoted values, of text between XML tags, and of plain text lines.
 fn strings(input: &[u8]) -> Vec<Range<usize>> {
     let is_value = |run: &Range<usize>| {
         let (before, after) = (input[..run.start].last(), &input[run.end..]);
@@ -55,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_found_but_keys_and_tags_are_not() {
+    fn fuzzer_selects_json_and_xml_values_for_mutation_but_not_keys_or_tags() {
         let text = "{\"k\": [\"a\", \"b c\"], \"n\": 17}\n<t><u>d</u></t>\nline";
         let found = [strings, numbers].into_iter().flat_map(|find| find(text.as_bytes()));
         assert_eq!(found.map(|at| &text[at]).collect::<Vec<_>>(), ["a", "b c", "d", "line", "17"]);

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invariant_passes_only_if_its_check_completed_and_examined_something() {
+    fn invariant_passes_only_if_its_check_completed_and_examined_at_least_one_item() {
         let mut findings = Findings::default();
         assert_eq!(findings.verdict(), Verdict::Unknown);
         assert_eq!(findings.record("a").evidence, "nothing to check");

@@ -1,4 +1,4 @@
-//! Consistency checks for histories and replicas that need no knowledge of fleets.
+//! Consistency checks of client call histories and replica states, independent of fleet logic.
 //!
 //! | file | purpose |
 //! |---|---|

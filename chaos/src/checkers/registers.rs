@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn linearizability_check_classifies_known_histories() {
+    fn linearizability_check_accepts_valid_histories_and_rejects_stale_reads_and_lost_writes() {
         let swapped = |description| Some(Value::Swapped(description));
         let table: [(&str, Verdict, &[Answered]); 9] = [
             ("no calls", Unknown, &[]),

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cloud_records_parse_and_malformed_line_is_an_error() {
+    fn cloud_audit_log_lines_are_parsed_and_a_malformed_line_is_an_error() {
         let text = "{\"seq\":1,\"at\":\"2026-01-02T03:04:05Z\",\"method\":\"POST\",\"session\":1,\
                     \"idempotency_key\":\"i\",\"instance_id\":\"m\",\"effect\":\"created\",\
                     \"live_by_pool\":{\"a\":1},\"caller\":\"\"}\n\n";

@@ -47,7 +47,7 @@ pub struct CutOff {
     pub pool: String,
     /// The percentage of the pool that was disconnected.
     pub percent: u32,
-    /// The time from the start of the partition until its last possible effect.
+    /// The period from the start of the partition until its last possible effect on the pool.
     pub window: Window,
     /// The maximum number of replacement instances that may be launched in the window.
     pub most_replaced: u32,

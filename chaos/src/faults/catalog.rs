@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fault_names_are_unique_and_resolvable() {
+    fn fault_names_are_unique_and_each_fault_can_be_looked_up_by_name() {
         let names = names();
         assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "{names:?}");
         for name in &names {

@@ -14,7 +14,8 @@
 //! | `work_in_progress` | a repair, a cordon and a cloud notice that last through an upgrade |
 //!
 //! A fault counts as injected only after its effect was observed: for example, a process exited, a
-//! new leader was elected, traffic matched a rule, or the shim counted affected calls.
+//! new leader was elected, traffic matched a proxy rule, or the preloaded fault injection library
+//! counted affected calls.
 
 pub mod catalog;
 mod changed_launch_request;

@@ -14,8 +14,8 @@ const METRIC: &str = "navarch_raft_snapshot_index ";
 /// Timeout for a metrics request, and for the first snapshot.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Restarts each replica so that it writes a snapshot every 50 to 100 entries. Healing restores the
-/// default with another rolling restart.
+/// Restarts each replica so that it writes a snapshot every 50 to 100 log entries. Healing restores
+/// the default with another rolling restart.
 #[derive(Default)]
 pub(super) struct FrequentSnapshots {
     /// Maps each affected replica to the last log index in its first snapshot after the restart.

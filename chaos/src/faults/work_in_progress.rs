@@ -19,8 +19,9 @@ use crate::{
 /// Timeout for each stage of the work.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Starts a GPU reset, cordons a node and reports a cloud notice, and leaves all three unfinished
-/// while the group is upgraded. Healing checks that the new feature level took them over.
+/// Starts a GPU reset, cordons a node and reports that the cloud will reclaim a machine, and leaves
+/// all three unfinished while the group is upgraded. Healing checks that all three are still in
+/// effect at the new feature level.
 #[derive(Default)]
 pub(crate) struct WorkInProgress {
     cordoned: Option<String>,
@@ -28,7 +29,7 @@ pub(crate) struct WorkInProgress {
     repair: Option<OpenRepair>,
 }
 
-/// A GPU reset that was delivered to the harness, which stands in for the node's agent.
+/// A GPU reset command that was delivered to the harness, which acts as the node's agent.
 struct OpenRepair {
     agent: StandIn,
     command_id: String,
@@ -37,8 +38,8 @@ struct OpenRepair {
 impl WorkInProgress {
     pub(crate) const NAME: &str = "work-in-progress";
 
-    /// The pools that the fault needs, in keys that every release knows. Without `auto_replace`, a
-    /// machine outlasts its notice.
+    /// The pools that this fault needs, using only configuration keys that every release supports.
+    /// With `auto_replace` off, a machine is not replaced after the cloud's interruption notice.
     pub(crate) const POOLS: &str = "  repaired:
     provider: cloud
     instance_type: h100-8x
@@ -72,7 +73,7 @@ impl Fault for WorkInProgress {
         let mut targets = vec![self.cordoned.insert(cordoned).clone()];
         let options = CallOptions::within(LIMIT);
         match client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await {
-            // The first release has no feature levels, repairs or notices.
+            // The first release has no feature levels, repairs or interruption notices.
             Err(error) if error.code() == tonic::Code::Unimplemented => {
                 return Ok(InjectOutcome::Injected(targets));
             }
@@ -115,13 +116,13 @@ impl Fault for WorkInProgress {
         for node_id in [self.cordoned.take(), self.noticed.take()].into_iter().flatten() {
             issue(&client, &node_id, NodeCommandType::Uncordon).await?;
         }
-        // `inject` has observed the work that it started.
+        // `inject` already confirmed that the work it started was in progress.
         Ok(EffectCheck::Yes)
     }
 }
 
 impl OpenRepair {
-    /// Takes over from a node's agent, reports an XID, and receives the reset command.
+    /// Replaces a node's agent with the harness, reports an XID, and waits for the reset command.
     async fn start(cluster: &TestCluster, client: &Client) -> Result<Self, ChaosError> {
         let (host, cloud) = (&cluster.host, cluster.group.cloud_address());
         let [node_id] = node_calls::running_nodes(host, client, "repaired").await?;
@@ -131,8 +132,8 @@ impl OpenRepair {
         Ok(Self { agent, command_id })
     }
 
-    /// Checks that an operation continues the repair, acknowledges the command, and checks that the
-    /// node returns to service without another repair.
+    /// Checks that the upgraded group tracks the repair as an operation. Then acknowledges the
+    /// reset command and checks that the node returns to service without another repair.
     async fn finish(self, cluster: &mut TestCluster, client: &Client) -> Result<(), ChaosError> {
         let (host, id) = (&cluster.host, self.agent.node_id.as_str());
         let is_resetting = |node: &api::NodeInfo| {

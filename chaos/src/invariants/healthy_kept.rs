@@ -9,7 +9,8 @@ use crate::{
 };
 
 /// Checks that a node that keeps sending heartbeats is neither terminated nor declared lost during
-/// a failover or another monitored window. Terminations that the test requested are exempt.
+/// a failover, or during any other period that the run lists in `failovers`. Terminations that the
+/// test requested are exempt.
 #[derive(Clone, Copy, Debug)]
 pub struct HealthyKept;
 

@@ -8,7 +8,7 @@ use crate::{checkers::Findings, evidence::Evidence};
 /// Event kinds that record an instance before it is launched, or when it is adopted.
 const DECISIONS: [&str; 2] = ["instance-requested", "instance-adopted"];
 
-/// Checks that every launched instance has a matching decision in the event log.
+/// Checks that the event log records a launch request or an adoption for every launched instance.
 #[derive(Clone, Copy, Debug)]
 pub struct IntentFirst;
 

@@ -68,7 +68,7 @@ mod tests {
     };
 
     #[test]
-    fn launch_during_backoff_is_a_violation() {
+    fn instance_launch_while_the_pool_is_in_launch_backoff_is_a_violation() {
         let pause = || changing(event(10, "pool/a", "launch-backoff", ""), "pause_ms", "100");
         let order =
             |at, pool| changing(event(at, "instance/i", "instance-requested", ""), "pool", pool);

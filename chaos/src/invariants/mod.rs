@@ -26,7 +26,7 @@
 //! | `watch_whole` | a watch delivers every event exactly once, across reconnects |
 //! | `within_maximum` | a pool never has more instances than its maximum |
 //!
-//! Each implements [`Invariant`], and [`all`] lists them.
+//! Each invariant implements [`Invariant`], and [`all`] lists them.
 
 mod acknowledged_kept;
 mod applied_once;

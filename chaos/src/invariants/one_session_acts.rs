@@ -59,8 +59,8 @@ impl Invariant for OneSessionActs {
     }
 }
 
-/// The session in which each instance's launch and termination were first decided. An event belongs
-/// to the most recently opened session.
+/// The leader session that first decided on each instance's launch and termination. An event
+/// belongs to the last session that was opened before it.
 #[derive(Default)]
 struct Decisions<'a> {
     launches: BTreeMap<&'a str, u64>,

@@ -33,7 +33,7 @@ mod tests {
     };
 
     #[test]
-    fn response_older_than_the_previous_one_or_a_skipped_event_is_a_violation() {
+    fn response_with_a_decreasing_log_index_or_a_skipped_event_is_a_violation() {
         for (index, page, expected) in [(5, 8, Held), (4, 8, Violated), (5, 9, Violated)] {
             let recorder = Recorder::default();
             for index in [5, index] {

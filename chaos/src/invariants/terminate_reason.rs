@@ -68,7 +68,7 @@ mod tests {
     };
 
     #[test]
-    fn termination_without_recorded_reason_is_a_violation() {
+    fn terminating_an_instance_without_a_recorded_reason_is_a_violation() {
         let terminating = |reason| event(1, "instance/i1", "instance-terminating", reason);
         let orphan =
             changing(event(1, "instance/o", "orphan-found", "no record"), "provider_ref", "m-i1");

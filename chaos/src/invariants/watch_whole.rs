@@ -36,7 +36,7 @@ mod tests {
     use crate::record::Verdict::{Held, Violated};
 
     #[test]
-    fn gap_after_watch_resumes_is_a_violation() {
+    fn event_missing_from_a_resumed_watch_is_a_violation() {
         for (indices, expected) in [(vec![3, 4, 5], Held), (vec![3, 5], Violated)] {
             let watch = Watch { watcher: "w".to_owned(), since: 2, resumed: 1, indices };
             let evidence = Evidence { watches: vec![watch], ..Evidence::default() };

@@ -175,8 +175,8 @@ async fn scan_commands(client: &Client, history: &History) -> Result<usize, Chao
     Ok(orders.len())
 }
 
-/// Counts a node's commands by request ID. Also returns a violation if the stored command ID
-/// differs from the acknowledged one.
+/// Counts a node's commands by request ID. Also returns a violation if a stored command's ID
+/// differs from the ID that the API returned to the client.
 fn commands_of(
     order: &CommandRequest,
     commands: &[api::CommandInfo],

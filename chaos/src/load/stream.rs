@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn longest_gap_is_largest_interval_between_acknowledgments() {
+    async fn longest_write_gap_is_the_longest_time_between_consecutive_acknowledged_writes() {
         let start = Host::system().clock.now();
         let took = Duration::from_millis(1);
         let writes =

@@ -17,9 +17,9 @@ pub struct BugHunt {
     pub gap: Option<&'static str>,
 }
 
-/// Explains why `drop-fence` goes undetected. Fencing matters only if a proposal from an older
-/// session reaches the log after a newer session opened. Raft already blocks deposed leaders, so
-/// this requires a replica that is re-elected immediately.
+/// Explains why the planted bug `drop-fence` goes undetected. Fencing matters only if a proposal
+/// from an older leader session reaches the log after a newer session opened. Raft already blocks
+/// deposed leaders, so this requires a replica that is re-elected immediately.
 const DROP_FENCE_GAP: &str = "neither the 60 simulated seeds nor the controller crash points delay a proposal until its \
      replica leads a later session; only the fleet's unit tests cover fencing";
 
@@ -88,7 +88,7 @@ mod tests {
     use crate::invariants;
 
     #[test]
-    fn every_planted_bug_maps_to_existing_invariants() {
+    fn every_injected_bug_lists_existing_invariants_that_should_detect_it() {
         let hunted = HUNTS.map(|hunt| hunt.bug);
         assert_eq!(hunted, Bug::ALL);
         let names = invariants::all().map(|invariant| invariant.name());

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn worst_verdict_is_listed_first_with_its_evidence() {
+    fn report_lists_invariants_from_violated_to_passed_with_their_evidence() {
         let runs = [
             run("a", &[("x", Verdict::Held), ("y", Verdict::Held), ("z", Verdict::Unknown)]),
             run("b", &[("x", Verdict::Held), ("y", Verdict::Violated)]),

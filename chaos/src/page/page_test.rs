@@ -79,7 +79,7 @@ fn chaos_report_lists_the_kinds_of_test_run_that_have_no_results() {
 }
 
 #[test]
-fn record_text_is_escaped_in_html_and_markdown() {
+fn text_from_test_results_is_escaped_in_html_and_markdown_reports() {
     let evil = "<script>x</script> | **b**";
     let mut record = run(evil, vec![invariant(evil, Verdict::Held)]);
     record.command = evil.to_owned();
@@ -118,7 +118,7 @@ fn html_report_loads_no_external_resources() {
 }
 
 #[test]
-fn missed_downtime_target_changes_report_outcome() {
+fn chaos_report_states_that_a_target_was_missed_if_downtime_exceeds_the_target() {
     let of = |max_ms: f64| {
         let availability = vec![kill("navarch", max_ms), kill("etcd", 1_970.0)];
         let invariants = vec![invariant("writes-are-answered", Verdict::Held)];
@@ -136,7 +136,7 @@ fn missed_downtime_target_changes_report_outcome() {
 }
 
 #[test]
-fn report_with_no_checks_or_failed_seed_is_not_a_pass() {
+fn chaos_report_does_not_pass_if_nothing_was_checked_or_a_simulation_seed_failed() {
     assert_eq!(Digest::of(vec![run("scenario", Vec::new())]).outcome(), Outcome::Nothing);
     let failed = vec![FailedSeed { seed: 7, why: Vec::new(), replay: "sim --seed 7".to_owned() }];
     let seeds = SeedsRecord { first: 1, run: 10, failed, ..SeedsRecord::default() };

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn seed_repeated_across_runs_is_counted_once() {
+    fn seed_used_by_several_simulation_runs_is_counted_once() {
         let all = Simulated::of(&[run(1, 100, &[]), run(51, 100, &[]), run(51, 100, &[])]).unwrap();
         assert_eq!((all.records, all.seeds), (3, 150));
         // The second record is fully superseded by the third, so its faults are not counted.

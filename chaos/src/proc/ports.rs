@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chosen_port_cannot_be_reserved_again() {
+    fn port_returned_by_free_ports_cannot_be_reserved_again() {
         let port = free_ports(1).unwrap()[0];
         assert_eq!(reserve(port).unwrap_err().kind(), io::ErrorKind::AddrInUse);
     }

@@ -46,7 +46,7 @@ impl Security {
 
     /// Returns a builder of HTTPS clients that trust the group's CA.
     pub(crate) fn https(&self) -> Result<reqwest::ClientBuilder, ChaosError> {
-        // This fails only if a provider is already installed.
+        // This fails only if a rustls crypto provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let pem = fs::read(self.ca_file()).map_err(ChaosError::system("read the CA"))?;
         let ca = reqwest::Certificate::from_pem(&pem);
@@ -54,7 +54,7 @@ impl Security {
         Ok(reqwest::Client::builder().no_proxy().tls_certs_only([ca]))
     }
 
-    /// Returns the lines for the `server:` and `cluster:` sections.
+    /// Returns the TLS settings for the `server:` and `cluster:` sections of the configuration.
     pub(super) fn tls_lines(&self) -> (String, String) {
         let [ca, cert, key] = ["ca.pem", "127.0.0.1.pem", "127.0.0.1-key.pem"]
             .map(|name| quoted(&self.directory.join(name).to_string_lossy()));
@@ -69,7 +69,7 @@ impl Security {
 }
 
 impl Group {
-    /// Returns an operator's client for `addresses`.
+    /// Returns a client for `addresses` that uses the operator token, if the group requires one.
     pub(super) fn client_for(&self, addresses: &[String]) -> Result<Client, ChaosError> {
         let Some(security) = &self.options.security else { return self.host.client(addresses) };
         let options = ClientOptions {
@@ -81,7 +81,8 @@ impl Group {
         Ok(Client::new(addresses, options)?)
     }
 
-    /// Sends an operator's GET request for `path` to replica `index`.
+    /// Sends a GET request for `path` to replica `index`, with the operator token if one is
+    /// required.
     ///
     /// # Errors
     /// Returns a message if the replica does not respond.

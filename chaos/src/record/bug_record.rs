@@ -14,7 +14,7 @@ pub struct BugRecord {
     /// The evidence from the first invariant that detected the bug.
     #[serde(rename = "told")]
     pub evidence: String,
-    /// The reason why the bug is a known gap. Empty if the bug must be detected.
+    /// The reason why the bug is known to go undetected. Empty if the bug must be detected.
     pub gap: String,
     /// The time until the bug was detected or the search ended, in milliseconds.
     pub took_ms: u64,

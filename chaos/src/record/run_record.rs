@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn saved_records_load_oldest_first() {
+    fn saved_test_run_records_are_loaded_oldest_first() {
         let directory = tempfile::tempdir().unwrap();
         let record = |name: &str, started_unix_ms| RunRecord {
             run: "scenario".to_owned(),

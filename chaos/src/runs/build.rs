@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn binary_hash_is_prefix_of_sha256() {
+    fn build_hash_is_a_prefix_of_the_sha256_of_the_executable() {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert_eq!(hash_of(file.path()), "");
         fs::write(file.path(), "abc").unwrap();

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn fsync_counts_for_a_write_only_if_it_runs_entirely_between_request_and_response() {
+    async fn durability_check_counts_only_fsyncs_between_the_request_and_response_of_a_write() {
         let start = Host::system().clock.now();
         let wall = WallClock { at: start, at_us: 1_000_000 };
         let at = |us| start + Duration::from_micros(us);

@@ -53,7 +53,7 @@ pub struct BugHuntResult {
     /// The evidence from the first expected invariant that was violated.
     #[serde(rename = "told")]
     pub evidence: String,
-    /// The reason why the bug is a known gap. Empty if the bug must be detected.
+    /// The reason why the bug is known to go undetected. Empty if the bug must be detected.
     pub gap: String,
     /// The error that prevented the run from finishing, or empty if it finished.
     pub problem: String,

@@ -70,7 +70,8 @@ pub struct OutboxReport {
     pub violations: Vec<String>,
 }
 
-/// Maps each XID's node and marker to the event ID in each acknowledged report.
+/// Maps each XID, identified by its node and a unique `pid=` marker, to the event IDs under which
+/// it was acknowledged.
 type Acknowledged = BTreeMap<(String, String), Vec<String>>;
 
 #[derive(Default)]

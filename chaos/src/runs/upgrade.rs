@@ -64,7 +64,7 @@ pub async fn upgrade(
 
 /// Derives the upgrade scenario with client writes from the scenario with instances. The
 /// `raise-level` step is omitted, because it would resume the paused pools that serve as registers.
-/// There are no nodes to repair either.
+/// The `work-in-progress` step is omitted, because there are no nodes to repair.
 fn clients(machines: &Scenario) -> Scenario {
     let mut scenario = machines.clone();
     scenario.name = "upgrade-under-writes".to_owned();

@@ -85,8 +85,9 @@ pub(super) async fn wait_for_convergence(
     })
 }
 
-/// Returns the instances and machines that were terminated in a scale-down. From feature level 2 on,
-/// an operation terminates a machine that has a node, and the fake cloud gives both the same ID.
+/// Returns the IDs of the instances and machines that were terminated in a scale-down. From feature
+/// level 2 on, a node operation terminates any machine that has a node. The fake cloud uses the
+/// same ID for a machine and its node.
 fn scaled_down(events: &[api::FleetEvent]) -> Vec<String> {
     let direct =
         events.iter().filter(|it| it.kind == "instance-terminating" && it.actor == SCALES_DOWN);

@@ -209,7 +209,7 @@ steps:
 ";
 
     #[test]
-    fn scenario_errors_name_the_key_and_the_fix() {
+    fn invalid_scenario_file_produces_an_error_that_names_the_invalid_key_or_value() {
         let scenario = Scenario::parse(GOOD).unwrap();
         assert_eq!((scenario.replicas, scenario.length), (3, Duration::from_secs(10)));
         let table = [

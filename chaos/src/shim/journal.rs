@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn sync_covers_only_writes_that_precede_its_start() {
+    fn fsync_makes_a_write_durable_only_if_the_write_precedes_the_start_of_the_fsync() {
         let begins = |inode, id| JournalEntry { inode, operation: Operation::SyncBegins { id } };
         let ends = |inode, id| JournalEntry { inode, operation: Operation::SyncEnds { id } };
         let entries =

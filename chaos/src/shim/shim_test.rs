@@ -79,7 +79,7 @@ async fn power_loss_that_drops_all_unsynced_writes_keeps_only_synced_data() {
 }
 
 #[tokio::test]
-async fn power_loss_can_keep_all_unsynced_data() {
+async fn simulated_power_loss_loses_no_data_if_configured_to_keep_unsynced_writes() {
     let Some((_directory, _shim, controls)) = controls().await else { return };
     succeeds(&controls, SYNCED).await;
     succeeds(&controls, UNSYNCED).await;

@@ -36,7 +36,7 @@ const TERM: Duration = Duration::from_secs(11);
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn replica_clock_off_by_a_year_expires_no_tokens_or_nodes() {
+fn replica_clock_that_is_wrong_by_a_year_neither_expires_tokens_nor_marks_nodes_lost() {
     for wrong_by_ms in [-YEAR_MS, YEAR_MS] {
         with_deep_stack("simulation", 64 << 20, || run_with_clock_error(wrong_by_ms)).unwrap();
     }

@@ -4,7 +4,7 @@ use navarch_fake_cloud::faults::FaultKind as RequestFault;
 use navarch_provider::fake::CloudFault;
 use serde::{Deserialize, Serialize};
 
-/// A kind of simulated fault. The serialized names are shared with the other test layers.
+/// A kind of simulated fault. Its serialized name is also used by the tests with real processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultKind {

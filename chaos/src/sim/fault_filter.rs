@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fault_filter_round_trips_through_text() {
+    fn fault_filter_is_unchanged_after_formatting_and_parsing() {
         for (kept, text) in [
             (FaultFilter::first(0), "none"),
             (FaultFilter::first(1), "0"),

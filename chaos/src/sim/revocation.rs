@@ -92,7 +92,7 @@ impl RevocationCheck<'_> {
     }
 }
 
-/// Returns a write without side effects, since no autoscaler uses this pool's metrics.
+/// Returns a write request that has no side effects, since no autoscaler uses this pool's metrics.
 fn action() -> api::ReportPoolMetricsRequest {
     let (pool, utilization) = ("by-hand".to_owned(), Some(50.0));
     api::ReportPoolMetricsRequest { pool, utilization, ..Default::default() }

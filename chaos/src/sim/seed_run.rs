@@ -197,7 +197,7 @@ fn outcome(
     }
 }
 
-/// Runs the host that has an agent for each running instance.
+/// Runs the simulated host on which the agents of all running instances execute.
 async fn nodes(cloud_model: CloudModel, trace: Trace) -> turmoil::Result {
     let clock = Clock::system();
     let options = AgentOptions {

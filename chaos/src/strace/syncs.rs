@@ -90,7 +90,7 @@ mod tests {
 ";
 
     #[test]
-    fn strace_parser_returns_only_successful_full_syncs() {
+    fn strace_parser_returns_only_successful_fsync_and_fdatasync_calls() {
         let second = 1_700_000_000_000_000;
         let sync = |path: &str, begun: u64, ended: u64| Sync {
             path: PathBuf::from(path),

@@ -21,7 +21,7 @@ fn store_id_is_generated_once_and_survives_reopen() {
 }
 
 #[test]
-fn directory_of_another_replica_or_cluster_is_rejected_with_both_ids() {
+fn opening_the_data_directory_of_another_replica_or_cluster_fails_and_reports_both_ids() {
     let directory = tempfile::tempdir().unwrap();
     let identity = IdentityFile::open(directory.path(), &Expected::default()).unwrap();
     identity.claim("cluster-a", 2).unwrap();
@@ -84,7 +84,8 @@ fn newer_directory_format_is_rejected() {
     assert_eq!((found, supported), (FORMAT_VERSION + 1, FORMAT_VERSION));
 }
 
-/// The version must be raised, because an older binary would mistake newer records for damage.
+/// Opening must raise the directory's format version, because an older binary would mistake newer
+/// records for damage.
 #[test]
 fn older_directory_format_is_upgraded_and_keeps_its_identity() {
     let directory = tempfile::tempdir().unwrap();

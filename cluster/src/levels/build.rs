@@ -17,7 +17,7 @@ pub struct Build {
     /// The highest feature level that the build supports.
     pub highest_level: u32,
     /// When the replica started running this build, in milliseconds since the Unix epoch. It is 0
-    /// if the store was created by this start.
+    /// if the replica started with a new data directory.
     pub since_ms: u64,
 }
 

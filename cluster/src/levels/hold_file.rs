@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_setting_that_blocks_or_allows_feature_level_upgrades_is_persisted() {
+    fn feature_level_upgrade_setting_is_persisted_and_replaced_only_by_a_newer_version() {
         let directory = tempfile::tempdir().unwrap();
         let file = HoldFile::open(directory.path());
         assert_eq!(file.get(), hold(0, false));

@@ -237,7 +237,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, max_shrink_iters: 60, ..ProptestConfig::default() })]
 
     #[test]
-    fn log_torn_after_last_sync_keeps_all_acknowledged_writes(
+    fn torn_write_after_the_last_fsync_loses_no_acknowledged_log_writes(
         operations in prop::collection::vec(operation(), 1..40),
         cuts in prop::collection::vec(0.0..=1.0f64, 3),
         filler in prop_oneof![Just(None), Just(Some(0)), Just(Some(0xa5u8))],
@@ -343,7 +343,7 @@ fn log_truncated_before_last_sync_fails_to_open() {
 }
 
 #[test]
-fn checkpoint_file_tolerates_one_corrupt_slot_but_not_two() {
+fn log_opens_if_one_of_its_two_checkpoint_copies_is_corrupt_but_not_if_both_are() {
     let operations = [
         Operation::Append { count: 30, bytes: 100, compressible: true },
         Operation::Sync,

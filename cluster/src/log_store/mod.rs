@@ -68,6 +68,6 @@ pub use sync_meter::LogSyncs;
 pub(crate) use sync_meter::SyncMeter;
 pub(crate) use writer::{start_task, start_writer};
 
-/// The number of log entries retained before a snapshot, so that a briefly offline replica can
-/// catch up without one. This is openraft's `max_in_snapshot_log_to_keep`.
+/// The number of log entries kept even though a snapshot covers them, so that a briefly offline
+/// replica can catch up from the log. This is openraft's `max_in_snapshot_log_to_keep`.
 pub(crate) const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 10_000;

@@ -157,7 +157,7 @@ struct RecoveryScan {
     leftovers: VecDeque<GroupSpan>,
     /// The first indexes of all entry groups from the first invalid group onward.
     torn: Vec<u64>,
-    /// The remaining entries of a group whose truncation was interrupted.
+    /// The entries to keep from an entry group whose truncation was interrupted.
     straddling: Option<(u64, Group)>,
     cache: EntryCache,
 }

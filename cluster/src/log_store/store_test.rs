@@ -178,7 +178,7 @@ impl LogRead for Evicting {
 
 /// Eviction during a read must not be mistaken for truncation, which would stop a busy leader.
 #[tokio::test]
-async fn log_read_makes_progress_during_cache_eviction() {
+async fn log_read_returns_entries_even_while_they_are_being_evicted_from_the_cache() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = open(directory.path(), panicking(), None).await;
     append(&mut store, 1, 0..60).await.await.unwrap();

@@ -14,7 +14,7 @@ pub(crate) struct SyncMeter {
     count: AtomicU64,
     total_us: AtomicU64,
     longest_us: AtomicU64,
-    /// The start of the sync that is in progress.
+    /// When the sync in progress started, or `None` if there is none.
     started: Mutex<Option<Instant>>,
 }
 

@@ -21,8 +21,8 @@ use crate::error::StoreError;
 /// The limits on the commands and bytes in one batch, which shares one sync.
 const BATCH_COMMANDS_MAX: usize = 1_024;
 const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The number of purged keys deleted per step, while appends are arriving and while the log is
-/// idle.
+/// The number of purged keys deleted per cleanup step. The first limit applies while appends are
+/// arriving, and the second while the log is idle.
 const PURGE_KEYS_BUSY_MAX: usize = 16;
 const PURGE_KEYS_IDLE_MAX: usize = 256;
 

@@ -22,7 +22,7 @@ type Answer = Result<Bytes, RelayError>;
 const STOPPED: &str = "this replica stopped";
 const BROKEN: &str = "the connection to the leader was lost";
 
-/// Whether a call may wait for others.
+/// Whether a relayed call is sent immediately or may be delayed to be batched with other calls.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Urgency {
     Immediate,

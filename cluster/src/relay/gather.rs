@@ -1,17 +1,19 @@
-//! Delays routine calls, so that they share a message. A message costs far more than a call in it.
+//! Briefly delays non-urgent relayed calls to batch them into one message, because sending a
+//! message costs far more than adding a call to it.
 
 use std::time::Duration;
 
 use navarch_host::Clock;
 use tokio::sync::mpsc;
 
-/// The longest delay of a call.
+/// The batching window, which is the longest time that a call is delayed.
 pub(super) const WINDOW: Duration = Duration::from_millis(50);
-/// How long calls pass without delay after one has waited alone. Otherwise a caller that sends one
-/// call after another would be slowed for nothing.
+/// How long batching is suspended after a call was delayed and no other call joined it. Otherwise a
+/// caller that sends calls sequentially would be slowed for no benefit.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Moves calls from `routine` to `queue` at most once per window, until either channel closes.
+/// Moves calls from `routine` to `queue` in batches, until either channel closes. Unless batching
+/// is suspended, it moves at most one batch per `WINDOW`.
 pub(super) async fn gather<T>(
     clock: Clock,
     mut routine: mpsc::Receiver<T>,
@@ -44,7 +46,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn routine_calls_wait_only_while_waiting_lets_them_share_a_message() {
+    async fn non_urgent_calls_are_delayed_only_while_other_calls_arrive_to_batch_with_them() {
         let fake = FakeClock::new(0);
         let ((calls, routine), (queue, sent)) = (mpsc::channel(16), mpsc::channel(16));
         let mut task = pin!(gather(Clock::fake(Arc::clone(&fake)), routine, queue));

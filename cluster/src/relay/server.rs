@@ -88,7 +88,8 @@ impl Follower {
         self.spawn(running);
     }
 
-    /// Runs calls concurrently in one task, so that replies that are ready together stay together.
+    /// Runs calls concurrently in one task, so that replies that are ready at the same time are
+    /// sent in one batch.
     fn spawn(&self, calls: Vec<(peer::RelayCall, OwnedSemaphorePermit)>) {
         let follower = self.clone();
         self.context.outer_tasks.spawn("relayed calls", async move {

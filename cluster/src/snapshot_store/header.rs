@@ -16,8 +16,8 @@ pub(super) const PREFIX_BYTES: usize = MAGIC.len() + 4 + HASH_BYTES;
 /// The maximum header size. A real header needs only a few hundred bytes per replica.
 const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
-/// The snapshot format version that this binary writes, and the oldest reader version that can read
-/// it.
+/// The snapshot format version that this binary writes. `MINIMUM_READER_VERSION` is the oldest
+/// reader version that can read it.
 const FORMAT_VERSION: u32 = 1;
 const MINIMUM_READER_VERSION: u32 = 1;
 

@@ -69,7 +69,7 @@ async fn apply(applier: &mut Applier, entries: Vec<Entry>) -> Result<(), std::io
 }
 
 #[tokio::test]
-async fn applied_batch_is_published_with_its_last_index() {
+async fn applying_log_entries_publishes_the_new_state_with_the_last_applied_index() {
     let directory = tempfile::tempdir().unwrap();
     let mut subject = subject(directory.path());
     let batch = vec![blank(0), normal(1, b"a"), normal(2, b"b"), blank(3)];
@@ -96,7 +96,7 @@ async fn entry_that_fails_to_apply_is_fatal() {
 }
 
 #[tokio::test]
-async fn snapshot_is_point_in_time_and_install_replaces_all_state() {
+async fn snapshot_excludes_later_entries_and_installing_it_replaces_the_whole_state() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut source = subject(one.path());
     apply(&mut source.applier, vec![normal(0, b"a"), normal(1, b"b")]).await.unwrap();

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn peer_is_stalled_only_if_pending_appends_make_no_progress() {
+    async fn peer_counts_as_stalled_only_if_it_stops_responding_to_pending_append_requests() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let sent = Arc::new(AtomicU64::new(0));

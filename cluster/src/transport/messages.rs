@@ -43,7 +43,8 @@ pub(crate) fn encode_append_result(result: AppendResult) -> peer::AppendReply {
         Ok(matched) => append_reply::Result::Matched(peer::AppendMatch {
             log_id: matched.as_ref().map(encode_log_id),
         }),
-        // The hint would only shorten a search, and the released `AppendReply` must stay `Copy`.
+        // openraft's conflict hint is not sent. It would only shorten the search for the last
+        // shared entry, and the released `AppendReply` type must stay `Copy`.
         Err(AppendError::Conflict { log_id, hint: _ }) => {
             append_reply::Result::Conflict(encode_log_id(&log_id))
         }
@@ -80,8 +81,9 @@ pub(crate) fn encode_vote_request(
     }
 }
 
-/// Decodes a request to a replica whose vote is `own`. Earlier releases do not name the leader that
-/// transfers leadership, but it is the leader of the term before the candidate's.
+/// Decodes a vote request. `own` is the receiving replica's vote. In a leadership transfer, earlier
+/// releases omit the old leader, so it is taken to be the leader of the term before the
+/// candidate's.
 pub(crate) fn decode_vote_request(
     call: &peer::VoteCall,
     own: Vote,
@@ -126,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn transfer_by_an_earlier_release_ends_only_the_lease_of_the_previous_term() {
+    fn legacy_leadership_transfer_flag_applies_only_to_the_leader_of_the_previous_term() {
         let own = Vote::new_committed(4, 1);
         for (term, leadership_transfer, expected) in
             [(5, true, Some(own)), (5, false, None), (4, true, None), (6, true, None)]
@@ -138,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn transfer_names_its_leader_and_sets_the_flag_that_earlier_releases_read() {
+    fn vote_request_for_a_leadership_transfer_names_the_old_leader_and_sets_the_legacy_flag() {
         let request = VoteRequest {
             leadership_transfer_from: Some(Vote::new_committed(4, 1)),
             ..VoteRequest::new(Vote::new(5, 2), None)

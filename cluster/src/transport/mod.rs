@@ -17,6 +17,7 @@ mod channels;
 mod hello;
 mod limits;
 mod listener;
+mod lost_entries;
 mod messages;
 mod network;
 mod service;

@@ -16,6 +16,7 @@ use tonic::{Code, Status, transport::Channel};
 use super::{
     append_stream,
     channels::Lane,
+    lost_entries,
     messages::{
         AppendRequest, AppendResult, decode_append_result, decode_vote_response, encode_append,
         encode_vote_request,
@@ -83,6 +84,15 @@ pub(crate) struct PeerNetwork {
 }
 
 impl PeerNetwork {
+    /// Sends one append request, and returns the peer's response unchanged.
+    pub(crate) async fn append(&self, request: &AppendRequest) -> Result<AppendResult, RpcError> {
+        let mut client = self.client(self.lane)?;
+        let call = encode_append(request, Some(self.envelope()));
+        // openraft suggests one heartbeat interval, but a later response still renews the lease.
+        let reply = self.call(self.context.lease(), client.append(call)).await?;
+        decode_append_result(&reply).map_err(|error| codec_error(&error))
+    }
+
     fn client(&self, lane: Lane) -> Result<PeerServiceClient<Channel>, RpcError> {
         let client = self.context.channels.client(&self.peer.info.address, lane);
         client.map_err(|status| self.rpc_error(&status))
@@ -117,11 +127,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: AppendRequest,
         _: RPCOption,
     ) -> Result<AppendResult, RpcError> {
-        let mut client = self.client(self.lane)?;
-        let call = encode_append(&request, Some(self.envelope()));
-        // openraft suggests one heartbeat interval, but a later response still renews the lease.
-        let reply = self.call(self.context.lease(), client.append(call)).await?;
-        decode_append_result(&reply).map_err(|error| codec_error(&error))
+        let result = self.append(&request).await?;
+        lost_entries::check(&self.context, &self.peer, result)
     }
 
     fn stream_append<'s, S>(
@@ -147,7 +154,10 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             let (peer, clock) = (self.peer.clone(), self.context.clock.clone());
             let opened = append_stream::open(client, self.envelope(), peer, clock, first, input);
             match self.context.clock.timeout(self.context.config.timings.peer_call, opened).await {
-                Ok(results) => results,
+                Ok(results) => {
+                    let check = |result| lost_entries::check(&self.context, &self.peer, result);
+                    Ok(results?.map(move |result| result.and_then(check)).boxed())
+                }
                 Err(_) => {
                     Err(self
                         .rpc_error(&Status::unavailable("the append stream did not open in time")))

@@ -60,7 +60,7 @@ pub(super) async fn run(shared: &Shared) {
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
     let mut monitor = Monitor::resume(shared.outbox.dcgm_state(), boot);
     let (mut failures, mut is_watching) = (0, false);
-    // The number of the repair whose check results wait for the next poll.
+    // The number of the repair, if any, after which check results are delayed until DCGM is polled.
     let mut repair = None;
     loop {
         // DCGM is stopped while GPUs are reset.

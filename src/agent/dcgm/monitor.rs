@@ -90,9 +90,9 @@ impl Monitor {
         self.state.links_lost = lost.into_iter().collect();
     }
 
-    /// Returns whether an NVLink was up earlier in this boot, or went down before it and has had
-    /// time to come back. Link states are preferred to health reports, which also omit disabled
-    /// links (as with MIG).
+    /// Returns whether an NVLink was up earlier in this boot, or was lost in an earlier boot and
+    /// has had time to come back. Link states are preferred to health reports, which also omit
+    /// disabled links (as with MIG).
     fn was_up(&self, link: GpuItem) -> bool {
         match self.state.has_link_states {
             _ if !self.is_booting && self.state.links_lost.contains(&link) => true,
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_nvlink_that_stays_down_after_a_reboot_is_a_failure_once_the_boot_is_over() {
+    fn nvlink_that_stays_down_across_a_reboot_is_reported_as_failed_after_boot_completes() {
         let mut before = monitor();
         before.poll(up(&[1, 2]), down([0]));
         assert_eq!(problems(before.poll(up(&[]), down([0, 1, 2]))), [Problem::Failure]);

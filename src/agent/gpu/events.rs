@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn merged_readings_keep_latest_counters_and_highest_temperature() {
+    fn merged_gpu_readings_keep_the_latest_error_counts_and_the_highest_temperature() {
         let mut buffer = GpuEvents::default();
         for (uuid, corrected, temperature) in
             [("a", 1, 60), ("b", 7, 50), ("a", 2, 91), ("a", 3, 70)]

@@ -4,10 +4,10 @@ use navarch_host::hex;
 pub use navarch_nvml_fabric::Fabric;
 use nvml_wrapper::{Device, Nvml, bitmasks::device::ThrottleReasons, error::NvmlError};
 
-/// More than any GPU has. NVML rejects the number of a link that does not exist.
+/// An upper bound on the number of NVLinks per GPU. NVML rejects the index of a nonexistent link.
 const MAX_LINKS: u32 = 64;
 
-/// What the checks of the whole machine need to know about one GPU.
+/// One GPU's identity, NVLink state and throttling state, as input for the machine checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GpuLinks {
@@ -25,18 +25,18 @@ pub struct GpuLinks {
     pub vbios: String,
     /// Whether the GPU is partitioned, which turns its NVLinks off.
     pub has_mig: bool,
-    /// The number of active NVLinks. `None` if unknown, and with MIG.
+    /// The number of active NVLinks. `None` if it is unknown or MIG is enabled.
     pub nvlinks: Option<u32>,
-    /// The registration with the NVLink fabric, if there is one.
+    /// The GPU's registration state in the NVLink fabric, if there is one.
     pub fabric: Option<Fabric>,
-    /// Whether the hardware slows the GPU. A power cap and idleness do not count.
+    /// Whether the GPU is throttled by a hardware slowdown. Power capping and idling do not count.
     pub is_slowed: bool,
     /// The utilization in percent, if known.
     pub utilization: Option<u32>,
 }
 
 impl GpuLinks {
-    /// Identifies the GPUs that this one reaches over NVLink, if they span machines.
+    /// Returns the ID of the GPU's NVLink domain, if that domain spans several machines.
     pub(crate) fn domain(&self) -> Option<String> {
         let fabric = self.fabric.filter(|fabric| fabric.cluster_uuid != [0; 16])?;
         Some(format!("{}.{}", hex(&fabric.cluster_uuid), fabric.clique_id))

@@ -75,7 +75,7 @@ impl GpuProbe {
         self.run_query(|source| source.processes()).await
     }
 
-    /// Returns the links of all GPUs.
+    /// Returns the NVLink state of all GPUs.
     pub(crate) async fn links(&self) -> Result<Vec<GpuLinks>, GpuError> {
         self.run_query(|source| source.links()).await
     }

@@ -34,13 +34,13 @@ const FIELDS: [(u32, HealthEventType, &str, &str); 4] = [
         NVML_FI_DEV_REMAPPED_PENDING,
         HealthEventType::Memory,
         "row_remap_pending",
-        "a faulty GPU memory row is replaced at the next reset",
+        "a faulty GPU memory row will be remapped at the next GPU reset",
     ),
     (
         NVML_FI_DEV_RETIRED_PENDING,
         HealthEventType::Memory,
         "page_retirement_pending",
-        "a faulty GPU memory page is retired at the next reset",
+        "a faulty GPU memory page will be retired at the next GPU reset",
     ),
 ];
 
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gpu_repair_state_field_is_reported_when_it_changes_to_a_nonzero_value() {
+    fn gpu_recovery_action_or_row_remap_status_is_reported_when_it_changes_to_nonzero() {
         let mut states = RepairStates::default();
         let mut names = |uuid: &str, now| -> Vec<(&str, u64)> {
             let changes = states.changes(uuid, now);

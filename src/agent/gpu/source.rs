@@ -43,7 +43,7 @@ pub trait GpuSource: Send + Sync + 'static {
         Ok(0)
     }
 
-    /// Returns the links of all GPUs, ordered by index.
+    /// Returns the NVLink state of all GPUs, ordered by index.
     ///
     /// # Errors
     /// Fails if the driver returns an error.

@@ -91,7 +91,7 @@ fn xid_storm_counts_as_one_fault_per_gpu() {
 }
 
 #[test]
-fn ongoing_xid_storm_is_reevaluated_every_minute() {
+fn continuously_repeating_xid_error_updates_its_fault_once_per_minute() {
     let lines = (0..300).map(|step| (step * 500, xid(&at(step * 500_000), 3, 95, UNKNOWN)));
     assert_eq!(read(lines).replace('-', ""), "N00");
 }

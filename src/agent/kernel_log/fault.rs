@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn gpu_loss_without_xid_is_reported_once() {
+    fn gpu_that_falls_off_the_bus_without_logging_an_xid_is_reported_once() {
         let lines = [
             "[ 12.5] NVRM: The NVIDIA GPU 0000:18:00.0",
             "        NVRM: (PCI ID: 10de:2330) installed in this system has",
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_bursts_and_timestamps_of_the_kernel_log_are_read_without_panic() {
+    fn fuzz_grouping_kernel_log_lines_into_faults_never_panics() {
         const WORDS: [&str; 4] = ["NVRM: ", "23:59:59,", "[18446744073709.551615] ", "\u{e4}"];
         let seed = "[ 12.5] NVRM: Xid (PCI:0000:2a:00): 13, a\n\
             Jan 1 08:00:01.25 host kernel: NVRM: Xid (PCI:0000:2a:00): 13, b\n\

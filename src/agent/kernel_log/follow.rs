@@ -161,6 +161,8 @@ impl Follower {
         if self.position.is_some() {
             return Ok(());
         }
+        // The reader starts at the end of the log, so every line that it returns is new.
+        self.caught_up_ms = Some(self.clock.wall_ms());
         // Save the initial position immediately, so that lines logged while the agent is down are
         // read after a restart.
         self.outbox.add_from_log(Vec::new(), reader.position().clone())

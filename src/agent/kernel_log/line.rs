@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn kmsg_header_yields_sequence_timestamp_and_origin() {
+    fn kmsg_parser_extracts_sequence_number_timestamp_and_whether_the_kernel_wrote_the_line() {
         let table = [
             ("4,1339,5140900,-;NVRM: x; y\n SUBSYSTEM=pci\n", Some(1339), true, "NVRM: x; y"),
             ("30,7,12,-,caller=T1;systemd[1]: hello", Some(7), false, "systemd[1]: hello"),

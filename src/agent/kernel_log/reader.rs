@@ -1,6 +1,6 @@
 use std::{
     fs::{self, File, Metadata, OpenOptions},
-    io::{self, Read as _, Seek as _, SeekFrom},
+    io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom},
     os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
@@ -58,6 +58,7 @@ impl Reader {
     /// Opens the log and resumes at `known` if that position belongs to this log and boot. With a
     /// position from another boot, reading starts at the beginning. Without a position, it starts
     /// at the end. If the file was rotated in the meantime, the old file is read to its end first.
+    /// In a file, the lines before the last boot are skipped.
     pub(super) fn open(path: &Path, proc_dir: &Path, known: Option<&Position>) -> io::Result<Self> {
         let metadata = fs::metadata(path)?;
         let device = metadata.file_type().is_char_device();
@@ -70,16 +71,20 @@ impl Reader {
             log_of(&metadata)
         };
         let mut file = options.open(path)?;
-        if let Some(known) = known.filter(|known| !device && known.log != log)
+        let mut next = known.filter(|known| known.log == log).map_or(0, |known| known.next);
+        let of_file = known.filter(|_| !device);
+        if let Some(boot) = of_file.and_then(|_| last_boot(&file, next)) {
+            next = boot;
+        } else if let Some(known) = of_file.filter(|known| known.log != log)
             && let Some(moved) = find_rotated(path, known)
         {
+            next = last_boot(&moved, known.next).unwrap_or(known.next);
             (file, log) = (moved, known.log.clone());
         }
         let kind = match device {
             true => Kind::Device,
             false => Kind::Plain(Plain { path: path.to_owned(), begun: Vec::new(), missing: 0 }),
         };
-        let next = known.filter(|known| known.log == log).map_or(0, |known| known.next);
         let mut reader = Self { file, kind, position: Position { log, next } };
         if known.is_none() {
             reader.skip_to_end()?;
@@ -215,6 +220,26 @@ impl Plain {
     }
 }
 
+/// Returns the offset of the line with which the last boot after offset `from` begins. The kernel
+/// starts its log with `linux_banner` (init/version-timestamp.c).
+fn last_boot(mut file: &File, from: u64) -> Option<u64> {
+    let mut offset = file.seek(SeekFrom::Start(from)).ok()?;
+    let (mut reader, mut line, mut boot) = (BufReader::new(file), Vec::new(), None);
+    while reader.by_ref().take(MAX_READ as u64).read_until(b'\n', &mut line).ok()? > 0 {
+        let Line { text, from_kernel, .. } = Line::read(&String::from_utf8_lossy(&line));
+        let before = text.split_once("Linux version ").map(|(before, _)| before.trim_end());
+        if from_kernel
+            && before
+                .is_some_and(|one| one.is_empty() || one.ends_with(']') || one.ends_with("kernel:"))
+        {
+            boot = Some(offset);
+        }
+        offset += line.len() as u64;
+        line.clear();
+    }
+    boot
+}
+
 /// Returns a log file's identity (device and inode), which changes on rotation.
 fn log_of(metadata: &Metadata) -> String {
     format!("file {}:{}", metadata.dev(), metadata.ino())
@@ -240,136 +265,5 @@ fn find_rotated(path: &Path, known: &Position) -> Option<File> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::io::Write as _;
-
-    use super::*;
-
-    fn append(path: &Path, text: &str) {
-        let mut file = OpenOptions::new().append(true).create(true).open(path).unwrap();
-        file.write_all(text.as_bytes()).unwrap();
-    }
-
-    fn all(reader: &mut Reader) -> Vec<String> {
-        let mut texts = Vec::new();
-        loop {
-            let poll = reader.poll().unwrap();
-            texts.extend(poll.lines.into_iter().map(|(_, line)| line.text));
-            if !poll.more {
-                return texts;
-            }
-        }
-    }
-
-    fn open(path: &Path, known: Option<&Position>) -> Reader {
-        Reader::open(path, Path::new("/proc"), known).unwrap()
-    }
-
-    #[test]
-    fn kernel_log_reader_resumes_from_saved_position() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("kmsg");
-        append(&path, "before\n");
-        let mut reader = open(&path, None);
-        assert_eq!(all(&mut reader), [""; 0]);
-        append(&path, "one\ntw");
-        assert_eq!(all(&mut reader), ["one"]);
-        append(&path, "o\n");
-        assert_eq!(all(&mut reader), ["two"]);
-        let known = reader.position().clone();
-        drop(reader);
-        append(&path, "three\n");
-        assert_eq!(all(&mut open(&path, Some(&known))), ["three"]);
-        // A replacement file is read from its start, and so is the log of another boot.
-        fs::write(directory.path().join("other"), "new\n").unwrap();
-        let mut reader = open(&path, Some(&known));
-        assert_eq!(all(&mut reader), ["three"]);
-        fs::rename(directory.path().join("other"), &path).unwrap();
-        assert_eq!(all(&mut reader), ["new"]);
-        let elsewhere = Position { log: "another boot".to_owned(), next: 99 };
-        assert_eq!(all(&mut open(&path, Some(&elsewhere))), ["new"]);
-    }
-
-    #[test]
-    fn rotated_log_file_is_read_to_its_end() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("kmsg");
-        let moved = directory.path().join("kmsg.1");
-        append(&path, "");
-        let mut reader = open(&path, None);
-        append(&path, "one\n");
-        assert_eq!(all(&mut reader), ["one"]);
-        append(&path, "two\n");
-        fs::rename(&path, &moved).unwrap();
-        // The logger still writes to the old file, and the new file does not exist yet.
-        append(&moved, "three\n");
-        assert_eq!(all(&mut reader), ["two", "three"]);
-        append(&path, "");
-        append(&moved, &"longer than one poll\n".repeat(MAX_READ / 16));
-        append(&moved, "five");
-        append(&path, "six\n");
-        let texts = all(&mut reader);
-        assert_eq!(texts.len(), MAX_READ / 16 + 2);
-        assert_eq!(texts[texts.len() - 2..], ["five", "six"]);
-        append(&path, "seven\n");
-        assert_eq!(all(&mut reader), ["seven"]);
-        // Rotate the log again while no reader is open.
-        let known = reader.position().clone();
-        append(&path, "eight\n");
-        fs::rename(&path, &moved).unwrap();
-        append(&path, "nine\n");
-        assert_eq!(all(&mut open(&path, Some(&known))), ["eight", "nine"]);
-        // If the old file was deleted, only the new file is read.
-        fs::remove_file(&moved).unwrap();
-        assert_eq!(all(&mut open(&path, Some(&known))), ["nine"]);
-    }
-
-    #[test]
-    fn truncated_or_deleted_log_file_is_detected() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("kmsg");
-        append(&path, "a long line before\n");
-        let mut reader = open(&path, None);
-        fs::write(&path, "short\n").unwrap();
-        assert_eq!(all(&mut reader), ["short"]);
-        fs::remove_file(&path).unwrap();
-        let polls = (0..=MAX_MISSING).map(|_| reader.poll());
-        let failed: Vec<bool> = polls.map(|poll| poll.is_err()).collect();
-        assert_eq!(failed.iter().position(|failed| *failed), Some(MAX_MISSING as usize));
-    }
-
-    #[test]
-    fn real_dev_kmsg_is_read_in_sequence_order_if_accessible() {
-        let device = Path::new("/dev/kmsg");
-        if let Err(error) = readable(device) {
-            navarch_testing::skip(&format!("cannot read /dev/kmsg: {error}"));
-            return;
-        }
-        let other = Position { log: "another boot".to_owned(), next: 0 };
-        let mut reader = open(device, Some(&other));
-        let poll = reader.poll().unwrap();
-        let numbers = poll.lines.iter().map(|(_, line)| line.sequence.unwrap());
-        let numbers: Vec<u64> = numbers.collect();
-        assert!(!numbers.is_empty(), "a booted kernel should have logged something");
-        assert!(numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
-        let (last, _) = poll.lines.last().unwrap();
-        assert_eq!((last, last.next), (reader.position(), numbers[numbers.len() - 1] + 1));
-        let (first, _) = &poll.lines[0];
-        let again = open(device, Some(first)).poll().unwrap();
-        assert!(
-            again.lines.iter().all(|(at, _)| at.next > first.next),
-            "records before the saved position should be skipped"
-        );
-        let from_the_end = open(device, None);
-        assert!(
-            from_the_end.position().next >= last.next,
-            "without a position, existing records should be skipped"
-        );
-    }
-
-    /// Checks that the device has a readable record, without using the code under test.
-    fn readable(device: &Path) -> io::Result<()> {
-        let mut file = OpenOptions::new().read(true).custom_flags(NONBLOCKING).open(device)?;
-        file.read(&mut [0; MAX_RECORD]).map(drop)
-    }
-}
+#[path = "reader_test.rs"]
+mod tests;

@@ -1,4 +1,4 @@
-//! Hands the kernel's new log lines to the checks of the machine.
+//! Passes new kernel log lines to the machine checks.
 
 use std::{
     os::unix::fs::FileTypeExt as _,
@@ -8,11 +8,11 @@ use std::{
 use super::reader::Reader;
 use crate::outbox::Position;
 
-/// The most polls in one call, so that a flood does not delay the other checks.
+/// The maximum number of polls per read, so that a flood of log lines does not delay other checks.
 const MAX_POLLS: usize = 256;
 
-/// A second reader of the kernel log, with a position of its own. The follower reports a log that
-/// cannot be read.
+/// A second reader of the kernel log, with its own position. It does not report an unreadable log,
+/// because the thread that watches for XIDs does.
 pub(crate) struct LogTail {
     path: PathBuf,
     proc_dir: PathBuf,
@@ -21,8 +21,8 @@ pub(crate) struct LogTail {
 }
 
 impl LogTail {
-    /// Without a position, reading starts at the end. With that of another log, it starts at the
-    /// beginning.
+    /// Creates a reader that resumes at `position`. It starts at the end of the log if there is no
+    /// position, and at the beginning if the position belongs to another log.
     pub(crate) fn new(path: PathBuf, proc_dir: &Path, position: Option<(String, u64)>) -> Self {
         let position = position.map(|(log, next)| Position { log, next });
         Self { path, proc_dir: proc_dir.to_owned(), reader: None, position }

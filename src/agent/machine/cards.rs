@@ -1,4 +1,4 @@
-//! Finds the cards of the fabric in `/sys/class/infiniband`. Source: the kernel's
+//! Finds the InfiniBand and RoCE network cards in `/sys/class/infiniband`. Source: the kernel's
 //! `Documentation/ABI/stable/sysfs-class-infiniband`.
 
 use std::{
@@ -12,16 +12,16 @@ use super::{
     scan::Scan,
 };
 
-/// A card with more ports is in switchdev mode, in which all but the first stand for virtual
-/// functions that come and go.
+/// The maximum number of physical ports per card. A card with more is in switchdev mode, in which
+/// all ports but the first represent short-lived virtual functions.
 const MAX_PORTS: usize = 4;
-/// Drivers that hand a device to a virtual machine or to a program.
+/// Drivers that pass a device through to a virtual machine or a user-space program.
 const LENDING_DRIVERS: [&str; 3] = ["vfio-pci", "uio_pci_generic", "igb_uio"];
 
 #[derive(Clone, Debug)]
 pub(super) struct Card {
     pub(super) name: String,
-    /// The PCI address, which stays when the name changes. Without one, the name.
+    /// The PCI address, which is stable across renames, or the card's name if it has no address.
     pub(super) address: String,
     pub(super) path: PathBuf,
     pub(super) ports: Vec<String>,
@@ -43,8 +43,9 @@ pub(super) fn address(files: &mut Files, entry: &Path) -> Option<String> {
     linked.or_else(|| files.parsed(&entry.join("device/uevent"), slot).ok())
 }
 
-/// Returns whether a device that has left `/sys/class/CLASS` was lent to a virtual machine, a
-/// program or another network namespace. In the last case, its folder for the class looks empty.
+/// Returns whether a device that has left `/sys/class/CLASS` was assigned to a virtual machine, a
+/// program or another network namespace. In the last case, the device's `CLASS` directory appears
+/// empty.
 pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str) -> bool {
     let device = sys.join("bus/pci/devices").join(address);
     let Some(driver) = files.link_name(&device.join("driver")) else { return false };
@@ -53,8 +54,9 @@ pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str)
         || (class == "infiniband" && files.access(&device.join(class), is_empty) == Ok(true))
 }
 
-/// Lists the cards. `known` are those of the last scan, and `ignored` the names of other devices.
-/// With `refreshes`, the ports and interfaces of known cards are listed again.
+/// Lists the fabric cards. `known` holds the cards from the last scan, and `ignored` the names of
+/// non-fabric devices. If `refreshes` is set, the ports and interfaces of known cards are listed
+/// again.
 pub(super) fn list(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -76,7 +78,8 @@ pub(super) fn list(
             continue;
         }
         let address = address(scan.files, &path).unwrap_or_else(|| name.clone());
-        // A device does not change its kind, and reading its VPD is slow.
+        // A known card is not classified again, because its type cannot change and reading its VPD
+        // (vital product data) is slow.
         if known.is_none_or(|card| card.address != address) && !is_of_fabric(scan.files, &path) {
             ignored.insert(name);
         } else {
@@ -91,16 +94,16 @@ pub(super) fn list(
     Ok(cards)
 }
 
-/// Leaves out a host's virtual functions and subfunctions, and the devices that manage NVSwitches
-/// (source: NVIDIA's Fabric Manager guide).
+/// Returns whether a device is a fabric card. A host's virtual functions and subfunctions are not,
+/// nor are the devices that manage NVSwitches (source: NVIDIA's Fabric Manager guide).
 fn is_of_fabric(files: &mut Files, path: &Path) -> bool {
     !(files.exists(&path.join("device/physfn"))
         || files.exists(&path.join("device/sfnum"))
         || files.text(&path.join("device/vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG")))
 }
 
-/// Remembers the cards under the default route. They serve the machine's own traffic, whose loss
-/// shows as missing heartbeats. Source of the formats: proc_pid_net(5).
+/// Records the cards that carry the default route. They serve the machine's own traffic, so their
+/// failure already shows as missing heartbeats. Source of the formats: proc_pid_net(5).
 pub(super) fn note_default_routes(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
     let mut interfaces = Vec::new();
     for (file, destination, mask, interface) in [("route", 1, 7, 0), ("ipv6_route", 0, 1, 9)] {
@@ -113,7 +116,7 @@ pub(super) fn note_default_routes(scan: &mut Scan<'_>, sys: &Path, cards: &[Card
             (is_zero(destination) && is_zero(mask)).then(|| (*name).to_owned())
         }));
     }
-    // A bond, a bridge or a VLAN leads to the interfaces below it.
+    // Follow bonds, bridges and VLANs down to their underlying interfaces.
     let mut seen = BTreeSet::new();
     while let Some(name) = interfaces.pop() {
         if seen.insert(name.clone()) {

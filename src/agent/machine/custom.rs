@@ -1,5 +1,5 @@
-//! The operator's own checks. Source of the exit codes: the Monitoring Plugins development
-//! guidelines.
+//! Runs custom checks that the operator configures. Source of the exit codes: the Monitoring
+//! Plugins development guidelines.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::{Diagnostic, command_history::Outcome};
 
 const INTERVAL: Duration = Duration::from_secs(300);
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// A first failure is confirmed after this time at the latest.
+/// The maximum delay before a check runs again to confirm its first failure.
 pub(super) const CONFIRM_AFTER: Duration = Duration::from_secs(30);
 const MAX_MESSAGE_BYTES: usize = 256;
 
@@ -56,7 +56,7 @@ fn read(outcome: &Outcome, nonzero_fails: bool) -> (State, String) {
     let output = if code.is_some() || outcome.succeeded { &*outcome.output } else { "" };
     let (output, error) = (escapes::strip(output), escapes::strip(&outcome.error));
     let first = output.lines().chain(error.lines()).find(|line| !line.trim().is_empty());
-    // Performance data follows a bar.
+    // In monitoring plugin output, the text after `|` is performance data.
     let line = first.and_then(|line| line.split('|').next()).unwrap_or("passed").trim();
     let line = line[..line.floor_char_boundary(MAX_MESSAGE_BYTES)]
         .replace(navarch_outbound::is_unprintable, " ");
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn exit_code_and_first_line_make_the_result() {
+    async fn custom_check_result_comes_from_the_exit_code_and_first_output_line() {
         let long = "x".repeat(MAX_MESSAGE_BYTES);
         for (script, nonzero_fails, state, message) in [
             ("echo 'OK - fine | used=3'; echo more", false, State::Good, "OK - fine"),
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn check_that_hangs_is_unknown() {
+    async fn custom_health_check_that_times_out_reports_unknown_status() {
         let settings = MachineCheckSettings {
             timeout_ms: Some(50),
             nonzero_fails: true,
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_custom_check_output_yields_a_short_printable_line_and_never_sets_the_state() {
+    fn fuzz_custom_check_output_is_sanitized_and_does_not_affect_the_check_status() {
         const WORDS: [&str; 7] =
             ["\x1b[", "\x1b]", "\x1b", "\u{9b}", "\u{202e}", "|", "exit status: 2"];
         let target = navarch_fuzz::Target::text("custom-check", &WORDS);

@@ -29,7 +29,7 @@ fn after_sequence(text: &str) -> &str {
     }
 }
 
-/// Skips the characters from the space to `last`, and one final character.
+/// Skips all characters in the range from space to `last`, and then the sequence's final character.
 fn after_final(text: &str, last: char) -> &str {
     let end = text.trim_start_matches(|one| (' '..=last).contains(&one));
     end.strip_prefix(|one: char| one.is_ascii_graphic()).unwrap_or(end)
@@ -40,7 +40,7 @@ mod tests {
     use super::strip;
 
     #[test]
-    fn whole_escape_sequences_are_removed() {
+    fn ansi_escape_sequences_are_stripped_completely_from_text() {
         for (text, expected) in [
             ("\x1b[1;31mFAIL\x1b[0m [31m é", "FAIL [31m é"),
             ("\x1b[?25l\x1b[38:5:9ma\x1b(B\x1b[m\x1b7b", "ab"),

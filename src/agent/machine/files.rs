@@ -1,4 +1,4 @@
-//! File access that survives a driver or a file server that never answers.
+//! File access with a timeout, so that a hung driver or file server cannot block the checks.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -18,12 +18,13 @@ use navarch_host::Spawner;
 
 /// How long one access may take.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The most threads that may hang. With more, nothing is read until one returns.
+/// The maximum number of hung threads. At this limit, nothing is read until one of them returns.
 const MAX_HUNG: usize = 16;
-/// A larger file has no value, because whatever its end lists would seem to be missing.
+/// The maximum file size in MiB. A larger file is an error and is not truncated, because the
+/// entries at its end would appear to be missing.
 const MAX_MIB: u64 = 16;
 
-/// Why there is no value.
+/// The reason why a file could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Unread {
     Missing,
@@ -44,14 +45,14 @@ impl fmt::Display for Unread {
 pub(super) type Reading<T> = Result<T, Unread>;
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Performs one access at a time on another thread. A thread that hangs is left behind, and its
-/// path is skipped until it returns.
+/// Performs one file access at a time on a worker thread. A thread that hangs is abandoned, and its
+/// path is skipped until the access returns.
 pub(super) struct Files {
     spawner: Arc<dyn Spawner>,
     worker: Option<Sender<Job>>,
-    /// For each path, a marker that lives as long as its access.
+    /// The paths whose access timed out, each with a marker that lives until the access returns.
     hung: BTreeMap<PathBuf, Weak<()>>,
-    /// The texts that were read ahead for the current scan.
+    /// The file contents that were prefetched for the current scan.
     ahead: HashMap<OsString, Reading<String>>,
     /// The files whose text the current scan has requested, in order.
     requested: Vec<PathBuf>,
@@ -82,8 +83,9 @@ impl Files {
         }
     }
 
-    /// Reads the files that a scan is likely to request, in one job, because a switch of threads
-    /// costs more than a read. It stops at a file that hangs, and the rest are read on request.
+    /// Prefetches the files that a scan is likely to request. They are read in one job, because a
+    /// thread switch costs more than a read. Prefetching stops at a file that hangs, and the rest
+    /// are read on demand.
     pub(super) fn begin_scan(&mut self, mut paths: Vec<PathBuf>) {
         self.hung.retain(|_, marker| marker.strong_count() > 0);
         paths.retain(|path| !self.hung.contains_key(path));
@@ -96,7 +98,7 @@ impl Files {
         let job = move || {
             for path in own.0.iter() {
                 let text = reading(read_text(path));
-                // The texts are gone if the caller has given up.
+                // The buffer is `None` if the caller has timed out.
                 match &mut *own.1.lock().unwrap_or_else(PoisonError::into_inner) {
                     Some(texts) => texts.push(text),
                     None => break,
@@ -147,7 +149,7 @@ impl Files {
             let _ = sender.send(access(&owned));
             drop(marker);
         };
-        // If the thread has ended, the answer's sender is dropped with the job.
+        // If the worker has exited, the job and its sender are dropped, so the receive below fails.
         let _ = self.worker()?.send(Box::new(job));
         match answer.recv_timeout(TIMEOUT) {
             Ok(result) => reading(result),
@@ -173,7 +175,7 @@ impl Files {
         Ok(self.worker.insert(worker))
     }
 
-    /// Returns a file's text without the space around it.
+    /// Returns a file's text with leading and trailing whitespace removed.
     pub(super) fn text(&mut self, path: &Path) -> Reading<String> {
         self.requested.push(path.to_owned());
         let ahead = self.ahead.get(path.as_os_str()).cloned();
@@ -205,7 +207,7 @@ impl Files {
         Ok(names)
     }
 
-    /// Returns whether there is an entry at `path`, even a link that leads nowhere.
+    /// Returns whether there is an entry at `path`, including a dangling symlink.
     pub(super) fn exists(&mut self, path: &Path) -> bool {
         self.access(path, |path| fs::symlink_metadata(path)).is_ok()
     }

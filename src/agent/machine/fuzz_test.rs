@@ -59,7 +59,7 @@ fn round(now_ms: u64) -> Round {
 }
 
 #[tokio::test]
-async fn oversized_file_is_unknown_and_not_a_fault() {
+async fn health_check_that_reads_an_oversized_procfs_file_reports_unknown_instead_of_a_fault() {
     let root = tempfile::tempdir().unwrap();
     write(root.path(), &healthy());
     let mounts = fs::OpenOptions::new().write(true).open(root.path().join(MOUNTS)).unwrap();
@@ -78,7 +78,7 @@ async fn oversized_file_is_unknown_and_not_a_fault() {
 }
 
 #[tokio::test]
-async fn fuzz_machine_files_yield_a_small_report() {
+async fn fuzz_malformed_sysfs_and_procfs_files_yield_health_messages_under_1000_bytes() {
     const WORDS: [&str; 8] = [
         "1: DOWN",
         "dead",
@@ -107,7 +107,7 @@ async fn fuzz_machine_files_yield_a_small_report() {
 }
 
 #[tokio::test]
-async fn fuzz_saved_machine_state_is_used_or_ignored_without_panic() {
+async fn fuzz_loading_the_state_file_of_the_hardware_health_checks_never_panics() {
     let seed = r#"{"boot_id": "first", "best": {"ports": 1, "gbps": 400}, "owed": {"nvme": 2},
         "tallies": {"mc0 ce_count": {"last": [1, 0], "increases": [[1, 1], [2, 1]]}},
         "open": {"port-down": {"x": {"component": "x", "message": "m", "since_ms": 1, "has_held": true, "cleared_ms": 2}}},

@@ -1,4 +1,4 @@
-//! The NVLinks of the GPUs, their registration with the NVLink fabric, and hardware slowdown.
+//! Checks the GPUs' NVLinks, their registration with the NVLink fabric, and hardware throttling.
 
 use super::scan::{MACHINE, Part, Scan, State, span};
 use crate::gpu::GpuLinks;
@@ -6,7 +6,8 @@ use crate::gpu::GpuLinks;
 pub(super) const CHECKS: [&str; 2] = ["nvlink-down", "nvlink-fabric"];
 /// `NVML_GPU_FABRIC_STATE_COMPLETED` in nvml.h.
 const COMPLETED: u8 = 3;
-/// The positions of the health mask's fields in nvml.h. A field is true if its two bits are 1.
+/// Bit offsets of the fields in the fabric health mask (nvml.h). Each field has two bits, and the
+/// value 1 means true.
 const ROUTE_UNHEALTHY: u32 = 4;
 const DEGRADATIONS: [(u32, &str); 3] = [
     (0, "has degraded bandwidth"),
@@ -135,7 +136,7 @@ fn check_fabric(scan: &mut Scan<'_>, gpu: &GpuLinks, gpus: usize, (part, name): 
 }
 
 fn check_slowdown(scan: &mut Scan<'_>, gpu: &GpuLinks, (part, name): (Part<'_>, &str)) {
-    /// The seconds that one reading stands for.
+    /// The number of seconds that each reading represents.
     const SECONDS: u64 = super::inspector::SLOW_SCAN_MS / 1_000;
     let (rule, now_ms) = (scan.rule("gpu-slowdown"), scan.now_ms);
     let tally = scan.memory.tallies.entry(format!("{} slowdown", gpu.uuid)).or_default();

@@ -1,4 +1,4 @@
-//! Runs the scans of a machine, and saves what they learn. Everything here may block.
+//! Runs the scans of a machine and persists their state. Every function in this module may block.
 
 use std::{
     collections::BTreeSet,
@@ -27,10 +27,10 @@ use crate::{
     system::boot_id,
 };
 
-/// States are read this often, and counters and GPUs at the slower rate.
+/// The interval for reading port, drive and mount states. Counters and GPUs use `SLOW_SCAN_MS`.
 pub(super) const SCAN_MS: u64 = 5_000;
 pub(super) const SLOW_SCAN_MS: u64 = 30_000;
-/// The checks of the states in sysfs.
+/// The names of the checks that read device states from sysfs.
 const SYSFS_CHECKS: [&str; 7] = [
     "port-down",
     "port-missing",
@@ -51,10 +51,11 @@ pub(super) struct Paths {
 /// The inputs of one inspection.
 pub(super) struct Round {
     pub(super) now_ms: u64,
-    /// What the driver says about the GPUs. Only a round that has this reads the counters.
+    /// The GPU states from the driver. Error counters are read only in a round in which this is
+    /// set.
     pub(super) gpus: Option<Result<Vec<GpuLinks>, GpuError>>,
     pub(super) custom: Vec<Sign>,
-    /// Whether problems wait for their delays. A single inspection cannot.
+    /// Whether the configured delays apply to problems. This is false for a one-time inspection.
     pub(super) waits: bool,
 }
 
@@ -74,7 +75,7 @@ pub(super) struct Inspector {
     facts: Facts,
 }
 
-/// Reads the saved state. If there is none that can be used, everything is learned again.
+/// Loads the saved state. Returns `None` if it is missing or invalid, and scans then rebuild it.
 fn load(path: &Path) -> Option<Memory> {
     let bytes = fs::read(path).ok()?;
     let unusable = |error: &serde_json::Error| {
@@ -84,7 +85,8 @@ fn load(path: &Path) -> Option<Memory> {
 }
 
 impl Inspector {
-    /// With `reads_old_log`, a first inspection also reads what the kernel has logged before.
+    /// Creates an inspector from the saved state. If `reads_old_log` is set and no log position was
+    /// saved, the kernel log is read from its beginning.
     pub(super) fn open(paths: Paths, spawner: Arc<dyn Spawner>, reads_old_log: bool) -> Self {
         let memory = paths.state_file.as_deref().and_then(load).unwrap_or_default();
         let memory = memory.in_boot(boot_id(&paths.proc_dir).unwrap_or_default());
@@ -145,7 +147,7 @@ impl Inspector {
             Scan { files, memory, settings, proc_dir, now_ms: round.now_ms, signs: Vec::new() };
         let (mut drives, mounts): (_, Vec<Mount>) =
             (Vec::new(), mounts::check(&mut scan, sys.is_some()));
-        // A container can lose its mount of sysfs, and then every part would seem to be missing.
+        // If a container loses its sysfs mount, every device would appear to be missing.
         let is_gone = sys.is_some_and(|sys| scan.files.names(sys).is_ok_and(|all| all.is_empty()));
         let has_parts = !scan.memory.ports.is_empty() || !scan.memory.drives.is_empty();
         let expects = scan.configured().is_some() || scan.settings.majority.is_some();
@@ -182,7 +184,7 @@ impl Inspector {
         let Some(links) = &round.gpus else { return signs };
         match links {
             Ok(links) => gpus::check(&mut scan, links),
-            // The checks of the GPUs report a driver that fails.
+            // A driver failure is already reported by the GPU health checks.
             Err(_) if !gpus::CHECKS.iter().any(|one| scan.memory.open.contains_key(*one)) => {}
             Err(error) => scan.note_unknown(&gpus::CHECKS, &error.to_string()),
         }
@@ -190,7 +192,8 @@ impl Inspector {
         if let Some(sys) = sys {
             port_counters::check(&mut scan, sys, cards);
             pci::check(&mut scan, sys, &mut self.pci, (cards, links));
-            // A single inspection may have no earlier reading that would show an increase.
+            // A one-time inspection also reports error totals, because it may have no baseline
+            // reading.
             ram::check(&mut scan, sys, !round.waits);
         }
         mounts::check_space(&mut scan, &mounts, watches_root);
@@ -199,7 +202,7 @@ impl Inspector {
         signs
     }
 
-    /// A failure is only logged, because the disk may be the problem that is being reported.
+    /// Saves the state. A failure is only logged, because the disk may be the fault being reported.
     fn save(&mut self) {
         let Some(path) = &self.paths.state_file else { return };
         self.memory.settings = self.settings.encode_to_vec();

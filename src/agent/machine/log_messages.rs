@@ -21,7 +21,8 @@ pub(super) fn read(scan: &mut Scan<'_>, sys: &Path, mounts: &[Mount], line: &str
         |prefix: &str| Some(line.split_once(prefix)?.1.split(' ').next()?.trim_end_matches(':'));
     let message = || format!("kernel log: {}", &line[..line.floor_char_boundary(200)]);
     if let Some(address) = word_after("mlx5_core ").filter(|one| is_pci_address(one)) {
-        // A virtual function belongs to a job, and fails when that is torn down.
+        // Virtual functions are ignored, because they belong to a job and fail when it is torn
+        // down.
         let mut is_virtual =
             || scan.files.exists(&sys.join("bus/pci/devices").join(address).join("physfn"));
         if has(&CARD_FAULTS) && !is_virtual() {
@@ -42,7 +43,8 @@ pub(super) fn read(scan: &mut Scan<'_>, sys: &Path, mounts: &[Mount], line: &str
             scan.keep("nvme-missing", (&id, name), message(), UNTIL_REBOOT);
         }
     } else if line.contains("Remounting filesystem read-only") {
-        // Some kernels do not show this in `mountinfo`. A job's own image is no fault of the machine.
+        // Some kernels do not show the remount in `mountinfo`. Only watched mounts count, because
+        // an error in a job's own disk image is not a machine fault.
         let device = word_after("-fs (").map(|word| word.trim_end_matches(')'));
         let mut is_meant = |mount: &&Mount| {
             let block = sys.join("dev/block").join(&mount.device);

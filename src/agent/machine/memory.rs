@@ -1,5 +1,5 @@
-//! What the scans have learned in this boot. It is saved, so that a restart of the agent forgets
-//! neither a port that has worked nor an open problem.
+//! The state that the machine checks have collected since boot. It is saved, so that a restarted
+//! agent still knows which ports have worked and which problems are open.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,23 +13,26 @@ pub(super) struct Memory {
     pub(super) boot_id: String,
     /// The fabric ports that have been active, by PCI address and port number.
     pub(super) ports: BTreeMap<String, KnownPort>,
+    /// The ports that were active and have been set down since, in this boot or an earlier one.
+    pub(super) turned_off: BTreeSet<String>,
     /// The MTU and the number of queues of each RoCE port's interface.
     pub(super) interface_settings: BTreeMap<String, (u64, usize)>,
     /// The cards that have carried the default route.
     pub(super) default_routes: BTreeSet<String>,
     /// The names of the local NVMe drives that have worked, by PCI address.
     pub(super) drives: BTreeMap<String, String>,
-    /// The highest value that each measure has had, such as a link's width.
+    /// The highest value seen for each measurement, such as a link's width.
     pub(super) best: BTreeMap<String, u32>,
-    /// The counts that an earlier boot had, if it ended with a part missing. They apply until they
-    /// are met, so that a reboot does not pass for a repair.
+    /// The device counts of an earlier boot that ended with a device missing. They remain expected
+    /// until they are reached again, so that a reboot alone does not count as a successful repair.
     pub(super) owed: BTreeMap<String, u32>,
     /// The local file systems that have been writable.
     pub(super) writable: BTreeSet<String>,
     pub(super) tallies: BTreeMap<String, Tally>,
-    /// The problems that outlast their evidence, by check and part.
+    /// Problems that stay active after the log message or counter increase that caused them, by
+    /// check and component.
     pub(super) lasting: BTreeMap<String, BTreeMap<String, Lasting>>,
-    /// The problems that are reported or about to be, by check and part.
+    /// Problems that are being reported or are waiting for their delay, by check and component.
     pub(super) open: BTreeMap<String, BTreeMap<String, Open>>,
     /// The kernel log's identity, and the position of its first unread line.
     pub(super) log_position: Option<(String, u64)>,
@@ -49,7 +52,8 @@ pub(super) struct Lasting {
     pub(super) component: String,
     pub(super) message: String,
     pub(super) until_ms: u64,
-    /// The increase of a counter. The problem ends if its limit is raised that far.
+    /// The counter increase that caused the problem, if any. The problem clears if the check's
+    /// limit is raised to this value.
     pub(super) increase: Option<u64>,
 }
 
@@ -57,15 +61,16 @@ pub(super) struct Lasting {
 pub(super) struct Open {
     pub(super) component: String,
     pub(super) message: String,
-    /// Since when every reading has shown the problem.
+    /// The time since which every reading has shown the problem.
     pub(super) since_ms: Option<u64>,
-    /// Whether the node was held for the problem, other than while it booted.
+    /// Whether the problem has made the node unschedulable, not counting the boot grace period.
     pub(super) has_held: bool,
     pub(super) cleared_ms: Option<u64>,
 }
 
 impl Memory {
-    /// Returns what still applies in the boot `boot_id`.
+    /// Returns the state to use in boot `boot_id`. After a reboot, only the expected device counts,
+    /// the ports that were set down, the log position and the settings are kept.
     pub(super) fn in_boot(self, boot_id: String) -> Self {
         if boot_id == self.boot_id {
             return self;
@@ -89,11 +94,11 @@ impl Memory {
             let count = *self.best.get(&name).max(self.owed.get(&name))?;
             Some((name, count))
         });
-        let (owed, Self { log_position, settings, .. }) = (owed.collect(), self);
-        Self { boot_id, owed, log_position, settings, ..Self::default() }
+        let (owed, Self { turned_off, log_position, settings, .. }) = (owed.collect(), self);
+        Self { boot_id, owed, turned_off, log_position, settings, ..Self::default() }
     }
 
-    /// Records a value, and returns the highest of this boot.
+    /// Records a value of the measurement `name`, and returns its highest value since boot.
     pub(super) fn best(&mut self, name: &str, value: u32) -> u32 {
         let best = self.best.entry(name.to_owned()).or_default();
         *best = value.max(*best);

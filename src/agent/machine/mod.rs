@@ -46,7 +46,7 @@ pub use once::{MachineReport, check_once};
 
 use super::Diagnostic;
 
-/// What an agent checks beside its GPUs.
+/// Options for the machine checks, which cover more than the GPUs.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MachineOptions {

@@ -16,13 +16,14 @@ use navarch_reports::machine_checks::{Action, COMPONENT, HOLD, result};
 use super::{
     MachineOptions, custom,
     inspector::{Inspector, Paths, Round, SCAN_MS, SLOW_SCAN_MS},
-    scan::{Sign, State, rule},
+    scan::{BOOT_GRACE, Sign, State, rule},
     versions::Facts,
 };
 use crate::{
     AgentConfig,
     gpu::GpuError,
     shared::{Shared, jittered},
+    system::uptime,
 };
 
 const STATE_FILE: &str = "machine.json";
@@ -31,8 +32,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Monitor {
     options: MachineOptions,
     spawner: Arc<dyn Spawner>,
-    /// The wall clock at the start. Delays are measured from it, so that a step of the clock ends
-    /// none.
+    /// The wall-clock time and monotonic instant at startup. Times are derived from them, so that a
+    /// clock jump cannot end a delay early.
     origin: (u64, Instant),
     /// Locked during an inspection. Empty before the first one.
     inspector: tokio::sync::Mutex<Option<Inspector>>,
@@ -41,14 +42,17 @@ pub(crate) struct Monitor {
 
 #[derive(Default)]
 struct Latest {
-    /// The digest of the settings that the group has for this node. 0 means that it accepts no
-    /// results.
+    /// The digest of the group's check settings for this node. 0 means that the group accepts no
+    /// machine check results.
     digest: u64,
     settings: Option<GetMachineChecksResponse>,
     results: Vec<HealthCheckResult>,
     facts: Facts,
-    custom: BTreeMap<String, Sign>,
-    /// The number of the repair before the last complete inspection, and the time of that inspection.
+    /// The last result of each custom check, with the number of the latest repair at the time it
+    /// ran.
+    custom: BTreeMap<String, (u64, Sign)>,
+    /// The number of the latest repair at the last full inspection, and the time of that
+    /// inspection.
     inspected: Option<(u64, u64)>,
 }
 
@@ -58,14 +62,14 @@ pub(crate) async fn run(shared: &Shared) {
     let scans = async {
         loop {
             monitor.inspect(shared, false).await;
-            // The agents of a job's machines must not wake at the same time.
+            // Jitter keeps the agents on a job's machines from all waking at the same time.
             shared.clock.sleep(jittered(Duration::from_millis(SCAN_MS), 0.8)).await;
         }
     };
     shared.until_stopped(async { tokio::join!(scans, monitor.run_custom(shared)) }).await;
 }
 
-/// Returns what keeps work away from the node.
+/// Returns the failed checks that make the node unschedulable.
 fn holds(results: &[HealthCheckResult]) -> BTreeSet<(String, Option<String>, bool)> {
     let key = |one: &HealthCheckResult| {
         (
@@ -95,12 +99,13 @@ impl Monitor {
         self.origin.0.saturating_add(elapsed.try_into().unwrap_or(u64::MAX))
     }
 
-    /// Records the digest from a response of the group. Returns whether it has changed.
+    /// Records the settings digest from the group's response. Returns whether it has changed.
     pub(crate) fn set_digest(&self, digest: u64) -> bool {
         std::mem::replace(&mut self.latest().digest, digest) != digest
     }
 
-    /// Returns the results and the facts for a health report that follows repair number `repair`.
+    /// Returns the check results and the machine's versions and device counts, for a health report
+    /// that follows repair number `repair`.
     pub(crate) async fn report(
         &self,
         shared: &Shared,
@@ -114,13 +119,15 @@ impl Monitor {
             self.inspect(shared, true).await;
         }
         let latest = self.latest();
-        // This result lets the group withdraw the others, even if no other check is enabled.
+        // This summary lets the group clear earlier machine check failures, even if no check is
+        // enabled.
         let summary = result("machine", "", HealthStatus::Healthy, "the machine was inspected");
         let problems = latest.results.iter().filter(|one| one.status() != HealthStatus::Healthy);
         (problems.cloned().chain([summary]).collect(), latest.facts.clone())
     }
 
-    /// Returns whether new settings have arrived. After a failure, the next report tries again.
+    /// Fetches outdated check settings from the group, and returns whether new ones arrived. After
+    /// a failure, the next report tries again.
     async fn fetch_settings(&self, shared: &Shared) -> bool {
         let is_current = |latest: &Latest| {
             latest.settings.as_ref().is_some_and(|one| one.digest == latest.digest)
@@ -156,8 +163,8 @@ impl Monitor {
         }
     }
 
-    /// Inspects the machine, and requests a report if a hold or a fault has begun or ended. An
-    /// inspection for a report reads everything, and requests none.
+    /// Inspects the machine, and requests a health report if the set of failed checks has changed.
+    /// If `is_for_report` is set, it does a full inspection and requests no report.
     async fn inspect(&self, shared: &Shared, is_for_report: bool) {
         let mut slot = self.inspector.lock().await;
         let (repair, now_ms) = (shared.check_requests.repair(), self.now_ms(shared));
@@ -174,7 +181,10 @@ impl Monitor {
         };
         let (settings, custom) = {
             let latest = self.latest();
-            (latest.settings.clone(), latest.custom.clone())
+            // A failure from before a repair says nothing about whether the repair helped.
+            let current = latest.custom.iter().filter(|(_, (after, _))| *after == repair);
+            let signs = current.map(|(name, (_, sign))| (name.clone(), sign.clone()));
+            (latest.settings.clone(), signs.collect())
         };
         let (inspector, paths, spawner) =
             (slot.take(), self.paths(&shared.config), Arc::clone(&self.spawner));
@@ -205,50 +215,82 @@ impl Monitor {
 
     /// Runs the custom checks, one at a time.
     async fn run_custom(&self, shared: &Shared) {
-        // When each check last ran, and how often it has failed in a row.
-        let mut runs: BTreeMap<&str, (Instant, u32)> = BTreeMap::new();
+        let mut runs: BTreeMap<&str, CustomRun> = BTreeMap::new();
         while !self.options.checks.is_empty() {
             shared.clock.sleep(jittered(Duration::from_secs(1), 0.5)).await;
             for (name, program) in &self.options.checks {
-                // Nothing runs until the pool has said whether and when it may.
+                // No custom check runs until the agent has the pool's settings, which enable and
+                // schedule it.
                 let Some(all) = self.latest().settings.clone().filter(|all| all.digest != 0) else {
                     break;
                 };
-                let (settings, last) = (custom::settings(&all, name), runs.get(&**name).copied());
-                let interval = match (custom::interval(&settings), last) {
-                    (interval, Some((_, 1))) => interval.min(custom::CONFIRM_AFTER),
-                    (interval, _) => interval,
-                };
-                let is_due = last.is_none_or(|(at, _)| shared.clock.now().since(at) >= interval);
                 if rule(&all, name).action == Action::Off {
-                    // An old result must not hold the node when the check is enabled again.
+                    // Discard the old result, so that it cannot keep the node unschedulable if the
+                    // check is re-enabled.
                     runs.remove(&**name);
                     self.latest().custom.remove(name);
                     continue;
                 }
-                if !is_due || shared.is_resetting_gpus() {
+                let (settings, repair) =
+                    (custom::settings(&all, name), shared.check_requests.repair());
+                let last = runs.get(&**name).copied().filter(|last| last.repair == repair);
+                let interval = custom::interval(&settings);
+                if last.is_some_and(|last| !last.is_due(interval, shared.clock.now()))
+                    || shared.is_resetting_gpus()
+                {
                     continue;
                 }
-                let mut failures = last.map_or(0, |(_, failures)| failures);
+                let (mut failures, mut is_final) =
+                    last.map_or((0, false), |last| (last.failures, last.is_final));
                 if !settings.idle_only || shared.probe.processes().await == Ok(0) {
+                    let is_booting =
+                        uptime(&shared.config.proc_dir).is_some_and(|up| up < BOOT_GRACE);
                     let mut sign = custom::run((name, program), &settings, &shared.clock).await;
                     failures = if sign.state == State::Bad { failures + 1 } else { 0 };
-                    if failures == 1 {
-                        sign.state = State::Unknown;
-                        sign.message =
-                            format!("failed once, and runs again shortly: {}", sign.message);
-                    }
+                    is_final = !soften(&mut sign, failures, is_booting);
                     sign.at_ms = self.now_ms(shared);
-                    self.latest().custom.insert(name.clone(), sign);
+                    self.latest().custom.insert(name.clone(), (repair, sign));
                 }
-                runs.insert(name, (shared.clock.now(), failures));
+                runs.insert(name, CustomRun { at: shared.clock.now(), repair, failures, is_final });
             }
         }
     }
 }
 
-/// Adds an unknown sign for each custom check that failed before the agent restarted, and has not
-/// run since.
+/// The last attempt to run a custom check.
+#[derive(Clone, Copy)]
+struct CustomRun {
+    at: Instant,
+    /// The number of the repair before it.
+    repair: u64,
+    /// How often the check has failed in a row.
+    failures: u32,
+    /// Whether the check has a result that needs no early confirmation.
+    is_final: bool,
+}
+
+impl CustomRun {
+    fn is_due(self, interval: Duration, now: Instant) -> bool {
+        let pause = if self.is_final { interval } else { interval.min(custom::CONFIRM_AFTER) };
+        now.since(self.at) >= pause
+    }
+}
+
+/// Keeps a first failure, or one during the boot, from starting a repair. Returns whether it did.
+fn soften(sign: &mut Sign, failures: u32, is_booting: bool) -> bool {
+    match failures {
+        1 => {
+            sign.state = State::Unknown;
+            sign.message = format!("failed once, and runs again shortly: {}", sign.message);
+        }
+        2.. if is_booting => sign.state = State::Starting,
+        _ => return false,
+    }
+    true
+}
+
+/// Adds an `Unknown` result for each custom check that failed before a repair or an agent restart
+/// and has not run since.
 fn with_pending(
     mut signs: BTreeMap<String, Sign>,
     names: &[String],
@@ -256,7 +298,7 @@ fn with_pending(
     at_ms: u64,
 ) -> Vec<Sign> {
     for check in inspector.open_checks().into_iter().filter(|check| names.contains(check)) {
-        let message = "the check has not run since the agent started".to_owned();
+        let message = "the check failed earlier, and has not run again yet".to_owned();
         let (id, component, state) = (String::new(), String::new(), State::Unknown);
         signs.entry(check.clone()).or_insert(Sign { check, id, component, state, message, at_ms });
     }

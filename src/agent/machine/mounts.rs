@@ -10,7 +10,7 @@ use super::{
 };
 
 const LOCAL_TYPES: [&str; 8] = ["ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "tmpfs"];
-/// Below these, programs remount file systems as a matter of course.
+/// Directories whose mounts are not watched, because programs routinely remount them.
 const MANAGED: [&str; 11] = [
     "/boot",
     "/dev",
@@ -33,8 +33,8 @@ pub(super) struct Mount {
     pub(super) point: String,
     kind: String,
     pub(super) source: String,
-    /// The state of the file system itself. Under `ProtectSystem=strict`, the options of every
-    /// mount say read-only.
+    /// Whether the file system itself is read-only. Per-mount options are not used, because under
+    /// `ProtectSystem=strict` they are all read-only.
     is_read_only: bool,
 }
 
@@ -69,7 +69,8 @@ fn expected<'a>(scan: &Scan<'a>) -> &'a [String] {
     scan.configured().map_or(&[], |expect| &expect.mounts)
 }
 
-/// Returns the mounts. Without `watches_all`, only the expected ones are checked.
+/// Checks the mounts and returns them. Unless `watches_all` is set, only the mounts that the pool
+/// expects are checked.
 pub(super) fn check(scan: &mut Scan<'_>, watches_all: bool) -> Vec<Mount> {
     let expected = expected(scan);
     if !watches_all && expected.is_empty() {

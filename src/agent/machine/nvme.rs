@@ -11,7 +11,7 @@ use super::{
     scan::{MACHINE, Scan, State},
 };
 
-/// The models of the clouds' network volumes, which are attached and detached at any time.
+/// The NVMe model names of cloud network volumes, which can be attached and detached at any time.
 const NETWORK_VOLUMES: [&str; 4] = [
     "Alibaba Cloud Elastic Block Storage",
     "Amazon Elastic Block Store",
@@ -25,8 +25,9 @@ const NOT_LIVE: [&str; 6] =
 /// The IDs of the local drives that were live in the last scan, by name.
 pub(super) type Drives = BTreeMap<String, String>;
 
-/// Returns the folders of the local drives. A `known` drive is identified again only with
-/// `refreshes`, or if it is not live, because another device may have taken its name.
+/// Checks the local drives and returns their sysfs directories. A `known` drive is identified again
+/// only if `refreshes` is set or the drive is not live, because another device may have taken its
+/// name.
 pub(super) fn check(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -80,7 +81,7 @@ pub(super) fn check(
     folders
 }
 
-/// Returns the ID of a local drive, or `None` for any other.
+/// Returns the ID of a local drive, or `None` for a network volume.
 fn identify(files: &mut Files, path: &Path, name: &str) -> Option<String> {
     let is_network = |model: String| NETWORK_VOLUMES.iter().any(|one| model.starts_with(one));
     let is_remote =

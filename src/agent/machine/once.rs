@@ -18,7 +18,7 @@ use crate::{
     gpu::{DriverFaultKind, GpuProbe},
 };
 
-/// The file is not that of a running agent, so both can use one folder.
+/// The state file's name. It differs from a running agent's, so that both can share a directory.
 const STATE_FILE: &str = "machine-check.json";
 /// A problem must show in this many readings, a second apart.
 const READINGS: usize = 3;
@@ -29,11 +29,11 @@ const READINGS: usize = 3;
 pub struct MachineReport {
     /// One result for each check and part of the machine.
     pub results: Vec<HealthCheckResult>,
-    /// The machine's versions, and the counts of its working parts.
+    /// The machine's software and firmware versions, and its counts of working devices.
     pub facts: BTreeMap<String, String>,
 }
 
-/// Inspects the machine once. Of `config`, this uses the GPUs and the paths.
+/// Inspects the machine once. Only the GPU settings and the paths in `config` are used.
 ///
 /// # Errors
 /// Fails if a thread cannot be started.

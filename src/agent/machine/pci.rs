@@ -13,7 +13,7 @@ use super::{
 };
 use crate::gpu::{GpuLinks, PciAddress};
 
-/// A GPU slows its link when it is idle, so its speed is read only from this utilization on.
+/// The minimum GPU utilization at which link speed is checked, because an idle GPU slows its link.
 const BUSY_PERCENT: u32 = 50;
 const ERRORS: [(&str, &str); 3] = [
     ("aer_dev_fatal", "pcie-fatal"),
@@ -25,7 +25,8 @@ const ERRORS: [(&str, &str); 3] = [
 #[derive(Default)]
 pub(super) struct Devices(BTreeMap<String, bool>);
 
-/// Guests report widths that no link has, such as 0 or 63.
+/// Parses a link width. Invalid widths, such as the 0 or 63 that virtual machines report, yield
+/// `None`.
 fn width(text: &str) -> Option<u32> {
     text.parse().ok().filter(|width| [1, 2, 4, 8, 12, 16, 32].contains(width))
 }
@@ -105,8 +106,8 @@ struct Link {
 }
 
 impl Link {
-    /// Returns whether most devices of the same kind and in the same state have more than `lanes`.
-    /// Neither the machine's design nor power saving then explains this link.
+    /// Returns whether most devices of the same kind and usage state have more than `lanes` lanes.
+    /// If so, neither the machine's design nor power saving explains this narrower link.
     fn is_outlier(&self, scan: &mut Scan<'_>, lanes: u32, all: &[Self]) -> bool {
         let alike =
             all.iter().filter(|one| (one.is_gpu, one.is_in_use) == (self.is_gpu, self.is_in_use));
@@ -118,7 +119,7 @@ impl Link {
 
 #[derive(Clone, Copy)]
 enum Measure<'a> {
-    /// The width of one link among all of the machine.
+    /// The width of one link, with all of the machine's links for comparison.
     Width(&'a Link, &'a [Link]),
     Speed,
 }
@@ -143,7 +144,8 @@ fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, meas
         }
         Err(_) => return,
     };
-    // Without the parent's maximum, the slot may be the limit.
+    // If the upstream port's maximum is unknown, no maximum is assumed, because the slot may be the
+    // limit.
     let possible = own.ok().zip(parent.ok()).map_or(0, |(own, parent)| own.min(parent));
     scan.memory.owed.retain(|name, owed| *name != key || current < *owed);
     let owed = scan.memory.owed.get(&key).copied().unwrap_or(0);
@@ -155,7 +157,7 @@ fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, meas
     let (state, remark) = match measure {
         _ if current >= wanted => (State::Good, ""),
         Measure::Speed => (State::Bad, ""),
-        // The drain makes a GPU idle, which must not end its problem.
+        // Draining the node makes the GPU idle, which must not clear its link width problem.
         Measure::Width(link, all)
             if current < earlier && (is_held || link.is_in_use == Some(true))
                 || link.is_outlier(scan, current, all) =>

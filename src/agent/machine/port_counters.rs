@@ -10,8 +10,8 @@ use super::{
     scan::{Part, Scan, State},
 };
 
-/// Each counter's check, and the value at which it sticks. Source: the widths in the kernel's
-/// `drivers/infiniband/core/sysfs.c`.
+/// Each counter's name, its check, and the value at which it saturates. Source: the counter widths
+/// in the kernel's `drivers/infiniband/core/sysfs.c`.
 const COUNTERS: [(&str, &str, u64); 5] = [
     ("symbol_error", "port-symbol-errors", 0xffff),
     ("local_link_integrity_errors", "port-link-errors", 0xf),
@@ -20,7 +20,7 @@ const COUNTERS: [(&str, &str, u64); 5] = [
     ("port_rcv_errors", "port-receive-errors", 0xffff),
 ];
 const LINK_DOWNED_STICKS_AT: u64 = 0xff;
-/// Source: aws/eks-node-monitoring-agent.
+/// The error counters of AWS EFA devices. Source: aws/eks-node-monitoring-agent.
 const EFA_COUNTERS: [&str; 4] = [
     "rx_drops",
     "retrans_timeout_events",

@@ -1,5 +1,5 @@
-//! Counts how often a fabric port went down. Two counters and the scans of its state see the same
-//! events, and each can miss some, so the highest count applies.
+//! Counts how often a fabric port went down. Two counters and polling of the port's state observe
+//! the same events. Each can miss some, so the highest count is used.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ const WARNING: &str = "port-downed";
 const CHECKS: [&str; 3] = [WARNING, "port-flaps", "port-flaps-daily"];
 const CARD_COUNTER: &str = "link_downed";
 
-/// `interface` is the folder of a RoCE port's network interface.
+/// Checks one port for flapping. `interface` is the sysfs directory of a RoCE port's interface.
 pub(super) fn check(
     scan: &mut Scan<'_>,
     part: Part<'_>,
@@ -58,8 +58,9 @@ fn settings_changed(scan: &mut Scan<'_>, part: Part<'_>, interface: &Path) -> bo
     before.is_some_and(|before| before != settings)
 }
 
-/// mlx5 turns the carrier off, and with it the port's state, even for settings that sysfs does not
-/// show, such as ring sizes. Source: `mlx5e_switch_priv_channels` in the kernel's `en_main.c`.
+/// Returns whether the driver is mlx5, which takes the carrier and the port down to apply even
+/// settings that sysfs does not show, such as ring sizes. Source: `mlx5e_switch_priv_channels` in
+/// the kernel's `en_main.c`.
 fn drops_carrier_for_settings(scan: &mut Scan<'_>, interface: &Path) -> bool {
     scan.files.link_name(&interface.join("device/driver")).is_some_and(|name| name == "mlx5_core")
 }

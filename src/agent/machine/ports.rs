@@ -1,23 +1,25 @@
-//! The state and the rate of fabric ports. A port that was never up is no fault, unless the machine
-//! has fewer ports than expected.
+//! Checks the state and rate of fabric ports. A port that was never up is not a fault, unless the
+//! machine has fewer ports than expected.
 
 use std::{collections::BTreeSet, path::Path};
 
 use super::{
     cards::{Card, is_lent},
     memory::KnownPort,
-    scan::{MACHINE, Scan, State},
+    scan::{MACHINE, Part, Scan, State},
 };
 
 pub(super) const CHECKS: [&str; 3] = ["port-down", "port-missing", "port-rate"];
 
-/// The ports that work, or may work.
+/// The ports that count toward the machine's expected number of ports.
 #[derive(Default)]
 struct Working {
     /// The rate of each active port in Gbit/s, if known.
     rates: Vec<Option<u32>>,
-    /// The ports whose state is unknown, or that have a problem of their own.
+    /// The number of ports whose state is unknown or whose problem is reported separately.
     others: u32,
+    /// The ports that were set down in an earlier boot, and still are.
+    turned_off: u32,
 }
 
 /// Parses `4: ACTIVE`. `5: ACTIVE_DEFER` is an active port that is recovering from an error.
@@ -70,12 +72,16 @@ fn check_port(
     };
     if !is_up {
         let Some(known) = scan.memory.ports.get_mut(&id) else {
+            let was_set_down = scan.memory.turned_off.contains(&id);
+            working.turned_off +=
+                u32::from(was_set_down && card.is_turned_off(scan.files, sys, number));
             let message = format!("port {name} is {state}, and is not known to be in use");
             return scan.note("port-down", part, State::Good, message);
         };
         working.others += 1;
         let was_up = std::mem::take(&mut known.is_up);
         if card.is_turned_off(scan.files, sys, number) {
+            scan.memory.turned_off.insert(id.clone());
             let message = format!("port {name} is {state}, because its interface was set down");
             return scan.note("port-down", part, State::TurnedOff, message);
         }
@@ -89,16 +95,28 @@ fn check_port(
         let message = format!("port {name} is {state}{physical}, and was active earlier");
         return scan.note("port-down", part, State::Bad, message);
     }
+    scan.memory.turned_off.remove(&id);
+    check_rate(scan, &folder, (part, &state, is_routed), working);
+}
+
+/// Checks a port that is up.
+fn check_rate(
+    scan: &mut Scan<'_>,
+    folder: &Path,
+    (part, state, is_routed): (Part<'_>, &str, bool),
+    working: &mut Working,
+) {
+    let (id, name) = part;
     let rate = scan.files.parsed(&folder.join("rate"), gbps);
     let shown = rate.as_ref().map(|gbps| format!(" at {gbps} Gbit/s")).unwrap_or_default();
     scan.note("port-down", part, State::Good, format!("port {name} is {state}{shown}"));
     if is_routed {
         return working.rates.push(rate.ok());
     }
-    let known = scan.memory.ports.entry(id.clone()).or_default();
+    let known = scan.memory.ports.entry(id.to_owned()).or_default();
     let best = known.gbps.max(rate.clone().unwrap_or(0));
-    *known = KnownPort { name: name.clone(), gbps: best, is_up };
-    // A configured rate is enough, even if the port has been faster.
+    *known = KnownPort { name: name.to_owned(), gbps: best, is_up: true };
+    // A port that reaches the configured rate passes, even if it was faster earlier.
     let least = scan.configured().and_then(|one| one.gbps).map_or(best, |gbps| gbps.min(best));
     match rate {
         Ok(gbps) if gbps < least => {
@@ -123,7 +141,7 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
     let (state, what) = if cards.iter().any(is_bond) {
         (State::Good, "has joined a bond")
     } else if cards.iter().any(|card| card.address == address) {
-        (State::Unknown, "is not listed by its card")
+        (State::Unknown, "is missing, but its network card is still present")
     } else if is_lent(scan.files, sys, address, "infiniband") {
         (State::Unknown, "is in use by a virtual machine or a container")
     } else {
@@ -139,7 +157,7 @@ fn check_expected(scan: &mut Scan<'_>, working: &Working) {
     };
     let fastest = working.rates.iter().flatten().max().copied().unwrap_or(0);
     let best = scan.memory.best("gbps", fastest);
-    // Slower ports serve another network, such as that of the storage.
+    // Only the fastest ports count. Slower ones serve another network, such as the storage network.
     let (before, count) = (scan.memory.best("gbps of ports", 0), at_least(best));
     if best > before {
         scan.memory.best.remove("ports");
@@ -149,14 +167,15 @@ fn check_expected(scan: &mut Scan<'_>, working: &Working) {
     let ports = scan.expected("ports", |one| one.ports, count);
     let owes_ports = scan.memory.owed.contains_key("ports");
     let mut rate = scan.expected("gbps", |one| one.gbps, if owes_ports { 0 } else { fastest });
-    // A configured count says nothing about the rate of its ports.
+    // If the pool configures a port count but no rate, no particular rate is expected.
     if scan.configured().is_some_and(|one| one.ports.is_some() && one.gbps.is_none()) {
         rate = None;
     }
     let active = at_least(0);
-    let (check, message) = match (&ports, &rate) {
+    let (check, missing, message) = match (&ports, &rate) {
         (Some(ports), _) if active + working.others < ports.count => (
             "port-down",
+            ports.count - active - working.others,
             format!(
                 "{active} fabric ports are active, but {} are expected, {}",
                 ports.count, ports.source
@@ -171,6 +190,7 @@ fn check_expected(scan: &mut Scan<'_>, working: &Working) {
             let source = rate.source;
             (
                 "port-rate",
+                wanted - fast - working.others,
                 format!(
                     "{fast} fabric ports run at {gbps} Gbit/s, but {wanted} are expected, {source}"
                 ),
@@ -178,6 +198,10 @@ fn check_expected(scan: &mut Scan<'_>, working: &Working) {
         }
         _ => return,
     };
+    if missing <= working.turned_off {
+        let message = format!("{message}; an interface was set down");
+        return scan.note(check, MACHINE, State::TurnedOff, message);
+    }
     let state = scan.absent();
     scan.note(check, MACHINE, state, message);
 }

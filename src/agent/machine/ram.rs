@@ -7,7 +7,8 @@ use super::{
     scan::{MACHINE, Scan, State},
 };
 
-/// With `shows_totals`, uncorrectable errors from before the first reading are a warning.
+/// Checks the memory error counters. If `shows_totals` is set, uncorrectable errors from before the
+/// first reading cause a warning.
 pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, shows_totals: bool) {
     let folder = sys.join("devices/system/edac/mc");
     let names = scan.files.names(&folder).unwrap_or_default();

@@ -1,5 +1,6 @@
-//! Turns signs into check results. A problem waits for `after`, holds the node for `hold_for`, and
-//! then asks for its repair. The hold outlasts its cause by `release_after`.
+//! Turns scan observations into check results. A problem is ignored for `after`, then keeps the
+//! node unschedulable for `hold_for`, and then requests its repair. The node stays unschedulable
+//! for `release_after` after the problem clears.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use super::{
     scan::{Sign, State, rule, span},
 };
 
-/// Returns the results for the current signs. Without `waits`, every delay counts as over.
+/// Returns the check results for the current observations. If `waits` is false, all delays are
+/// skipped.
 pub(super) fn conclude<'a>(
     memory: &mut Memory,
     settings: &GetMachineChecksResponse,
@@ -19,7 +21,7 @@ pub(super) fn conclude<'a>(
     (now_ms, waits): (u64, bool),
 ) -> Vec<HealthCheckResult> {
     let lasting = lasting(memory, settings, now_ms);
-    // Of several signs for one part, the worst applies.
+    // If a check has several observations of one component, the worst applies.
     let mut by_part: BTreeMap<(String, String), Sign> = BTreeMap::new();
     for sign in signs.cloned().chain(lasting) {
         let key = (sign.check.clone(), sign.id.clone());
@@ -72,9 +74,10 @@ pub(super) fn conclude<'a>(
 fn lasting(memory: &mut Memory, settings: &GetMachineChecksResponse, now_ms: u64) -> Vec<Sign> {
     let mut signs = Vec::new();
     for (check, parts) in &mut memory.lasting {
-        let limit = rule(settings, check).limit.map(u64::from);
+        let rule = rule(settings, check);
+        let (is_on, limit) = (rule.action != Action::Off, rule.limit.map(u64::from));
         parts.retain(|_, one| {
-            now_ms < one.until_ms && one.increase.is_none_or(|by| Some(by) > limit)
+            is_on && now_ms < one.until_ms && one.increase.is_none_or(|by| Some(by) > limit)
         });
         signs.extend(parts.iter().map(|(id, one)| Sign {
             check: check.clone(),
@@ -106,7 +109,8 @@ fn failed(sign: &Sign, open: &mut Open, rule: Rule) -> HealthCheckResult {
     problem((&sign.check, &sign.component), &sign.message, action, waits)
 }
 
-/// Returns `None` if the problem had cleared already, so that its hold runs out.
+/// Returns an `Unknown` result, or `None` if the problem has already cleared, so that the node's
+/// release delay keeps running.
 fn unknown(sign: &Sign, open: Option<&mut Open>) -> Option<HealthCheckResult> {
     if let Some(open) = open {
         open.cleared_ms.is_none().then_some(())?;
@@ -126,7 +130,8 @@ fn cleared(
         if now_ms < held.cleared_ms.get_or_insert(now_ms).saturating_add(release_ms) {
             let (after, earlier) = (span(release_ms), &held.message);
             let message = format!(
-                "no longer found, and released after {after} without the problem: {earlier}"
+                "no longer detected; the hold is released after {after} without a recurrence: \
+                 {earlier}"
             );
             return problem((&sign.check, &held.component), &message, Action::Hold, false);
         }

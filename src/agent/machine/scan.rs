@@ -1,4 +1,4 @@
-//! What a scan has at hand, and what it finds.
+//! The inputs and observations of one scan of the machine.
 
 use std::{path::Path, time::Duration};
 
@@ -10,12 +10,12 @@ use super::{
     memory::{Lasting, Memory},
 };
 
-/// How long after a boot the parts of a machine may take to come up. Source: the fabric manager's
-/// grace period in NVIDIA/NVSentinel.
-const BOOT_GRACE: Duration = Duration::from_secs(300);
+/// How long a machine's devices may take to come up after boot. Source: the fabric manager's grace
+/// period in NVIDIA/NVSentinel.
+pub(super) const BOOT_GRACE: Duration = Duration::from_secs(300);
 pub(super) const DAY_MS: u64 = 86_400_000;
 
-/// What a reading says about one check of one part.
+/// The state of one component, as observed by one check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     Good,
@@ -23,29 +23,29 @@ pub(super) enum State {
     /// The result is a warning, whatever the check's action.
     Warning,
     Bad,
-    /// The part has not come up yet, and the machine has only just booted.
+    /// The component has not come up yet, and the machine has only just booted.
     Starting,
-    /// A person has turned the part off, so no repair would help.
+    /// An administrator has disabled the component, so no repair would help.
     TurnedOff,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Sign {
     pub(super) check: String,
-    /// Identifies the part within this boot.
+    /// Identifies the checked component, such as a port or a drive, within this boot.
     pub(super) id: String,
-    /// The part's name for people.
+    /// The component's display name.
     pub(super) component: String,
     pub(super) state: State,
     pub(super) message: String,
     pub(super) at_ms: u64,
 }
 
-/// The ID and the name of a part. Both are empty for the machine as a whole.
+/// The ID and the name of a component, such as a port. Both are empty for the machine as a whole.
 pub(super) type Part<'a> = (&'a str, &'a str);
 pub(super) const MACHINE: Part<'static> = ("", "");
 
-/// A count that a machine must reach, and who says so.
+/// A count that a machine must reach, and the source of that expectation.
 pub(super) struct Expected {
     pub(super) count: u32,
     pub(super) source: &'static str,
@@ -79,7 +79,7 @@ impl<'a> Scan<'a> {
         rule(self.settings, check)
     }
 
-    /// Returns the pool's `expect`.
+    /// Returns the hardware and versions that the pool's `expect` setting requires.
     pub(super) fn configured(&self) -> Option<&'a MachineExpectations> {
         self.settings.checks.as_ref()?.expect.as_ref()
     }
@@ -89,7 +89,8 @@ impl<'a> Scan<'a> {
         self.signs.push(Sign { check, id, component, state, message, at_ms: self.now_ms });
     }
 
-    /// Records that several checks could not be made, so that their open problems stay.
+    /// Records an unknown result for checks that could not run, so that their open problems do not
+    /// clear.
     pub(super) fn note_unknown(&mut self, checks: &[&str], message: &str) {
         for (position, check) in checks.iter().enumerate() {
             let mut parts = self.memory.open.get(*check).cloned().unwrap_or_default();
@@ -102,7 +103,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Returns the state of something that is expected, and has not worked in this boot.
+    /// Returns the state of an expected component that has not worked since boot: `Starting` during
+    /// the boot grace period, and `Bad` after it.
     pub(super) fn absent(&mut self) -> State {
         let seconds = |text: &str| text.split_ascii_whitespace().next()?.parse::<f64>().ok();
         match self.files.parsed(&self.proc_dir.join("uptime"), seconds) {
@@ -111,7 +113,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Returns the count `name` that is expected of the machine, which has `actual`.
+    /// Returns the expected value of the count `name`, such as `ports`. `actual` is its current
+    /// value.
     pub(super) fn expected(
         &mut self,
         name: &str,
@@ -158,7 +161,7 @@ impl<'a> Scan<'a> {
         let lasts_ms = match action {
             Action::Off | Action::Warn => window_ms.max(WARNING_LASTS_MS),
             Action::Hold => window_ms,
-            // The repair ends it, with a new boot.
+            // The problem lasts until the repair, because a new boot clears it.
             Action::ResetGpu | Action::Reboot | Action::Replace => u64::MAX,
         };
         if limit.is_some_and(|limit| increase > limit.into()) {
@@ -172,5 +175,5 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// The most lasting problems of one check.
+/// The maximum number of problems that `Scan::keep` retains per check.
 const MAX_LASTING: usize = 64;

@@ -1,8 +1,9 @@
-//! The recent increases of a counter. Its total says nothing, because it may be years old.
+//! Tracks a counter's recent increases. The total is ignored, because it may include years-old
+//! errors.
 
 use serde::{Deserialize, Serialize};
 
-/// A reading may come this much later than planned, and its increase still counts as recent.
+/// Extra time added to each window, so that an increase from a late reading still counts as recent.
 const SLACK_MS: u64 = 10_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -1,5 +1,5 @@
-//! Tests of what takes minutes or a reboot. `tests/peers/machine_checks.py` has one case for each
-//! check, under a running agent.
+//! Tests of machine check behavior that spans minutes or a reboot. `tests/peers/machine_checks.py`
+//! has one case for each check, under a running agent.
 
 use std::{fs, path::PathBuf};
 
@@ -82,7 +82,7 @@ impl Machine {
 }
 
 #[tokio::test]
-async fn port_is_held_for_four_minutes_and_released_ten_minutes_after_it_returns() {
+async fn down_network_port_triggers_reboot_after_4_min_and_fault_clears_10_min_after_recovery() {
     let mut machine = Machine::new();
     machine.port("a", "state", "1: DOWN");
     assert!(machine.after(5).starts_with("port-down(a/1) hold"));
@@ -96,7 +96,7 @@ async fn port_is_held_for_four_minutes_and_released_ten_minutes_after_it_returns
 }
 
 #[tokio::test]
-async fn unknown_state_neither_ends_a_problem_nor_counts_toward_its_repair() {
+async fn unreadable_network_port_state_restarts_the_delay_before_a_reboot_is_requested() {
     let mut machine = Machine::new();
     for (state, expected) in
         [("1: DOWN", "hold"), ("", "unknown"), ("1: DOWN", "hold"), ("1: DOWN", "reboot")]
@@ -107,7 +107,7 @@ async fn unknown_state_neither_ends_a_problem_nor_counts_toward_its_repair() {
 }
 
 #[tokio::test]
-async fn port_that_stays_down_after_a_reboot_is_still_missed() {
+async fn network_port_that_stays_down_after_a_reboot_is_still_reported_as_down() {
     let mut machine = Machine::new();
     machine.port("a", "state", "1: DOWN");
     machine.after(5);
@@ -124,7 +124,7 @@ async fn port_that_stays_down_after_a_reboot_is_still_missed() {
 }
 
 #[tokio::test]
-async fn ports_that_come_up_during_the_boot_leave_no_hold() {
+async fn port_down_fault_clears_immediately_if_the_network_port_was_only_slow_to_start_at_boot() {
     let mut machine = Machine::new();
     machine.majority =
         Some(MachineExpectations { ports: Some(2), gbps: Some(400), ..Default::default() });
@@ -137,7 +137,7 @@ async fn ports_that_come_up_during_the_boot_leave_no_hold() {
 }
 
 #[tokio::test]
-async fn flaps_count_only_within_their_window() {
+async fn hourly_link_flaps_fail_the_daily_flap_check_but_not_the_short_term_flap_check() {
     let mut machine = Machine::new();
     for downed in 4..8 {
         machine.after(60 * MINUTE);
@@ -150,7 +150,7 @@ async fn flaps_count_only_within_their_window() {
 }
 
 #[tokio::test]
-async fn increase_while_the_agent_was_stopped_is_not_taken_for_a_burst() {
+async fn link_flaps_that_occurred_while_the_agent_was_stopped_cause_only_a_warning() {
     let mut machine = Machine::new();
     machine.inspector = None;
     machine.port("a", "counters/link_downed", "5");
@@ -158,7 +158,7 @@ async fn increase_while_the_agent_was_stopped_is_not_taken_for_a_burst() {
 }
 
 #[tokio::test]
-async fn pcie_link_that_was_always_narrow_is_repaired_only_if_most_others_are_wider() {
+async fn pcie_link_that_never_had_full_width_triggers_a_reboot_only_if_most_links_are_wider() {
     for (widths, expected) in
         [(["8", "16", "16"], "pcie-width(0000:10:00.0) reboot"), (["8", "8", "16"], "")]
     {
@@ -182,7 +182,7 @@ async fn pcie_link_that_was_always_narrow_is_repaired_only_if_most_others_are_wi
 }
 
 #[tokio::test]
-async fn single_pcie_link_is_repaired_only_if_it_has_lost_lanes_while_in_use() {
+async fn pcie_link_of_a_single_gpu_node_triggers_a_reboot_only_if_it_loses_lanes_under_load() {
     const GPU: &str = "0000:10:00.0";
     let mut machine = Machine::new();
     machine.gpus = vec![GpuLinks { address: GPU.to_owned(), ..Default::default() }];
@@ -220,7 +220,7 @@ fn gpus(links: &[u32]) -> Vec<GpuLinks> {
 }
 
 #[test]
-fn gpu_without_a_bridge_does_not_miss_nvlinks() {
+fn pcie_gpu_without_an_nvlink_bridge_is_not_reported_as_missing_nvlinks() {
     for (links, is_missed) in [
         (&[18, 18, 17, 18][..], true),
         (&[18, 18, 0, 18], true),
@@ -233,7 +233,7 @@ fn gpu_without_a_bridge_does_not_miss_nvlinks() {
 }
 
 #[tokio::test]
-async fn slowdown_counts_from_six_of_ten_minutes() {
+async fn gpu_slowdown_warns_once_the_gpu_is_throttled_for_six_of_ten_minutes() {
     let mut machine = Machine::new();
     machine.gpus = gpus(&[0]);
     machine.gpus[0].is_slowed = true;
@@ -244,7 +244,7 @@ async fn slowdown_counts_from_six_of_ten_minutes() {
 }
 
 #[tokio::test]
-async fn read_that_hangs_is_tried_again_only_once_it_has_returned() {
+async fn file_whose_read_hangs_is_not_read_again_until_the_hung_read_returns() {
     let (release, released) = std::sync::mpsc::channel::<()>();
     let mut files = super::files::Files::new(SystemSpawner::current());
     let path = std::path::Path::new("/proc/uptime");
@@ -258,7 +258,7 @@ async fn read_that_hangs_is_tried_again_only_once_it_has_returned() {
 }
 
 #[tokio::test]
-async fn sysfs_that_vanishes_is_unknown_and_no_missing_card() {
+async fn missing_sysfs_is_reported_as_unknown_instead_of_as_missing_ports() {
     let mut machine = Machine::new();
     fs::rename(machine.path("sys"), machine.path("away")).unwrap();
     for _ in 0..2 {
@@ -270,7 +270,7 @@ async fn sysfs_that_vanishes_is_unknown_and_no_missing_card() {
 }
 
 #[tokio::test]
-async fn raising_a_limit_withdraws_the_fault_of_a_counter_within_it() {
+async fn link_flap_fault_clears_when_the_configured_limit_is_raised_to_the_observed_flap_count() {
     let mut machine = Machine::new();
     machine.port("a", "counters/link_downed", "6");
     assert!(machine.after(30).contains("replace"));
@@ -283,7 +283,7 @@ async fn raising_a_limit_withdraws_the_fault_of_a_counter_within_it() {
 }
 
 #[tokio::test]
-async fn link_that_restarts_for_a_new_mtu_or_new_queues_does_not_flap() {
+async fn link_restart_for_an_mtu_or_queue_change_does_not_count_as_a_flap() {
     let mut machine = Machine::new();
     machine.port("a", "link_layer", "Ethernet");
     machine.write("sys/class/infiniband/a/device/net/eth1/name", "");
@@ -297,4 +297,34 @@ async fn link_that_restarts_for_a_new_mtu_or_new_queues_does_not_flap() {
     assert_eq!(restart_link("3", "mtu", "9000"), "");
     assert_eq!(restart_link("5", "queues/rx-1", ""), "");
     assert_eq!(restart_link("7", "mtu", "9000"), "port-downed(a/1) warn, port-flaps(a/1) replace");
+}
+
+#[tokio::test]
+async fn administratively_disabled_network_port_triggers_no_repair_even_after_a_reboot() {
+    let mut machine = Machine::new();
+    machine.port("a", "link_layer", "Ethernet");
+    machine.write("sys/class/infiniband/a/device/net/eth1/name", "");
+    machine.write("sys/class/net/eth1/flags", "0x1002");
+    machine.port("a", "state", "1: DOWN");
+    machine.inspector = None;
+    assert_eq!(machine.after(5), "port-down(a/1) hold");
+    machine.boot("second", 1_000);
+    machine.after(60);
+    assert_eq!(machine.after(60 * MINUTE), "port-down() hold");
+    machine.write("sys/class/net/eth1/flags", "0x1003");
+    machine.after(5);
+    assert_eq!(machine.after(5 * MINUTE), "port-down() reboot");
+}
+
+#[tokio::test]
+async fn enabling_the_link_flap_check_raises_no_fault_for_flaps_that_occurred_while_disabled() {
+    let mut machine = Machine::new();
+    let off = MachineCheckSettings { action: "off".to_owned(), ..Default::default() };
+    let checks =
+        MachineChecks { checks: [("port-flaps".to_owned(), off)].into(), ..Default::default() };
+    machine.inspector.as_mut().unwrap().settings.checks = Some(checks);
+    machine.port("a", "counters/link_downed", "6");
+    machine.after(30);
+    machine.inspector.as_mut().unwrap().settings.checks = None;
+    assert_eq!(machine.after(20 * MINUTE), "port-downed(a/1) warn");
 }

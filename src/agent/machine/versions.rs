@@ -1,4 +1,5 @@
-//! The machine's facts, and whether its versions are those that the pool expects.
+//! Collects the machine's software and firmware versions, and compares them with the pool's
+//! expectations.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +14,8 @@ use crate::gpu::GpuLinks;
 
 pub(super) type Facts = BTreeMap<String, String>;
 
-/// A longer text is no version, and could make the health report too large to send.
+/// The maximum length of a version. Longer text is ignored, because it could make the health report
+/// too large to send.
 const MAX_VERSION_BYTES: usize = 128;
 
 /// Updates the versions. One that cannot be read keeps its last value, and is not compared.
@@ -80,7 +82,7 @@ mod tests {
     use super::matches;
 
     #[test]
-    fn version_pattern_has_wildcards_and_alternatives() {
+    fn version_pattern_supports_wildcards_and_comma_separated_alternatives() {
         for (pattern, expected) in [
             ("580.*", true),
             ("580.65.06", true),

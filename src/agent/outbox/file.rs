@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_record_is_skipped_and_file_is_backed_up() {
+    fn corrupt_event_queue_record_is_skipped_and_the_queue_file_is_backed_up() {
         let directory = tempfile::tempdir().unwrap();
         let path = file(&directory);
         let (mut queue, _) = QueueFile::open(&path, 1).unwrap();

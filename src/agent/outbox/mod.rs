@@ -133,7 +133,8 @@ impl Outbox {
         match &self.backend {
             OutboxBackend::Memory(writer) => ingest(writer, collected),
             OutboxBackend::Disk(sender) => {
-                // This runs on another thread than `written`, so the batch is counted first.
+                // Count the batch before sending it, because `written` reads the count on another
+                // thread.
                 self.sent.fetch_add(1, Ordering::AcqRel);
                 sender.send(collected).map_err(|_| NotAdded::Ended)?;
             }

@@ -57,7 +57,7 @@ fn xid_from_nvml_and_kernel_log_is_one_event() {
 }
 
 #[test]
-fn xids_are_matched_by_event_time_not_read_time() {
+fn duplicate_xids_are_detected_by_when_they_occurred_instead_of_when_they_were_read() {
     assert_deduplication(&[
         (KernelLog, "48", 0, 100_000, false),
         (Driver, "48", 0, 105_001, false),
@@ -115,7 +115,7 @@ fn xid_event_ingested_twice_counts_once_for_deduplication() {
 }
 
 #[test]
-fn burst_of_nvml_events_is_one_event() {
+fn burst_of_identical_xids_from_nvml_is_reported_as_one_event() {
     assert_deduplication(&[
         (Driver, "13", 3, 1_000, false),
         (Driver, "13", 4, 1_001, false),

@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn rejected_batch_is_split_until_only_the_bad_event_is_dropped() {
+    fn event_batch_that_the_server_rejects_is_split_until_only_the_invalid_event_is_dropped() {
         let mut queue = bounded(10, 1 << 20);
         queue.add(xids(&["a", "bad", "c"]));
         let mut refused = Vec::new();

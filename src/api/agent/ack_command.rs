@@ -38,7 +38,7 @@ pub(crate) async fn ack_command(
 }
 
 /// Returns whether a command failed because it could not run. Agents of earlier releases do not set
-/// the flag, so their texts decide.
+/// `could_not_run`, so the error text and output are also examined.
 fn could_not_run(level: u32, request: &AckCommandRequest) -> bool {
     level >= 2
         && request.result() == CommandResult::Failed

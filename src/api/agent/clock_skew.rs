@@ -10,12 +10,12 @@ use navarch_reports::machine_checks::{Action, Rule, problem, result};
 
 /// The name of the check.
 pub(super) const CLOCK: &str = "clock";
-/// A node's last heartbeats must agree, because a single one may have been delayed.
+/// The number of consecutive heartbeats that must show the skew, because one may have been delayed.
 const HEARTBEATS: u32 = 3;
 /// How long the record of a node without heartbeats is kept.
 const KEEP_MS: u64 = 600_000;
 
-/// The nodes whose last heartbeat was beyond the limit.
+/// The nodes whose last heartbeat showed a clock skew above the limit.
 #[derive(Default)]
 pub(crate) struct ClockSkews(Mutex<Skews>);
 
@@ -37,7 +37,7 @@ impl ClockSkews {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether the node's last heartbeat was beyond the limit.
+    /// Returns whether the node's last heartbeat showed a clock skew above the limit.
     pub(super) fn has(&self, node_id: &str) -> bool {
         self.lock().by_node.contains_key(node_id)
     }
@@ -57,7 +57,8 @@ impl ClockSkews {
         }
     }
 
-    /// Returns the result for one of the fleet's `nodes`, unless its clock is right.
+    /// Returns a node's `clock` check result, or `None` if it has no lasting skew. `nodes` is the
+    /// fleet size.
     pub(super) fn check(
         &self,
         node_id: &str,
@@ -73,7 +74,9 @@ impl ClockSkews {
         let text = format!("the node's clock is {seconds} s {way} the leader's");
         Some(match skews.by_node.len() * 2 > nodes {
             true => {
-                let text = format!("{text}; most nodes differ, so the leader's clock may be wrong");
+                let text = format!(
+                    "{text}; most nodes show clock skew, so the leader's clock may be wrong"
+                );
                 result(CLOCK, "", HealthStatus::Unknown, &text)
             }
             false => problem((CLOCK, ""), &text, rule.action, false),
@@ -88,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lasting_skew_degrades_a_node_unless_most_nodes_have_it() {
+    fn persistent_clock_skew_marks_a_node_degraded_unless_most_nodes_are_also_skewed() {
         let (skews, rule) = (ClockSkews::default(), Rule::of(CLOCK, &MachineChecks::default()));
         let status = || skews.check("a", 3, rule).map(|one| one.status());
         for (node, own_ms, expected) in [

@@ -77,7 +77,8 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn duplicate_node_id_is_rejected_while_first_machine_sends_heartbeats() {
+    async fn second_machine_cannot_register_with_the_id_of_a_node_that_is_still_sending_heartbeats()
+    {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let register =

@@ -101,7 +101,7 @@ async fn gpu_driver_recovery_does_not_clear_other_health_failures_or_an_operator
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn at_feature_level_2_grace_period_and_recovery_are_left_to_the_state_machine() {
+async fn from_feature_level_2_the_api_leaves_gpu_driver_fault_handling_to_the_state_machine() {
     let group = TestGroup::new();
     let (store, _) = group.leading(1);
     register(&store, 8);

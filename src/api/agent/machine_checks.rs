@@ -1,4 +1,5 @@
-//! The settings of a node's machine checks: those of its pool, and what most of its peers have.
+//! The settings of a node's machine checks: its pool's configuration, and the hardware that most
+//! similar nodes in the pool have.
 
 use std::{
     collections::BTreeMap,
@@ -17,13 +18,15 @@ use tonic::Status;
 use super::clock_skew::CLOCK;
 use crate::call::{Answer, Api, Call, require_node_id, unknown_node};
 
-/// How long a pool's majorities are reused, because they take a scan of the pool.
+/// How long a pool's majority hardware counts are cached, because computing them scans the pool.
 const REUSE_MS: u64 = 10_000;
-/// A majority is this percentage of at least `LEAST_PEERS` nodes.
+/// The percentage of similar nodes that forms a majority. It takes at least `LEAST_PEERS` similar
+/// nodes to compute one.
 const MAJORITY_PERCENT: usize = 80;
 const LEAST_PEERS: usize = 5;
 
-/// The majorities of each pool by [`kind`] of machine, and when they were counted.
+/// The hardware counts that most nodes have, by pool and [`kind`] of machine, with the time at
+/// which they were computed.
 #[derive(Default)]
 pub(crate) struct Majorities(Mutex<BTreeMap<String, (u64, ByKind)>>);
 
@@ -46,13 +49,13 @@ pub(super) fn digest(api: &Api, node_id: &str) -> u64 {
     fleet.node(node_id).map_or(0, |node| settings(api, &fleet, node).digest)
 }
 
-/// Returns the settings of the one check that the leader performs.
+/// Returns the settings of the `clock` check, which is the only check that the leader performs.
 pub(super) fn clock_rule(fleet: &FleetState, node: &Node) -> Rule {
     Rule::of(CLOCK, of_pool(fleet, node).unwrap_or(&MachineChecks::default()))
 }
 
-/// Adds the leader's own check to a report of machine checks. Below feature level 2, removes their
-/// results instead, because a hold would count as a fault.
+/// Adds the leader's `clock` check to a report of machine checks. Below feature level 2, removes
+/// the machine check results instead, because a temporary hold on the node would count as a fault.
 pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     let fleet = api.store.view().fleet;
     let pool = fleet.node(&report.node_id).and_then(|node| of_pool(&fleet, node));
@@ -73,8 +76,8 @@ pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     }
 }
 
-/// Lowers a failed check's action to the one that its pool configures. An agent learns of new settings
-/// only from the response to this report.
+/// Caps a failed check's action at the action that the pool configures. The agent may have used old
+/// settings, because it learns of changes only from the response to this report.
 fn limit_action(pool: &MachineChecks, result: &mut HealthCheckResult) {
     let named = |name: &String| Action::ALL.into_iter().find(|one| one.name() == name);
     let (name, details) = (&result.check_name, &result.details);
@@ -146,7 +149,7 @@ fn count(fleet: &FleetState, pool: &str) -> ByKind {
         .collect()
 }
 
-/// Returns the highest value above 0 that a majority reaches.
+/// Returns the highest nonzero value that a majority of `values` meets or exceeds.
 fn majority(mut values: Vec<u32>) -> Option<u32> {
     values.sort_unstable();
     let minority = values.len() - (values.len() * MAJORITY_PERCENT).div_ceil(100);
@@ -158,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agent_with_old_settings_cannot_exceed_the_action_of_its_pool() {
+    fn repair_action_for_a_failed_health_check_is_no_more_severe_than_the_pool_allows() {
         let failed = |action| problem(("mine", ""), "failed", action, false);
         for (old, new) in Action::ALL[2..].iter().flat_map(|old| Action::ALL.map(|new| (*old, new)))
         {
@@ -170,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn majority_is_what_80_percent_of_at_least_five_nodes_have() {
+    fn expected_hardware_value_is_the_highest_met_by_80_percent_of_at_least_five_nodes() {
         for (values, expected) in [
             (vec![8, 8, 8, 8], None),
             (vec![8, 8, 7, 8, 8], Some(8)),

@@ -6,8 +6,8 @@ use tonic::Status;
 
 use crate::call::{Answer, Call, Consistency, require_node_id, unknown_node};
 
-/// A shorter poll asks which commands are open now, so even an empty response must be up to date.
-/// Agents use such polls to learn that a repair was canceled.
+/// A poll with a shorter timeout than this asks for the currently pending commands, so even an
+/// empty response must be up to date. Agents use such polls to learn that a repair was canceled.
 const SHORTEST_LOCAL_POLL: Duration = Duration::from_secs(10);
 
 /// Returns the node's unacknowledged commands. If there are none, waits for one until shortly
@@ -65,7 +65,8 @@ fn secrets_of(fleet: &FleetState, node_id: &str) -> Vec<[u8; 32]> {
 }
 
 /// Catches up with the group and returns the node's commands. A replica that lags could otherwise
-/// reject a new node or deliver a canceled command. `secrets` are those at the start of the poll.
+/// reject a new node or deliver a canceled command. `secrets` holds the node's secret hashes from
+/// the start of the poll.
 async fn confirmed_commands(
     call: &Call,
     node_id: &str,

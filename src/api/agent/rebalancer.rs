@@ -1,7 +1,8 @@
 //! Spreads the agents behind a load balancer over the replicas.
 //!
-//! An agent that lists the replicas returns to its first choice by itself. One that has a single
-//! address stays wherever its connection ended up, so the leader asks some of those to reconnect.
+//! An agent that is configured with every replica's address returns to its preferred replica by
+//! itself. An agent with a single address stays on whichever replica it reached, so the leader asks
+//! some of those agents to reconnect.
 
 use std::{
     collections::BTreeMap,
@@ -15,12 +16,14 @@ use navarch_store::liveness::interval_hint_ms;
 
 use crate::{call::Api, redundancy::Redundancy};
 
-/// A replica may serve this percentage of its share, or `TOLERATED_AGENTS` more than its share.
+/// A replica may serve this percentage of an even share of the agents, or `TOLERATED_AGENTS` more
+/// than an even share.
 const TOLERATED_PERCENT: u64 = 115;
 const TOLERATED_AGENTS: u64 = 5;
 /// The maximum number of agents that are asked to leave one replica, per second.
 const MOVES_PER_SECOND: u64 = 100;
-/// The range of the time for which heartbeats are counted. Within it, that is one heartbeat interval.
+/// Minimum and maximum length of the window in which heartbeats are counted. Within these limits,
+/// the window is one heartbeat interval.
 const WINDOW_MS: (u64, u64) = (1_000, 120_000);
 
 /// The heartbeats of the current window, by the replica that forwarded them.
@@ -47,8 +50,8 @@ impl Rebalancer {
         load.move_every.is_some_and(|every| load.heartbeats.is_multiple_of(every))
     }
 
-    /// Plans each window from the one before. No agent moves while a replica is missing or a breaker
-    /// is open. Never returns.
+    /// Decides how many agents to move in each window, based on the previous window's heartbeat
+    /// counts. No agent moves while a replica is missing or a breaker is open. Never returns.
     pub(crate) async fn run(&self, api: &Api) {
         loop {
             let fleet = api.store.view().fleet;
@@ -98,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn agents_spread_within_ten_minutes_and_then_stay() {
+    fn agents_are_balanced_across_replicas_within_ten_minutes_and_then_stop_moving() {
         for mut agents in [[9_000, 9_000, 0], [0, 54_000, 0], [0, 100, 200]] {
             let (rebalancer, share) = (Rebalancer::default(), agents.iter().sum::<usize>() / 3);
             (0..20).for_each(|_| _ = interval(&rebalancer, &mut agents));
@@ -109,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn small_or_nearly_even_fleet_is_left_alone() {
+    fn agents_are_not_rebalanced_across_replicas_if_the_fleet_is_small_or_nearly_balanced() {
         for mut agents in [[6, 0, 0], [1_100, 1_000, 900]] {
             let rebalancer = Rebalancer::default();
             assert!((0..3).all(|_| interval(&rebalancer, &mut agents) == 0));

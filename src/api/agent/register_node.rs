@@ -137,8 +137,9 @@ fn accepts_secret(
     Ok(is_agent && fleet.level() > 0 && !request.secret_hash.is_empty())
 }
 
-/// Returns the error for an agent that lacks the secret of a live node. It names the time until the
-/// node's heartbeats time out, so that the node's own agent returns as soon as it is admitted.
+/// Returns the error for an agent that lacks the secret of a live node. Its retry delay is the time
+/// until the node's heartbeats time out, so that the node's real agent retries as soon as it may
+/// register.
 fn lacks_secret(node_id: &str, settings: &Settings, last: LastHeartbeat, now_ms: u64) -> Status {
     let message = format!(
         "node {node_id} is still sending heartbeats and has a secret that this agent does not \
@@ -172,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agent_without_the_node_secret_is_asked_to_retry_when_the_heartbeats_time_out() {
+    fn agent_lacking_a_live_nodes_secret_is_asked_to_retry_after_that_nodes_heartbeat_timeout() {
         let settings = Settings { heartbeat_timeout_ms: 90_000, ..Settings::default() };
         let mut last = LastHeartbeat::default();
         (last.seen_ms, last.told_interval_ms) = (1_000, 40_000);

@@ -14,7 +14,8 @@ use super::machine_checks;
 use crate::call::{Api, Call};
 
 /// The request ID of each node's last proposed report, until it is known to be applied. After a
-/// timeout the entry stays, so that the next report is logged too and cannot overtake it.
+/// timeout the ID is kept, so that the next report also goes through the Raft log and the two stay
+/// in order.
 #[derive(Default)]
 pub(crate) struct PendingReports(Mutex<BTreeMap<String, Arc<str>>>);
 
@@ -35,7 +36,8 @@ impl PendingReports {
     }
 }
 
-/// Returns the current state if this replica is sure to lead, and the verdict would not change it.
+/// Returns the current state if a quorum recently confirmed this replica as leader and the verdict
+/// would not change the state.
 pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<View> {
     let replica = call.api.replica();
     let is_current = !call.api.pending_reports.lock().contains_key(&verdict.node_id)
@@ -44,8 +46,9 @@ pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<Vie
     view.fleet.is_unchanged_by(verdict, call.now()).then_some(view)
 }
 
-/// Returns a hash of everything that the verdict on a healthy node's report depends on, or 0 if the
-/// group needs each report. Operations wait for reports, and faults are confirmed by counting them.
+/// Returns a hash of all inputs to the evaluation of a healthy node's report, or 0 if the agent
+/// must send every report. That is needed because operations wait for reports, and faults are
+/// confirmed by counting reports.
 pub(super) fn health_version(api: &Api, fleet: &FleetState, node: &Node) -> u64 {
     let is_settled = fleet.has_operations()
         && node.health.verdict == HealthStatus::Healthy

@@ -230,8 +230,8 @@ impl TokenAuthorizer {
         let Some(named) = named.filter(|token| token.starts_with(TOKEN_PREFIX)) else {
             if self.required && self.tokens.operator.is_none() {
                 return Err(Status::unauthenticated(
-                    "this replica requires a token of its group; set NAVARCH_TOKEN_FILE, or send \
-                     `authorization: Bearer <token>`",
+                    "this replica requires a token issued by its replica group; set \
+                     NAVARCH_TOKEN_FILE, or send `authorization: Bearer <token>`",
                 ));
             }
             if self.is_open() {
@@ -312,7 +312,7 @@ impl TokenAuthorizer {
         match principal.role() {
             Some(_) if principal.scope().is_all() => Ok(()),
             _ => Err(Status::permission_denied(format!(
-                "{} is not authorized to read data of the whole fleet",
+                "{} is not authorized to read fleet-wide data",
                 principal.name()
             ))),
         }

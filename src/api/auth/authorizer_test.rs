@@ -7,7 +7,7 @@ fn headers(token: &str) -> HeaderMap {
 }
 
 #[test]
-fn shared_tokens_authenticate_their_principals() {
+fn shared_bearer_tokens_authenticate_callers_as_operator_or_agent() {
     let tokens = Tokens { operator: Some("root".into()), agent: Some("node".into()) };
     let principals = [
         ("Bearer root", Some(Principal::Operator)),

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn auth_failure_summary_lists_top_addresses_and_tracks_a_bounded_number() {
+    fn auth_failure_summary_lists_top_source_addresses_and_limits_how_many_are_tracked() {
         let failures = AuthFailures::default();
         for number in 0..5_000_u32 {
             failures.note(Some(IpAddr::from(number.to_be_bytes())));

@@ -64,7 +64,8 @@ pub(crate) fn apply_instance_identity(
 /// Returns whether the node's instance was launched with a join credential. Such a node cannot
 /// register with the shared agent token.
 pub(crate) fn has_launch_credential(fleet: &FleetState, node_id: &str) -> bool {
-    // A join credential always yields a secret, so this node may predate its pool's user data.
+    // Registering with a join credential always gives a node a secret. A node without one may have
+    // been launched before its pool's user data included the credential.
     if fleet.node(node_id).is_some_and(|node| node.secret.is_none()) {
         return false;
     }

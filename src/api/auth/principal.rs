@@ -14,7 +14,7 @@ pub(crate) const TOKEN_PREFIX: &str = "nvr_";
 const NAMED: &str = "token:";
 /// The prefix of a session's id in forwarded calls. A user can have several sessions.
 const SESSION: &str = "session:";
-/// The start of every session's id. The ids of named tokens are hexadecimal.
+/// The prefix of every single sign-on session id. The ids of named tokens are hexadecimal.
 pub(crate) const SESSION_ID: &str = "sso";
 /// The prefix of node secrets.
 pub(crate) const NODE_PREFIX: &str = "nvn_";
@@ -56,7 +56,8 @@ pub(crate) enum Principal {
 pub(crate) struct Bearer {
     /// The actor name, `token:<name>` or `user:<issuer>/<name>`.
     pub actor: String,
-    /// For a user's session, its name in forwarded calls.
+    /// The name that identifies a single sign-on session in forwarded calls. `None` for other
+    /// tokens.
     session: Option<String>,
     pub role: TokenRole,
     pub scope: Scope,
@@ -210,7 +211,8 @@ impl Principal {
         let hash = *blake3::hash(secret.as_bytes()).as_bytes();
         match fleet.token(id) {
             Some(token) if accepts_hash(token, &hash, now) => Ok(Self::bearer(token, Some(hash))),
-            // Records of ended sessions are dropped, so only the id shows that this was one.
+            // Ended sessions are deleted, so only the id prefix shows that this token was a
+            // session.
             _ if id.starts_with(SESSION_ID) => Err(Status::unauthenticated(
                 "this session has ended; sign in again with `navarch login`",
             )),

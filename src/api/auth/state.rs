@@ -14,7 +14,7 @@ pub(crate) struct AuthState {
 }
 
 impl AuthState {
-    /// Counts a failed sign-in, and waits if its address fails often.
+    /// Counts a failed sign-in, and delays the response if the client's address fails often.
     pub(crate) async fn penalize(
         &self,
         from: Option<std::net::IpAddr>,

@@ -25,7 +25,7 @@ pub(super) fn warnings(api: &Api, status: &GroupStatus) -> Vec<String> {
     let of_fleet = is_leading.then(ahead_ms).and_then(offset).map(|offset| {
         format!(
             "the fleet's time, which schedules and events use, is {offset} the clock of {own}; \
-             \"Clocks\" in docs/deploy.md explains how it returns"
+             \"Clocks\" in docs/deploy.md explains how to correct it"
         )
     });
     of_peers.chain(of_fleet).collect()

@@ -39,17 +39,18 @@ impl Api {
     }
 }
 
-/// Returns a warning if the longest round trip exceeds half of the heartbeat interval. A heartbeat
-/// waits for the response to the one before, so little room is then left for delays.
+/// Returns a warning if the longest round trip exceeds half of the heartbeat interval. Each Raft
+/// heartbeat waits for the response to the previous one, so that leaves little margin for delays.
 fn timing_warning(from: &str, replicas: &[ReplicaInfo], heartbeat: Duration) -> Option<String> {
     let farthest = replicas.iter().max_by_key(|replica| replica.round_trip_us)?;
     let (to, ms) = (&farthest.name, u128::from(farthest.round_trip_us?) / 1_000);
     let (current, advised) = (heartbeat.as_millis(), (2 * ms).next_multiple_of(200));
     (2 * ms > current).then(|| {
         format!(
-            "a round trip from {from} to {to} takes {ms} ms, more than half of the heartbeat of \
-             {current} ms, so a short delay may cost the group its leader; on every replica, set \
-             cluster.timings to {{heartbeat: {advised}ms, election_min: {}ms, election_max: {}ms}}",
+            "a round trip from {from} to {to} takes {ms} ms, more than half of the heartbeat \
+             interval of {current} ms, so a short delay may trigger a leader election; on every \
+             replica, set cluster.timings to {{heartbeat: {advised}ms, election_min: {}ms, \
+             election_max: {}ms}}",
             advised * 5 / 2,
             advised * 5
         )

@@ -91,8 +91,9 @@ impl Dispatcher {
 }
 
 impl Inner {
-    /// Reads the request of a Navarch method, and returns the future of its response. Every agent
-    /// has a poll that waits for minutes, and that future is much smaller than this one.
+    /// Reads the request of a Navarch method, and returns a separate future for its response. That
+    /// future is much smaller than this function's, which saves memory because every agent keeps a
+    /// long poll open for minutes.
     async fn start(
         self: Arc<Self>,
         route: Route,

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leader_rejection_is_returned_as_an_error() {
+    fn error_response_from_the_leader_to_a_forwarded_call_is_returned_to_the_caller() {
         let refused = RelayedAnswer {
             code: Code::Unavailable.into(),
             message: "this replica does not lead".to_owned(),

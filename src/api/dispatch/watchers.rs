@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn total_send_rate_of_watchers_is_limited() {
+    fn combined_bytes_per_second_sent_to_all_event_watchers_is_limited() {
         let watchers = Watchers::default();
         let clock = navarch_host::Clock::fake(navarch_host::FakeClock::new(0));
         let now = clock.now();

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_are_counted_by_method_and_code() {
+    fn api_calls_are_counted_by_method_and_grpc_status_code() {
         let series = CallSeries::default();
         let method = Some("GetNode");
         series.ended(method, Code::Ok, Duration::from_millis(3));

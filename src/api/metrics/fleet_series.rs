@@ -84,7 +84,7 @@ pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
 /// Registers the fleet-wide metrics, which only the leader exports.
 pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: LogTime) {
     register_costs(registry, view, now);
-    gpu_series::register(registry, &view.fleet, now);
+    gpu_series::register(registry, &view.fleet, &api.liveness, now);
     lifecycle_series::register(registry, &view.fleet, now);
     let utilization = Real::<Pool>::default();
     let held = Family::<Held, Gauge>::default();

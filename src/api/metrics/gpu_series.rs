@@ -4,33 +4,39 @@ use std::collections::BTreeSet;
 
 use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_proto::api::{HealthEventType, NodeStatus};
+use navarch_store::liveness::Liveness;
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge},
     registry::Registry,
 };
 
-const STATES: [&str; 5] = ["schedulable", "spare", "cordoned", "draining", "unhealthy"];
+const STATES: [&str; 6] = ["schedulable", "spare", "cordoned", "draining", "unhealthy", "silent"];
 const XID_WINDOW_MS: u64 = 3_600_000;
 /// Higher numbers share the label `other`, so that agents cannot create unlimited series.
 const HIGHEST_XID: u32 = 255;
 
 type ByPool = Family<[(&'static str, String); 2], Gauge>;
 
-pub(super) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime) {
+pub(crate) fn register(
+    registry: &mut Registry,
+    fleet: &FleetState,
+    liveness: &Liveness,
+    now: LogTime,
+) {
     let [nodes, gpus, xids] = [(); 3].map(|()| ByPool::default());
     let count = |pool: &str, state: &str, node_count: i64, gpu_count: u32| {
         let labels = [("pool", pool.to_owned()), ("state", state.to_owned())];
         nodes.get_or_create(&labels).inc_by(node_count);
         gpus.get_or_create(&labels).inc_by(gpu_count.into());
     };
-    // These zeros give a sum a value, rather than no data.
+    // Export zeros, so that a `sum()` query returns 0 instead of no data.
     for pool in fleet.pools().map(|pool| pool.name.as_str()).chain([""]) {
         STATES.iter().for_each(|state| count(pool, state, 0, 0));
         xids.get_or_create(&[("pool", pool.to_owned()), ("xid", "other".to_owned())]).set(0);
     }
     for node in fleet.nodes() {
         let pool = pool_label(fleet, node);
-        if let Some(state) = state(node) {
+        if let Some(state) = state(node, liveness.is_silent(fleet, node, now)) {
             count(pool, state, 1, node.gpu_count);
         }
         for xid in recent_xids(fleet, node, now) {
@@ -51,11 +57,12 @@ pub(super) fn pool_label<'a>(fleet: &FleetState, node: &'a Node) -> &'a str {
     pool.filter(|pool| fleet.pool_spec(pool).is_some()).unwrap_or_default()
 }
 
-fn state(node: &Node) -> Option<&'static str> {
+fn state(node: &Node, is_silent: bool) -> Option<&'static str> {
     let scheduler = node.scheduler.as_ref();
     let is_open =
         scheduler.is_none_or(|one| one.cordoned_by_others.is_empty() && one.not_ready.is_none());
     Some(match node.status() {
+        NodeStatus::Active | NodeStatus::Cordoned if is_silent => "silent",
         NodeStatus::Active if is_open => "schedulable",
         NodeStatus::Cordoned if node.is_ready_spare() => "spare",
         NodeStatus::Active | NodeStatus::Cordoned => "cordoned",

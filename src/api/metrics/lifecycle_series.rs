@@ -40,7 +40,7 @@ struct RolloutLabels {
 
 fn register_rollouts(registry: &mut Registry, fleet: &FleetState) {
     let nodes = Family::<RolloutLabels, Gauge>::default();
-    // These zeros give a sum a value while there is no rollout, rather than no data.
+    // Export zeros, so that a `sum()` query returns 0 instead of no data while there is no rollout.
     for state in MemberState::ALL {
         let labels =
             RolloutLabels { rollout: String::new(), rollout_state: "", state: state.name() };
@@ -65,7 +65,8 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
     let operations = Family::<OperationLabels, Gauge>::default();
     let conditions = Family::<ConditionLabels, Gauge>::default();
     let holds = Family::<HoldLabels, Gauge>::default();
-    // These zeros give a sum over a pool without findings a value, rather than no data.
+    // Export zeros, so that a `sum()` query returns 0 instead of no data for a pool without
+    // problems.
     for name in fleet.pools().map(|pool| pool.name.as_str()).chain([""]) {
         let pool = || name.to_owned();
         for state in STATES.map(str::to_owned) {
@@ -80,7 +81,8 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
         }
     }
     let mut gate = fleet.gate(now);
-    // The index of tracked nodes lacks advisories and spares.
+    // Scan all nodes, because the index of tracked nodes omits spares and nodes with only
+    // advisories.
     for node in fleet.nodes() {
         let pool = || super::gpu_series::pool_label(fleet, node).to_owned();
         for one in fleet.conditions_info(node, now) {

@@ -6,7 +6,7 @@ pub(crate) mod disk;
 pub(crate) mod exposition;
 pub(crate) mod fleet_series;
 pub(crate) mod gpu_metrics;
-mod gpu_series;
+pub(crate) mod gpu_series;
 pub(crate) mod health_series;
 pub(crate) mod lifecycle_series;
 pub(crate) mod pool_history;

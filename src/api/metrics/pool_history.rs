@@ -133,8 +133,9 @@ pub(crate) fn utilization(
     now: LogTime,
 ) -> Option<u8> {
     let seen = liveness.last_seen(fleet, node.number)?;
-    let is_outdated =
-        node.is_gone() || node.is_lost() || crate::call::is_silent(fleet, node, seen.at, now);
+    let is_outdated = node.is_gone()
+        || node.is_lost()
+        || navarch_store::silence::is_silent(fleet, node, seen.at, now);
     seen.utilization.filter(|_| !is_outdated)
 }
 
@@ -162,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn utilization_of_a_silent_node_is_unknown() {
+    fn gpu_utilization_is_unknown_for_a_node_that_stopped_sending_heartbeats() {
         let (store, _) = TestGroup::new().leading(1);
         let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
         let register = RegisterNode { request: Some(request), ..RegisterNode::default() };
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn saved_samples_outlast_a_restart_for_a_day() {
+    fn pool_size_history_survives_a_restart_and_expires_after_a_day() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(FILE);
         let samples = Samples::from([(

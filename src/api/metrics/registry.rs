@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "current_thread")]
-    async fn gpu_gauge_counts_each_node_once_and_node_ids_can_be_hidden() {
+    async fn gpu_count_metric_counts_each_node_once_and_node_id_labels_can_be_disabled() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         for node_id in ["n1", "n2", "n2"] {

@@ -34,3 +34,10 @@ pub(super) fn unknown_agents(api: &Api, fleet: &FleetState) -> (u32, Vec<String>
     ids.truncate(MAX_IDS);
     (count, ids)
 }
+
+/// Returns why the group launches and terminates nothing, if it is in adopt mode or superseded.
+pub(super) fn suspension(fleet: &FleetState) -> Option<String> {
+    let adopting = "the fleet is in adopt mode after a snapshot restore: no instances are launched \
+        or terminated";
+    fleet.superseded().or_else(|| fleet.adoption().map(|_| adopting.to_owned()))
+}

@@ -10,7 +10,7 @@ use navarch_proto::{
 use navarch_store::View;
 use tonic::{Code, Status};
 
-use super::{config_access, get_config::revision, observe_mode};
+use super::{config_access, get_config::revision, moved_providers, observe_mode};
 use crate::call::{Answer, Call};
 
 /// Changes the fleet's configuration. A dry run only reports the changes.
@@ -23,7 +23,7 @@ pub(crate) async fn apply_fleet(
     if !scope.is_all() && !is_in_scope {
         let pools: Vec<_> = scope.pools().iter().map(ToString::to_string).collect();
         return Err(Status::permission_denied(format!(
-            "{} is limited to pool {}; apply only that with --pool",
+            "{} is limited to pool {}; use --pool to apply only the pools that it may change",
             call.context.principal.name(),
             pools.join(", ")
         )));
@@ -31,7 +31,7 @@ pub(crate) async fn apply_fleet(
     loop {
         let view = call.api.store.view();
         match attempt(&call, &request, &view).await {
-            // Another change came first, so this one is merged and authorized again.
+            // A concurrent configuration change won, so merge and authorize this request again.
             Err(status)
                 if status.code() == Code::Aborted
                     && call.api.store.view().fleet.spec_revision()
@@ -41,7 +41,8 @@ pub(crate) async fn apply_fleet(
     }
 }
 
-/// An older leader would ignore `pools`, and remove all other pools.
+/// Returns the feature level that an apply request needs. An older leader would ignore `pools`, and
+/// remove all other pools.
 pub(crate) fn level_of_apply(frame: &Bytes) -> u32 {
     let request = frame::decode::<ApplyFleetRequest>(frame.clone()).unwrap_or_default();
     let is_plain =
@@ -56,13 +57,19 @@ async fn attempt(
 ) -> Result<Answer<ApplyFleetResponse>, Status> {
     let (fleet, scope) = (&view.fleet, call.context.principal.scope());
     let present = fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
-    let (mut wanted, warnings) = wanted(request, fleet, &present)?;
+    let (mut wanted, mut warnings) = wanted(request, fleet, &present)?;
     config_access::restore_secrets(&present, &mut wanted)?;
     check_policy(&wanted, fleet.level())?;
     if !scope.is_all() {
         config_access::check_pool_operator(&present, &wanted)?;
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
+    if let Some(problem) = moved_providers::describe(fleet, &wanted) {
+        match request.force {
+            true => warnings.push(problem),
+            false => return Err(Status::failed_precondition(problem)),
+        }
+    }
     let left = |block: &str, name: &str| left(fleet, block, name, request.force);
     let added = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name).is_none());
     let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
@@ -101,20 +108,22 @@ async fn attempt(
     let committed = call
         .propose(Kind::ApplyFleetSpec(apply), &call.operator_once("ApplyFleet", request))
         .await?;
-    // The revision was in the history before this attempt only if an earlier attempt created it.
-    let earlier = fleet.spec_history().find(|(number, one)| {
-        *number == committed.accepted.revision && *one.request_id == *call.context.request_id
-    });
-    if let Some(info) = earlier
-        .and_then(|(_, one)| one.info.as_ref())
-        .filter(|info| info.actor == call.context.principal.name())
-    {
-        message.changes.clone_from(&info.changes);
-    }
+    let changes = earlier_changes(call, fleet, committed.accepted.revision);
+    message.changes = changes.unwrap_or(message.changes);
     Ok(Answer { message: ApplyFleetResponse { applied: true, ..message }, index: committed.index })
 }
 
-/// Agents receive the list of checks only when they register.
+/// Returns the changes of `revision` if an earlier attempt of this call created it.
+fn earlier_changes(call: &Call, fleet: &FleetState, revision: u64) -> Option<Vec<String>> {
+    let (_, earlier) = fleet
+        .spec_history()
+        .find(|(number, one)| *number == revision && *one.request_id == *call.context.request_id)?;
+    let info = earlier.info.as_ref().filter(|info| info.actor == call.context.principal.name())?;
+    Some(info.changes.clone())
+}
+
+/// Returns a warning if the enabled health checks change, because agents receive that list only
+/// when they register.
 fn describe_new_checks(fleet: &FleetState, wanted: &FleetSpec) -> Option<String> {
     let checks = &wanted.settings.as_ref()?.enabled_health_checks;
     (*checks != fleet.settings().enabled_health_checks && fleet.node_count() > 0).then(|| {
@@ -122,7 +131,7 @@ fn describe_new_checks(fleet: &FleetState, wanted: &FleetSpec) -> Option<String>
     })
 }
 
-/// Returns the requested configuration, and the warnings that the client could not find itself.
+/// Returns the requested configuration, and the warnings that only the server can detect.
 fn wanted(
     request: &ApplyFleetRequest,
     fleet: &FleetState,
@@ -158,10 +167,11 @@ fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
     Ok(())
 }
 
-/// Describes a new pool's size, and its cost if its first provider's price is configured or is that
-/// of a running machine.
-fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> String {
-    let PoolSpec { name, min_nodes, max_nodes, instance_type, .. } = pool;
+/// Describes a new pool's size. Adds its cost if the price at its first provider is known from the
+/// configuration or from a running machine.
+pub(super) fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> String {
+    let PoolSpec { name, max_nodes, instance_type, .. } = pool;
+    let min_nodes = pool.min_nodes.saturating_add(pool.spares).min(*max_nodes);
     let price = || {
         let entry = pool.providers.iter().min_by_key(|entry| entry.priority)?;
         let provider = wanted.providers.iter().find(|one| one.name == entry.name)?;
@@ -178,7 +188,7 @@ fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) ->
     let cost = price().map_or("its price is not known yet".to_owned(), |price| {
         format!(
             "about ${:.0} to ${:.0} per hour",
-            price * f64::from(*min_nodes),
+            price * f64::from(min_nodes),
             price * f64::from(*max_nodes)
         )
     });

@@ -23,9 +23,9 @@ use super::{
 };
 use crate::call::{Answer, Call};
 
-/// The topic of a launch request's test. Programs know it by this name.
+/// The `topic` of the launch request test in the response. API clients match on this text.
 const LAUNCH: &str = "buy machines";
-/// The most places that are tested for one entry of a pool.
+/// The maximum number of locations that are tested for each provider entry of a pool.
 const MAX_PLACES: usize = 8;
 /// The longest wait before a throttled test is repeated.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
@@ -137,7 +137,7 @@ impl Checker<'_> {
         };
         let is_cloud = ProviderType::of(self.spec).is_some_and(ProviderType::is_cloud);
         if is_cloud && !types.is_empty() && !types.iter().any(|one| one.name == native_type) {
-            let text = format!("{native_type} is not among the provider's types with GPUs");
+            let text = format!("{native_type} is not one of the provider's GPU instance types");
             checks.warn("instance type", of_pool(&text));
         }
         let delivery = self.call.api.delivery.get().cloned().unwrap_or_default();
@@ -173,7 +173,8 @@ impl Checker<'_> {
                 regions,
             },
         };
-        // A pool with other entries may not need this one now.
+        // This is a warning instead of a failure if the pool may not need this entry now, because
+        // it has other provider entries or its reservation has not started yet.
         match pool.providers.len() > 1 || is_awaited {
             true => checks.warn(LAUNCH, of_pool(&format!("not tested, because {why}"))),
             false => checks.fail(LAUNCH, of_pool(&why)),
@@ -195,7 +196,10 @@ impl Checker<'_> {
                 return None;
             }
             Err(error) => {
-                checks.warn(TOPIC, format!("the zone and the end of {id} are unknown: {error}"));
+                checks.warn(
+                    TOPIC,
+                    format!("cannot read the zone and end time of reservation {id}: {error}"),
+                );
                 return None;
             }
         };

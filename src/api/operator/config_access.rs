@@ -10,7 +10,7 @@ use tonic::Status;
 
 use crate::call::Call;
 
-/// Stands for a value that only admins may read. Applying it keeps the current value.
+/// The placeholder for a value that only admins may read. Applying it keeps the current value.
 const HIDDEN: &str = "(hidden)";
 
 /// The provider options that the operator role may change. All others require the admin role, so
@@ -73,18 +73,24 @@ pub(super) fn hide_secrets(call: &Call, spec: &mut FleetSpec) {
     }
 }
 
-/// Replaces what [`hide_secrets`] left in `wanted` with the values in effect.
+/// Replaces the placeholders that [`hide_secrets`] left in `wanted` with the current values.
 pub(super) fn restore_secrets(present: &FleetSpec, wanted: &mut FleetSpec) -> Result<(), Status> {
     let mut present = present.clone();
     let known = sensitive(&mut present);
     for (key, value) in sensitive(wanted).into_iter().filter(|(_, value)| *value == HIDDEN) {
-        let missing = || format!("{key} is `{HIDDEN}`, but has no current value; write the value");
+        let missing = || {
+            format!(
+                "{key} is the placeholder `{HIDDEN}`, but there is no stored value to keep; \
+                 specify the actual value"
+            )
+        };
         value.clone_from(known.get(&key).ok_or_else(|| Status::invalid_argument(missing()))?);
     }
     Ok(())
 }
 
-/// Keeps a pool's operator from changing what the pool may take from the rest of the fleet.
+/// Prevents a pool-scoped operator from adding a pool or changing settings that affect the rest of
+/// the fleet, such as the pool's cost budget or providers.
 pub(super) fn check_pool_operator(present: &FleetSpec, wanted: &FleetSpec) -> Result<(), Status> {
     let sources = |pool: &PoolSpec| {
         pool.providers
@@ -234,7 +240,7 @@ mod destination_tests {
     use super::*;
 
     #[test]
-    fn notifier_package_and_ssh_key_changes_require_admin() {
+    fn changing_the_notifier_agent_package_ssh_keys_or_image_of_a_pool_requires_admin() {
         let of = |key: &str| {
             let text = format!(
                 "providers: {{c: {{type: fake}}}}\npools: {{a: {{provider: c, instance_type: t, max_nodes: 1, {key}}}}}"
@@ -254,7 +260,7 @@ mod destination_tests {
     }
 
     #[test]
-    fn provider_host_and_image_changes_require_admin() {
+    fn changing_the_static_hosts_or_machine_images_of_a_provider_requires_admin() {
         let of = |provider: &str| {
             let text = format!("providers: {{c: {{{provider}}}}}");
             destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)

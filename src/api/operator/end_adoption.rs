@@ -1,4 +1,4 @@
-use navarch_fleet::FleetState;
+use navarch_fleet::{Drain, FleetState, LogTime, Node, Operation, SchedulingState, Step};
 use navarch_proto::{
     api::{EndAdoptionRequest, EndAdoptionResponse},
     fleet::{EndAdoption, proposal::Kind},
@@ -6,7 +6,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::adopt_mode::unknown_agents;
-use crate::call::{Answer, Api, Call};
+use crate::{
+    call::{Answer, Api, Call},
+    durations::relative,
+};
 
 /// The report name of the controller that lists the providers' machines in adopt mode.
 const ADOPTER: &str = "adopter";
@@ -52,10 +55,26 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
         fleet.nodes().filter(|node| !node.is_gone() && api.liveness.of(node.number).seen_ms == 0);
     message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
     message.objections = objections(api);
-    for lines in [&mut message.terminations, &mut message.unregistered, &mut message.silent_nodes] {
-        truncate_lines(lines);
-    }
+    let now = LogTime::from_ms(api.store.log_time_ms());
+    message.disruptions = fleet.nodes().filter_map(|node| disruption(node, now)).collect();
+    let EndAdoptionResponse { terminations, unregistered, silent_nodes, disruptions, .. } =
+        &mut message;
+    [terminations, unregistered, silent_nodes, disruptions].into_iter().for_each(truncate_lines);
     message
+}
+
+/// Describes a drain or a repair that can end the node's jobs once adopt mode has ended. A drain's
+/// deadline keeps running in adopt mode, although no scheduler learns of the drain.
+pub(super) fn disruption(node: &Node, now: LogTime) -> Option<String> {
+    if let SchedulingState::Draining(Drain { deadline: Some(at), drained: false, .. }) =
+        node.administrative
+    {
+        let is = if at <= now { "was" } else { "is" };
+        return Some(format!("{}: the deadline of its drain {is} {}", node.id, relative(at, now)));
+    }
+    let operation = node.operation().filter(|one| one.goal.ends_work())?;
+    let Operation { id, cause, goal, .. } = operation;
+    (*goal != Step::Terminate).then(|| format!("{}: {goal} by operation {id} ({cause})", node.id))
 }
 
 /// Returns the reasons not to end adopt mode. Until the machines of every provider have been

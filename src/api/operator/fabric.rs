@@ -17,7 +17,7 @@ use tonic::Status;
 use super::get_pool::find_pool;
 use crate::call::{Answer, Call};
 
-/// Finds a sweep in a view of the state, which lacks those outside the caller's scope.
+/// Finds a sweep by id. `fleet` omits sweeps outside the caller's scope, so those are not found.
 fn find(fleet: &FleetState, id: u64) -> Result<Sweep, Status> {
     fleet.sweep(id).map(|sweep| Sweep::clone(sweep)).ok_or_else(|| {
         Status::not_found(format!("there is no {}; see `navarch check list`", sweep_name(id)))

@@ -31,7 +31,7 @@ pub(crate) async fn get_config(
     }
     let message = if sees_all && request.pools.is_empty() {
         let yaml = export(&spec).write();
-        // An earlier release may have stored what this one's parser rejects.
+        // An earlier release may have stored a configuration that this release's parser rejects.
         let warnings = match navarch_config::parse_fleet(&yaml, "") {
             Ok(again) => navarch_config::diff(&spec, &again),
             Err(error) => vec![error.to_string()],

@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_fleet::{FleetState, Instance, LogTime, dollars};
 use navarch_proto::{
@@ -35,7 +35,7 @@ pub(crate) async fn get_costs(
     Ok(Answer { message: costs(&view.fleet, &call.api.liveness, by, days, now), index: view.index })
 }
 
-fn costs(
+pub(super) fn costs(
     fleet: &FleetState,
     liveness: &Liveness,
     by: CostGroup,
@@ -47,8 +47,7 @@ fn costs(
         let name = match by {
             CostGroup::Unspecified | CostGroup::Pool => key.pool.to_string(),
             CostGroup::Provider => key.provider.to_string(),
-            CostGroup::Day => date(key.day)[..10].to_owned(),
-            CostGroup::Month => date(key.day)[..7].to_owned(),
+            CostGroup::Day | CostGroup::Month => period(by, key.day),
         };
         let sum = nano.entry(name).or_default();
         *sum = sum.saturating_add(nano_dollars);
@@ -72,12 +71,20 @@ fn costs(
         if let Some(name) = name_of(instance) {
             let entry = costs.entry(name).or_insert_with_key(|name| cost(name, 0));
             add(entry, instance);
+        } else if instance.price_per_hour <= 0.0 {
+            let billed_days = days.0.max(instance.rented_from().day())..=days.1;
+            for name in billed_days.map(|day| period(by, day)).collect::<BTreeSet<_>>() {
+                costs
+                    .entry(name)
+                    .or_insert_with_key(|name| cost(name, 0))
+                    .machines_without_price += 1;
+            }
         }
     }
     let spares = fleet
         .pools()
         .filter_map(|pool| {
-            Some((pool.name.to_string(), crate::spares::info(fleet, liveness, pool, now)?))
+            Some((pool.name.to_string(), crate::pool_info::spares(fleet, liveness, pool, now)?))
         })
         .collect();
     let checked = fleet.pools().filter(|pool| pool.check_gpu_ms > 0);
@@ -89,6 +96,11 @@ fn costs(
         check_gpu_seconds,
         total: Some(total),
     }
+}
+
+/// Returns the name of the row for a day or its month.
+fn period(by: CostGroup, day: u32) -> String {
+    date(day)[..if by == CostGroup::Month { 7 } else { 10 }].to_owned()
 }
 
 fn add(cost: &mut CostInfo, instance: &Instance) {
@@ -107,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn day_number_is_formatted_as_utc_midnight() {
+    fn days_since_the_unix_epoch_are_formatted_as_a_timestamp_at_midnight_utc() {
         assert_eq!(date(20_811), "2026-12-24T00:00:00Z");
     }
 }

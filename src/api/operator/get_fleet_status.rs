@@ -2,7 +2,7 @@ use std::collections::HashMap;
 
 use navarch_fleet::{FleetState, LogTime, OperationState};
 use navarch_proto::{
-    api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState, PoolInfo},
+    api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
     fleet::RuleRemarkKind,
 };
 use navarch_store::View;
@@ -38,10 +38,8 @@ pub(crate) async fn get_fleet_status(
     let now = LogTime::from_ms(call.api.store.log_time_ms());
     let open_breakers: Vec<_> = fleet.breakers_to_show(now).collect();
     let single = call.api.liveness.single_replica_nodes(fleet);
-    let pools = fleet.pools().map(|pool| PoolInfo {
-        spares: crate::spares::info(fleet, &call.api.liveness, pool, now),
-        ..fleet.pool_info(pool)
-    });
+    let pools =
+        fleet.pools().map(|pool| crate::pool_info::info(fleet, &call.api.liveness, pool, now));
     let message = GetFleetStatusResponse {
         cluster_id: cluster_id(&call.api, fleet),
         session: fleet.session().id.0,
@@ -89,12 +87,13 @@ fn provider_warnings(api: &Api, fleet: &FleetState) -> Vec<String> {
     providers.filter_map(|one| api.metrics.provider_calls.failure(&one.name)).collect()
 }
 
-/// Explains why no node is marked lost, if this replica leads and has just refused a connection.
+/// Returns a warning that node loss detection is paused, if this replica is the leader and has
+/// recently refused connections.
 fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
     api.store.leadership_state().session()?;
     api.liveness.refused_connections().any_recent(fleet, now.as_ms()).then(|| {
-        "the leader has just refused connections, so it marks no further node lost; if this lasts, \
-         give it more cores or open files"
+        "the leader recently refused connections, so lost-node detection is paused; if this \
+         persists, give it more CPU cores or raise its open file limit"
             .to_owned()
     })
 }

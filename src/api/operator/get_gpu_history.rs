@@ -36,8 +36,8 @@ pub(crate) async fn get_gpu_history(
     });
     if incidents.is_empty() && here.is_none() && quarantined.is_none() {
         return Err(Status::not_found(format!(
-            "GPU {gpu:?} is in no node and has had no incidents in the last 90 days; `navarch \
-             get NODE` shows the UUIDs of a node's GPUs"
+            "GPU {gpu:?} was not found on any node and has had no incidents in the last 90 days; \
+             `navarch get NODE` shows the UUIDs of a node's GPUs"
         )));
     }
     let message = GetGpuHistoryResponse {

@@ -1,9 +1,10 @@
-//! Tests of how the API treats launched machines whose pool or provider changes, or that are held.
+//! Tests of how the API treats launched machines that are in maintenance, are spares, or whose pool
+//! or provider changes.
 
 use bytes::Bytes;
 use navarch_fleet::LogTime;
 use navarch_proto::{
-    api::{RegisterNodeRequest, ScalePoolRequest, SurplusInstance},
+    api::{GpuMetrics, NodeMetrics, RegisterNodeRequest},
     fleet::{
         ApplyFleetSpec, CordonNode, CreateOperation, FleetSpec, PausePool, RecordPurchase,
         RegisterNode, RequestInstance, ReserveSpare, ScalePool, SetLevel, TerminateInstance,
@@ -16,12 +17,12 @@ use navarch_store::{
     testing::{TestGroup, propose},
 };
 
-use super::{long_maintenance::long_maintenance, observe_mode, scale_pool};
+use super::{long_maintenance::long_maintenance, observe_mode};
 use crate::auth::join_proof::has_launch_credential;
 
 const HOUR_MS: u64 = 3_600_000;
 
-fn spec(mode: &str) -> FleetSpec {
+pub(super) fn spec(mode: &str) -> FleetSpec {
     let yaml = format!(
         "providers:\n  cloud: {{type: http, url: 'https://cloud.invalid', region: eu{mode}}}\n\
          pools:\n  a: {{provider: cloud, instance_type: h100-8x, min_nodes: 2, max_nodes: 2}}\n"
@@ -29,48 +30,56 @@ fn spec(mode: &str) -> FleetSpec {
     navarch_config::parse_fleet(&yaml, "").unwrap()
 }
 
-fn accept(store: &FleetStore, kind: Kind) {
+pub(super) fn accept(store: &FleetStore, kind: Kind) {
     propose(store, kind, &Author::caller("ada")).unwrap();
 }
 
-fn apply(store: &FleetStore, spec: FleetSpec) {
+pub(super) fn apply(store: &FleetStore, spec: FleetSpec) {
     accept(store, Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..Default::default() }));
 }
 
 /// Returns a fleet with the instances `i1` and `i2`, at $2 per hour, and their nodes `m1` and `m2`.
-fn fleet() -> FleetStore {
+pub(super) fn fleet() -> FleetStore {
+    fleet_with(spec(""))
+}
+
+pub(super) fn fleet_with(spec: FleetSpec) -> FleetStore {
     let (store, _) = TestGroup::new().leading(1);
     for level in [1, 2] {
         accept(&store, Kind::SetLevel(SetLevel { level }));
     }
-    apply(&store, spec(""));
+    apply(&store, spec);
     for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
-        let launch = RequestInstance {
-            instance_id: id.to_owned(),
-            pool: "a".to_owned(),
-            provider: "cloud".to_owned(),
-            region: "eu".to_owned(),
-            instance_type: "h100-8x".to_owned(),
-            request_body: Bytes::from_static(b"{}"),
-            ..Default::default()
-        };
-        accept(&store, Kind::RequestInstance(launch));
-        let launched = RecordPurchase {
-            instance_id: id.to_owned(),
-            provider_ref: machine.to_owned(),
-            price_per_hour: 2.0,
-            ..Default::default()
-        };
-        accept(&store, Kind::RecordPurchase(launched));
-        let (node_id, provider) = (machine.to_owned(), "cloud".to_owned());
-        let request = Some(RegisterNodeRequest { node_id, provider, ..Default::default() });
-        accept(&store, Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+        launch(&store, id, machine, 2.0);
     }
     store
 }
 
+fn launch(store: &FleetStore, id: &str, machine: &str, price_per_hour: f64) {
+    let launch = RequestInstance {
+        instance_id: id.to_owned(),
+        pool: "a".to_owned(),
+        provider: "cloud".to_owned(),
+        region: "eu".to_owned(),
+        instance_type: "h100-8x".to_owned(),
+        request_body: Bytes::from_static(b"{}"),
+        ..Default::default()
+    };
+    accept(store, Kind::RequestInstance(launch));
+    let launched = RecordPurchase {
+        instance_id: id.to_owned(),
+        provider_ref: machine.to_owned(),
+        price_per_hour,
+        ..Default::default()
+    };
+    accept(store, Kind::RecordPurchase(launched));
+    let (node_id, provider) = (machine.to_owned(), "cloud".to_owned());
+    let request = Some(RegisterNodeRequest { node_id, provider, ..Default::default() });
+    accept(store, Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+}
+
 #[tokio::test(flavor = "current_thread")]
-async fn maintenance_is_listed_with_its_cost_once_it_has_lasted_a_day() {
+async fn node_in_maintenance_for_over_a_day_is_listed_with_its_accumulated_cost() {
     let store = fleet();
     accept(&store, Kind::CordonNode(CordonNode { node_id: "m1".to_owned(), ..Default::default() }));
     let after = |hours: u64| {
@@ -82,7 +91,7 @@ async fn maintenance_is_listed_with_its_cost_once_it_has_lasted_a_day() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn end_of_observe_mode_names_the_operations_and_terminations_that_follow() {
+async fn config_change_that_ends_observe_only_mode_lists_pending_operations_and_terminations() {
     let (store, observing) = (fleet(), spec(", mode: observe"));
     let terminate = TerminateInstance { instance_id: "i1".to_owned(), ..Default::default() };
     accept(&store, Kind::TerminateInstance(terminate));
@@ -103,22 +112,7 @@ async fn end_of_observe_mode_names_the_operations_and_terminations_that_follow()
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scaling_down_warns_if_observe_mode_or_a_pause_keeps_the_machines() {
-    let store = fleet();
-    let request = ScalePoolRequest { name: "a".to_owned(), nodes: 1, ..Default::default() };
-    let surplus = [SurplusInstance { instance_id: "i1".to_owned(), ..Default::default() }];
-    let now = LogTime::from_ms(store.log_time_ms());
-    let warning = || scale_pool::warning(&store.view().fleet, &request, &surplus, now);
-    assert_eq!(warning(), "");
-    apply(&store, spec(", mode: observe"));
-    assert_eq!(warning(), "provider cloud is in observe mode, in which nothing is terminated");
-    let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
-    accept(&store, Kind::PausePool(pause));
-    assert_eq!(warning(), "a paused pool does not shrink; run `navarch pool resume a`");
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn silent_spare_is_not_reported_as_ready() {
+async fn spare_node_that_stopped_sending_heartbeats_is_not_reported_as_ready_healthy_or_idle() {
     let (store, mut spec) = (fleet(), spec(""));
     (spec.pools[0].min_nodes, spec.pools[0].spares) = (1, 1);
     apply(&store, spec);
@@ -129,14 +123,30 @@ async fn silent_spare_is_not_reported_as_ready() {
     accept(&store, Kind::ReserveSpare(ReserveSpare { node_id: "m1".to_owned() }));
     let (fleet, liveness) = (store.view().fleet, Liveness::default());
     let now = fleet.log_time().plus_ms(1);
-    liveness.record_heartbeat(fleet.node("m1").unwrap().number, now.as_ms(), None, 10_000);
-    let ready =
-        |at| crate::spares::info(&fleet, &liveness, fleet.pool("a").unwrap(), at).unwrap().ready;
-    assert_eq!((ready(now), ready(now.plus_ms(HOUR_MS))), (1, 0));
+    let (spare, gpu_metrics) = (fleet.node("m1").unwrap(), vec![GpuMetrics::default()]);
+    let idle = NodeMetrics { gpu_metrics, ..Default::default() };
+    liveness.record_heartbeat(spare.number, now.as_ms(), Some(&idle), 10_000);
+    let reported = |at: LogTime| {
+        let info = crate::pool_info::info(&fleet, &liveness, fleet.pool("a").unwrap(), at);
+        (
+            info.spares.unwrap().ready,
+            info.healthy_nodes,
+            liveness.is_busy(&fleet, spare, at.as_ms()),
+        )
+    };
+    assert_eq!(reported(now), (1, 2, Some(false)));
+    assert_eq!(reported(now.plus_ms(HOUR_MS)), (0, 1, None));
+    let mut registry = prometheus_client::registry::Registry::default();
+    crate::metrics::gpu_series::register(&mut registry, &fleet, &liveness, now.plus_ms(HOUR_MS));
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+    for series in [r#"state="spare"} 0"#, r#"state="silent"} 1"#, r#"state="schedulable"} 1"#] {
+        assert!(text.contains(&format!(r#"pool_nodes{{pool="a",{series}"#)), "{text}");
+    }
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_without_a_secret_keeps_the_shared_token_when_its_pool_gets_join_credentials() {
+async fn existing_node_can_still_use_the_shared_token_after_its_pool_enables_join_credentials() {
     let (store, mut spec) = (fleet(), spec(""));
     spec.pools[0].user_data = "TOKEN=${NAVARCH_JOIN}".to_owned();
     apply(&store, spec);
@@ -149,4 +159,34 @@ async fn node_without_a_secret_keeps_the_shared_token_when_its_pool_gets_join_cr
     accept(&store, Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
     let needs_credential = |id| has_launch_credential(&store.view().fleet, id);
     assert_eq!(["m1", "m2"].map(needs_credential), [false, true]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn apply_output_includes_spares_in_pool_size_and_reports_that_a_pause_blocks_a_rollout() {
+    let (store, mut wanted) = (fleet(), spec(""));
+    let pool = &mut wanted.pools[0];
+    (pool.min_nodes, pool.max_nodes, pool.spares) = (0, 8, 2);
+    pool.user_data = "#!/bin/sh".to_owned();
+    let line =
+        super::apply_fleet::describe_new_pool(&store.view().fleet, &wanted, &wanted.pools[0]);
+    assert!(line.starts_with("new pool a: 2 to 8 machines"), "{line}");
+    let obstacle =
+        || navarch_rollout::drift_changes(&store.view().fleet, &wanted).remove(0).obstacle;
+    assert_eq!(obstacle(), "");
+    let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
+    accept(&store, Kind::PausePool(pause));
+    assert_eq!(obstacle(), "the pool is paused");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn cost_of_a_day_is_marked_as_incomplete_if_a_machine_has_no_price() {
+    let (store, mut spec) = (fleet(), spec(""));
+    spec.pools[0].max_nodes = 3;
+    apply(&store, spec);
+    launch(&store, "i3", "m3", 0.0);
+    let (fleet, by) = (store.view().fleet, navarch_proto::api::CostGroup::Day);
+    let now = fleet.log_time().plus_ms(24 * HOUR_MS);
+    let costs =
+        super::get_costs::costs(&fleet, &Liveness::default(), by, (0, now.day()), now).costs;
+    assert_eq!(costs.iter().map(|day| day.machines_without_price).collect::<Vec<_>>(), [1, 1]);
 }

@@ -9,8 +9,8 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Lists all possible breakers, starting with the fleet breaker. Domains are many, so only those with a
-/// record are listed.
+/// Lists all possible breakers, starting with the fleet breaker. There can be many topology
+/// domains, so their breakers are listed only if they have stored state.
 pub(crate) async fn list_breakers(
     call: Call,
     _: ListBreakersRequest,
@@ -67,7 +67,8 @@ pub(super) fn wire_scope(scope: BreakerScope) -> fleet::BreakerScope {
     }
 }
 
-/// Returns a clause to follow the reason of a breaker that only waits for its window to pass.
+/// Returns a clause that states when a breaker closes, if it is open only until its time window
+/// passes. The clause is appended to the breaker's reason.
 pub(crate) fn recovery(info: &BreakerInfo) -> String {
     let closes_at = info.closes_at.filter(|_| info.r#override.is_empty());
     closes_at
@@ -92,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn open_breaker_says_when_its_nodes_have_recovered() {
+    fn open_circuit_breaker_summary_shows_when_it_will_close_after_the_nodes_recover() {
         let mut info =
             BreakerInfo { open: true, reason: "6 of 9".into(), ..BreakerInfo::default() };
         assert_eq!(line(&info), "the fleet is open: 6 of 9");

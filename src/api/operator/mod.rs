@@ -28,6 +28,7 @@ mod list_events;
 mod list_given_up_gpus;
 mod list_pools;
 mod long_maintenance;
+mod moved_providers;
 mod observe_mode;
 mod operations;
 mod override_breaker;
@@ -37,6 +38,8 @@ mod repair_node;
 mod report_pool_metrics;
 mod retry_pool;
 mod rollouts;
+#[cfg(test)]
+mod scale_down_test;
 mod scale_pool;
 mod sign_in;
 mod terminate_instance;

@@ -1,4 +1,5 @@
-//! Reports what a configuration sets in motion by ending a provider's observe mode.
+//! Reports the operations and terminations that start when a configuration ends a provider's
+//! observe mode.
 
 use navarch_fleet::{FleetState, Gate, Instance, InstanceState, Step};
 use navarch_proto::{
@@ -19,8 +20,8 @@ pub(super) fn released_operations(
     released.map(|(_, operation)| fleet.operation_info(operation, gate)).collect()
 }
 
-/// Returns a line for each machine that was marked for termination and is still there, because of
-/// observe mode. Release 0.2.0 marks machines in that mode.
+/// Returns a line for each machine that was marked for termination but still exists because of
+/// observe mode. Release 0.2.0 marks machines for termination even in that mode.
 pub(super) fn pending_terminations(fleet: &FleetState, wanted: &FleetSpec) -> Vec<String> {
     let is_marked = |one: &Instance| match one.state {
         InstanceState::Failed => one.may_have_machine(),

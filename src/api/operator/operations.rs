@@ -96,8 +96,13 @@ pub(crate) async fn cancel_operation(
     let id = parse(&request.operation_id)?;
     let author = call.operator_once("CancelOperation", &request);
     let cancel = CancelOperation { operation_id: id.0, reason: request.reason, by_operator: true };
+    let before = info(&call, &call.local_view(), id);
     let committed = call.propose(Kind::CancelOperation(cancel), &author).await?;
-    let operation = info(&call, &call.local_view(), id);
+    // A canceled active check leaves no operation record, so its earlier state is used instead.
+    let operation = info(&call, &call.local_view(), id).or_else(|| {
+        let (state, message) = ("canceled".to_owned(), "the check has no result".to_owned());
+        Some(OperationInfo { state, message, step: String::new(), steps: Vec::new(), ..before? })
+    });
     Ok(Answer { message: CancelOperationResponse { operation }, index: committed.index })
 }
 

@@ -129,6 +129,19 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
             pool.name, pool.name
         ));
     }
+    // From feature level 2 on, the operation's own precondition checks report these obstacles.
+    if !fleet.has_operations() {
+        if let Some(one) = fleet.instance_of(node).filter(|one| fleet.is_observed(one)) {
+            let provider = &one.provider;
+            return Err(format!(
+                "provider {provider} is in observe mode; remove `mode: observe` from its \
+                 configuration first"
+            ));
+        }
+        if let Some(suspension) = super::adopt_mode::suspension(fleet) {
+            return Err(format!("no repair can start: {suspension}"));
+        }
+    }
     match action {
         RepairAction::Replace if node.instance_id.is_none() => Err(format!(
             "node {id} is a standalone node that Navarch did not launch, so it cannot be replaced"

@@ -24,8 +24,8 @@ pub(crate) async fn start_rollout(
     let (view, now) = (call.view().await?, call.now());
     let key = call.request_key("StartRollout", &request);
     let is_busy = |node: &Node| call.api.liveness.is_busy(&view.fleet, node, now.as_ms());
-    // A retry would collide with the rollout that its first attempt started. Any proposal under the
-    // same key returns that attempt's outcome.
+    // A retry would conflict with the rollout that its first attempt started, so it proposes a
+    // placeholder. Any proposal with the same idempotency key returns the first attempt's outcome.
     let (proposal, plan) = match call.api.store.view().fleet.remembers(&key) {
         true => (StartRollout::default(), None),
         false => {
@@ -132,7 +132,8 @@ async fn change(
     Ok((summary(call, id), committed.index))
 }
 
-/// Finds a rollout in a view of the state, which lacks those outside the caller's scope.
+/// Finds a rollout by id. `fleet` omits rollouts outside the caller's scope, so those are not
+/// found.
 fn find<'a>(fleet: &'a FleetState, id: &str) -> Result<&'a Rollout, Status> {
     let id = id.parse().map_err(Status::invalid_argument)?;
     fleet.rollout(id).map(|rollout| &**rollout).ok_or_else(|| {

@@ -1,5 +1,3 @@
-use std::sync::Arc;
-
 use bytes::Bytes;
 use navarch_fleet::{FleetState, Instance, LogTime, Node};
 use navarch_proto::{
@@ -7,12 +5,13 @@ use navarch_proto::{
     fleet::{ScalePool, proposal::Kind},
     frame,
 };
-use navarch_scaling::{can_be_surplus, removal_order, surplus};
+use navarch_scaling::ScaleDownPlan;
+use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use super::get_pool::pool_info;
 use crate::{
-    call::{Answer, Api, Call},
+    call::{Answer, Call},
     errors::from_rejection,
 };
 
@@ -28,10 +27,9 @@ pub(crate) async fn scale_pool(
         let view = call.view().await?;
         let allowed = view.fleet.check_scale(&request.name, request.nodes);
         allowed.map_err(|rejection| from_rejection(&rejection))?;
-        let pool = pool_info(&call, &view.fleet, &request.name)?;
-        let surplus = leaving(&call.api, &view.fleet, &request);
-        let warning = warning(&view.fleet, &request, &surplus, call.now());
-        let message = ScalePoolResponse { pool: Some(pool), surplus, warning };
+        let pool = Some(pool_info(&call, &view.fleet, &request.name)?);
+        let outlook = outlook(&view.fleet, &call.api.liveness, &request, call.now());
+        let message = ScalePoolResponse { pool, ..outlook };
         return Ok(Answer { message, index: view.index });
     }
     let author = call.operator_once("ScalePool", &request);
@@ -45,41 +43,63 @@ pub(crate) async fn scale_pool(
     let committed = call.propose(Kind::ScalePool(scale), &author).await?;
     let fleet = call.api.store.view().fleet;
     let pool = Some(pool_info(&call, &fleet, &request.name)?);
-    let surplus = leaving(&call.api, &fleet, &request);
-    let warning = warning(&fleet, &request, &surplus, call.now());
-    Ok(Answer { message: ScalePoolResponse { pool, surplus, warning }, index: committed.index })
+    let outlook = outlook(&fleet, &call.api.liveness, &request, call.now());
+    Ok(Answer { message: ScalePoolResponse { pool, ..outlook }, index: committed.index })
 }
 
-/// Returns why the pool may not change as the response describes, or an empty string.
-pub(super) fn warning(
+/// Returns the instances that are removed to reach the requested size, and a warning if something
+/// may prevent the resize.
+pub(super) fn outlook(
     fleet: &FleetState,
+    liveness: &Liveness,
     request: &ScalePoolRequest,
-    surplus: &[SurplusInstance],
     now: LogTime,
-) -> String {
+) -> ScalePoolResponse {
+    let plan = ScaleDownPlan::requested(fleet, liveness, &request.name, request.nodes);
+    let line = |instance: &Instance| {
+        let node = fleet.node_of_instance(instance.id.as_str());
+        SurplusInstance {
+            instance_id: instance.id.to_string(),
+            node_id: node.map(|node| node.id.to_string()).unwrap_or_default(),
+        }
+    };
     let growth = growth_obstacle(fleet, request, now);
     let growth = growth.map(|why| format!("the pool cannot add machines now: {why}"));
-    growth.or_else(|| removal_caveat(fleet, &request.name, surplus)).unwrap_or_default()
+    ScalePoolResponse {
+        pool: None,
+        surplus: plan.removals().into_iter().map(line).collect(),
+        warning: growth.or_else(|| removal_caveat(fleet, &request.name, &plan)).unwrap_or_default(),
+    }
 }
 
-/// Returns why the instances in `surplus` may not be the ones that are terminated next.
-fn removal_caveat(fleet: &FleetState, name: &str, surplus: &[SurplusInstance]) -> Option<String> {
-    let pool = fleet.pool(name).filter(|_| !surplus.is_empty())?;
-    let mut instances = surplus.iter().filter_map(|one| fleet.instance(&one.instance_id));
+/// Returns a warning if the machines that the scale-down plan lists may not be terminated as
+/// planned.
+fn removal_caveat(fleet: &FleetState, name: &str, plan: &ScaleDownPlan<'_>) -> Option<String> {
+    let removals = plan.removals();
+    let pool = fleet.pool(name).filter(|_| !removals.is_empty())?;
     if pool.paused {
         Some(format!("a paused pool does not shrink; run `navarch pool resume {name}`"))
     } else if fleet.adoption().is_some() {
         Some("the fleet is in adopt mode, in which nothing is terminated".to_owned())
-    } else if let Some(one) = instances.find(|one| fleet.is_observed(one)) {
-        Some(format!(
-            "provider {} is in observe mode, in which nothing is terminated",
-            one.provider
-        ))
+    } else if let Some(node) = plan.awaited {
+        Some(awaited_node(node))
+    } else if let Some(one) = removals.iter().find(|one| fleet.is_observed(one)) {
+        let provider = &one.provider;
+        Some(format!("provider {provider} is in observe mode, in which nothing is terminated"))
     } else {
-        let text = "other machines may be chosen, because those that the scheduler reports as idle go first";
-        let notifier = fleet.notifier_of(Some(&pool.name))?;
-        (notifier.slurm.is_some() || notifier.kubernetes.is_some()).then(|| text.to_owned())
+        let text = "other machines may be chosen, because machines that the scheduler reports as \
+            idle are removed first";
+        fleet.notifier_of(Some(&pool.name))?.is_scheduler().then(|| text.to_owned())
     }
+}
+
+/// Explains why a scale-down waits for a node from a restored snapshot.
+pub(super) fn awaited_node(node: &Node) -> String {
+    format!(
+        "the pool does not shrink until node {}, which has been silent since the snapshot was \
+         restored, sends a heartbeat or is marked as lost",
+        node.id
+    )
 }
 
 /// Returns what keeps the pool from growing to the requested size.
@@ -97,21 +117,6 @@ fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime)
         _ if pool.paused => Some(format!("it is paused; run `navarch pool resume {name}`")),
         _ => (!pool.held_reason.is_empty()).then(|| pool.held_reason.to_string()),
     }
-}
-
-/// Returns the instances that would be removed to reach the requested size.
-fn leaving(api: &Api, fleet: &FleetState, request: &ScalePoolRequest) -> Vec<SurplusInstance> {
-    let last_seen = |node: &Node| api.liveness.last_seen(fleet, node.number);
-    let order = removal_order(fleet, &request.name, request.nodes, last_seen).into_iter();
-    let order = order.filter(|one| can_be_surplus(fleet, one));
-    let line = |instance: &Arc<Instance>| {
-        let node = fleet.node_of_instance(instance.id.as_str());
-        SurplusInstance {
-            instance_id: instance.id.to_string(),
-            node_id: node.map(|node| node.id.to_string()).unwrap_or_default(),
-        }
-    };
-    order.take(surplus(fleet, &request.name, request.nodes)).map(line).collect()
 }
 
 /// Returns the feature level that a scale request needs. A leader at level 0 would ignore `dry_run`

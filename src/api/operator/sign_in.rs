@@ -42,7 +42,8 @@ pub(crate) async fn sign_in(
             open.find(|one| one.hash[..].ct_eq(&request.secret_hash).into()).map(|one| info(one));
         Answer { message: SignInResponse { session, slow_down }, index: view.index }
     };
-    // A proof works only once, so a retry gets the session of the first attempt.
+    // The identity provider's credential works only once, so a retry gets the first attempt's
+    // session.
     let earlier = answer(false);
     if earlier.message.session.is_some() {
         return Ok(earlier);

@@ -42,8 +42,8 @@ pub(crate) async fn terminate_instance(
     Ok(Answer { message: TerminateInstanceResponse { instance }, index: committed.index })
 }
 
-/// Releases the orphans that the leader holds because they are too many. The orphans controller
-/// drains and terminates them, and names the caller in the events.
+/// Approves the termination of orphaned machines that the leader has kept because there are too
+/// many. The orphans controller drains and terminates them, and names the caller in the events.
 pub(crate) async fn terminate_orphans(
     call: Call,
     request: TerminateOrphansRequest,

@@ -265,7 +265,7 @@ pub(super) async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Res
 
 fn admit(ui: &Ui, headers: &HeaderMap, uri: &Uri, form: &ActionForm) -> Result<Principal, Status> {
     check_origin(headers, uri)?;
-    // A retry or a check has no reason to record.
+    // Retrying an operation or starting a check does not require a reason.
     if form.reason.trim().is_empty() && form.what != "retry" && !form.what.starts_with("check:") {
         return Err(Status::invalid_argument("enter a reason; it is recorded in the event log"));
     }

@@ -85,7 +85,8 @@ fn of_pool(ctx: &PageContext, pool: &Pool) -> Vec<Problem> {
         let since = Some(LogTime::from_ms(demand.since_ms));
         problems.push(problem("cannot read its scheduler", since, &demand.summary));
     }
-    // The text of a budget's alert has the amount at the time when it fired.
+    // Compute the current spending, because a cost budget alert has only the amount at which it
+    // fired.
     if let Some(budget) = ctx.fleet.pool_spec(name).and_then(|spec| spec.budget.as_ref()) {
         let (spent, limit) = (ctx.fleet.spent_this_month(name, ctx.now), budget.dollars_a_month);
         let percent = (spent / limit * 100.0).floor();
@@ -158,7 +159,7 @@ fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
     problems
 }
 
-/// Returns the firing alerts that add something to the `listed` problems.
+/// Returns the firing alerts that do not duplicate the `listed` problems.
 fn of_alerts(ctx: &PageContext, listed: &[Problem]) -> Vec<Problem> {
     let repeats = |alert: &Alert, node: &Node| {
         alert.subject.strip_prefix("node/") == Some(node.id.as_str())

@@ -30,7 +30,7 @@ use super::{
     session,
 };
 
-/// The form values and labels. The last three start a rollout.
+/// The form value and label of each bulk action. The last three start a rollout.
 pub(super) const ACTIONS: [(&str, &str); 6] = [
     ("cordon", "Cordon"),
     ("uncordon", "Uncordon"),
@@ -139,7 +139,8 @@ impl Bulk {
         Ok(response.plan.unwrap_or_default())
     }
 
-    /// Only a node's own page lists its faults, and can therefore override them.
+    /// Rejects a bulk uncordon of a faulty node. Only the node's own page lists its faults, so only
+    /// that page may override them.
     fn check_faults(&self, id: &str) -> Result<(), String> {
         let is_faulty =
             self.ctx.fleet.node(id).is_some_and(|node| !Faults::of(node).are_confirmed_by(""));
@@ -239,13 +240,14 @@ fn list(class: &str, items: &[String]) -> Markup {
 fn estimate(plan: &RolloutPlan) -> Markup {
     html! {
         p {
-            "Each node drains first, and the first node goes alone. With a limit of " (plan.max_unavailable) ", this takes about "
+            "Each node is drained first. The first node runs alone, as a canary. "
+            "With a limit of " (plan.max_unavailable) ", this takes about "
             (span(Duration::from_secs(plan.expected_seconds))) ", plus the waits for jobs and maintenance windows."
             @if let Some(cents) = plan.expected_cents { " The idle time costs about " (money(cents as f64 / 100.0)) "." }
         }
         @for note in &plan.notes { p { (untrusted(&sentence(note))) } }
         label {
-            "Limit of nodes out of service " span { "a number or a percentage" }
+            "Maximum unavailable nodes " span { "a number or a percentage" }
             input name="max_unavailable" required value=(plan.max_unavailable) autocomplete="off";
         }
     }

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_samples_are_drawn_as_gaps() {
+    fn missing_pool_size_samples_are_drawn_as_gaps_in_the_chart() {
         let sample = |size| Some(Sample { target: 4, size, busy: None });
         let samples = [sample(4), None, sample(2), sample(4)];
         let y = |one: &Sample| f64::from(one.size);

@@ -1,7 +1,7 @@
 //! The active faults of a node, and the page that asks for confirmation before it is uncordoned.
 
 use maud::{Markup, html};
-use navarch_fleet::{Liveness, LogTime, Node};
+use navarch_fleet::{Liveness, LogTime, Node, Step};
 use navarch_proto::api::HealthStatus;
 
 use super::{
@@ -77,7 +77,11 @@ pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Mark
             "Nothing has been changed yet. Uncordoning repairs nothing, and lets jobs be scheduled on this node."
             @if ctx.fleet.has_operations() {
                 @if node.health.latched { " A fault that is still reported is ignored, and counts again only if it clears and then recurs." }
-                @if let Some(operation) = node.operation() { " Operation " (operation.id) " is canceled." }
+                @if let Some(operation) = node.operation() {
+                    " Operation " (operation.id) " is canceled."
+                    @if operation.started_at.is_some() && operation.step().is_some_and(Step::ends_work) { " Its current step has started, and can still end jobs on the node." }
+                }
+                @if node.is_lost() { " The node stays lost until it sends a heartbeat, so its machine can still be restarted or replaced." }
             } @else if node.health.latched { " Uncordoning also clears the unhealthy status, which returns only if the fault \
                  is reported again." }
         }

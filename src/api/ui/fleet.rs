@@ -58,10 +58,16 @@ pub(super) fn fleet(
     page(ctx, &title, "/ui/", &main)
 }
 
+/// Returns whether jobs can start on the node, according to both Navarch and its scheduler.
+fn is_in_service(ctx: &PageContext, node: &Node) -> bool {
+    matches!(ctx.square(node), Square::Serving(_))
+        && ctx.fleet.not_ready(node).is_none()
+        && node.scheduler.as_ref().is_none_or(|status| status.cordoned_by_others.is_empty())
+}
+
 fn sentence(ctx: &PageContext, group: &ListReplicasResponse) -> String {
     let there: Vec<_> = ctx.fleet.nodes().filter(|node| !node.is_gone()).collect();
-    let serving =
-        there.iter().filter(|node| matches!(ctx.square(node), Square::Serving(_))).count();
+    let serving = there.iter().filter(|node| is_in_service(ctx, node)).count();
     format!(
         "{} of {} nodes are in service, and {}.",
         number(serving as u64),
@@ -73,8 +79,7 @@ fn sentence(ctx: &PageContext, group: &ListReplicasResponse) -> String {
 fn key_metrics(ctx: &PageContext) -> Markup {
     let there = || ctx.fleet.nodes().filter(|node| !node.is_gone());
     let gpus = |only_serving: bool| -> u64 {
-        let wanted =
-            there().filter(|node| !only_serving || matches!(ctx.square(node), Square::Serving(_)));
+        let wanted = there().filter(|node| !only_serving || is_in_service(ctx, node));
         wanted.map(|node| u64::from(node.gpu_count)).sum()
     };
     let reported: Vec<u64> =
@@ -209,6 +214,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
     let short = ctx.fleet.wanted_size(pool).saturating_sub(size);
     let spec = ctx.fleet.pool_spec(name);
     let hourly_cost: f64 = ctx.fleet.billed_in_pool(name).map(|one| one.price_per_hour).sum();
+    let unpriced = crate::unpriced::count(ctx.fleet.billed_in_pool(name));
     html! {
         section class="pool" {
             div class="name" {
@@ -228,7 +234,8 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
                         Some(busy) => { b { (busy) " %" } " utilization" },
                         None => span class="faint" { "utilization not reported" },
                     } }
-                    span { b { (money(hourly_cost)) } " per hour" }
+                    span { b { (money(hourly_cost)) } " per hour"
+                        @if unpriced > 0 { ", which " (crate::unpriced::left_out(unpriced)) } }
                 }
             }
         }
@@ -255,7 +262,7 @@ fn standalone(ctx: &PageContext, params: &FleetParams, unit: usize) -> Markup {
     }
     html! {
         section class="pool" {
-            div class="name" { h3 { "standalone" } p class="soft" { "monitored, never terminated" } }
+            div class="name" { h3 { "standalone" } p class="soft" { "monitored, and terminated only if orphaned" } }
             div { (bands(zones, unit, 0)) }
         }
     }

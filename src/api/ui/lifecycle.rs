@@ -25,7 +25,8 @@ pub(super) fn cards(ctx: &PageContext, node: &Node) -> Markup {
         }
         section class="card" id="operation" data-live {
             header { h2 { "Operation" } }
-            // The script does not refresh a part whose form is in use, so the steps are their own.
+            // The steps refresh separately, because the script skips a section whose form is in
+            // use.
             div id="steps" data-live { (list(&operation)) }
             (actions(ctx, node))
         }

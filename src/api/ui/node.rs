@@ -66,8 +66,9 @@ fn condition(ctx: &PageContext, node: &Node, square: Square) -> Markup {
         @else if square.is_trouble() { (why(node, ctx)) }
         @else if square == Square::Spare { "The node is a standby spare, and accepts work only when its pool needs another node." }
         @else {
-            @if held.is_empty() { "The node accepts work." }
-            @else { "The node accepts no new work, because it is cordoned in the scheduler: " (untrusted(held)) "." }
+            @if !held.is_empty() { "The node accepts no new work, because it is cordoned in the scheduler: " (untrusted(held)) "." }
+            @else if let Some(not_ready) = ctx.fleet.not_ready(node) { "The scheduler cannot use the node: " (untrusted(&not_ready.reason)) "." }
+            @else { "The node accepts work." }
             @if is_replaced { " A replacement has been requested." }
         }
         @if !node.is_gone() && !node.health.latched { (cleared_verdict(ctx, node)) }
@@ -97,7 +98,8 @@ fn cleared_verdict(ctx: &PageContext, node: &Node) -> Markup {
 fn actions(ctx: &PageContext, node: &Node) -> Markup {
     let id = node.id.as_str();
     let is_active = matches!(node.administrative, SchedulingState::Active) && !node.health.latched;
-    // A fault or an operation also cordons a node, and a cordon then puts it into maintenance.
+    // Offer a cordon even if a fault or an operation has already cordoned the node, because an
+    // operator's cordon puts the node into maintenance.
     let can_hold =
         ctx.fleet.has_operations() && node.operator_hold().is_none() && node.spare_since.is_none();
     let checks = node

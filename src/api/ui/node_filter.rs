@@ -6,7 +6,7 @@ use tonic::Status;
 
 use super::{format::in_query, page::PageContext, square::Square};
 
-/// Each word is compared with every node.
+/// The maximum number of search words, because each word is compared with every node.
 const MAX_WORDS: usize = 32;
 
 pub(super) const STATES: [&str; 10] = [
@@ -85,7 +85,8 @@ impl NodeFilter {
             "location" => nodes.sort_by_key(|node| location_of(node)),
             "gpus" => nodes.sort_by_key(|node| node.gpu_count),
             "utilization" => nodes.sort_by_cached_key(|node| ctx.utilization(node)),
-            // Utilization would reorder the active nodes at each refresh.
+            // The default order ignores utilization, which would reorder the active nodes at each
+            // refresh.
             _ => nodes.sort_by_cached_key(|node| ctx.square(node).min(Square::Serving(None))),
         }
         if self.sort.starts_with('-') {
@@ -124,7 +125,7 @@ fn has_words(node: &Node, square: Square, words: &[&str]) -> bool {
         &node.instance_type,
         &fault,
         square.word_for(node),
-        // A working node keeps the reason of its last change, which the table does not show.
+        // A healthy node's stored reason is not searched, because the table does not show it.
         if square.is_trouble() { node.reason() } else { "" },
     ];
     texts.extend(
@@ -133,7 +134,7 @@ fn has_words(node: &Node, square: Square, words: &[&str]) -> bool {
     texts.extend(labels.iter().map(String::as_str).filter(|label| !label.starts_with("navarch.")));
     texts.extend(inventory.gpus.iter().flat_map(|gpu| [gpu.name.as_str(), &gpu.driver_version]));
     let text = texts.join("\n").to_lowercase();
-    // A short word would match most of these random IDs.
+    // Instance IDs and GPU UUIDs are random, so a short search word would match most of them.
     let is_id = |word: &str| {
         word.len() >= 8
             && (instance.contains(word)
@@ -153,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn search_with_too_many_words_is_refused() {
+    fn node_search_query_with_too_many_words_is_rejected() {
         let check = |words| NodeFilter { q: "a ".repeat(words), ..Default::default() }.check_size();
         assert!(check(MAX_WORDS).is_ok());
         assert!(check(MAX_WORDS + 1).unwrap_err().message().contains("33 words"));

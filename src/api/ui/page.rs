@@ -16,10 +16,7 @@ use super::{
     sentences,
     square::Square,
 };
-use crate::{
-    auth::principal::Principal,
-    call::{Api, is_silent},
-};
+use crate::{auth::principal::Principal, call::Api};
 
 const LOGO: &str = r#"<svg viewBox="0 0 17 15" aria-hidden="true"><path d="M1 15V0h3.8l7.4 10V0H16v15h-3.8L4.8 5v10z"/></svg>"#;
 
@@ -62,7 +59,13 @@ impl PageContext {
 
     /// Returns whether a node's heartbeat is overdue, even if it is not marked as lost yet.
     pub(super) fn is_silent(&self, node: &Node) -> bool {
-        !node.is_gone() && is_silent(&self.fleet, node, self.last_heartbeat(node), self.now)
+        !node.is_gone()
+            && navarch_store::silence::is_silent(
+                &self.fleet,
+                node,
+                self.last_heartbeat(node),
+                self.now,
+            )
     }
 
     pub(super) fn can_change(&self) -> bool {
@@ -90,8 +93,8 @@ impl PageContext {
             @if self.fleet.adoption().is_some() {
                 p class="banner" role="status" {
                     b { "Restored from a snapshot." }
-                    " No instances are launched or terminated until an operator reviews the \
-                     fleet and runs " code { "navarch snapshot end-adoption" } "."
+                    " No instances are launched or terminated, and no cordon reaches Slurm or Kubernetes, \
+                     until an operator reviews the fleet and runs " code { "navarch snapshot end-adoption" } "."
                 }
             }
             @for (key, breaker) in open {

@@ -12,7 +12,7 @@ use super::{
 
 pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup {
     let name = pool.name.as_str();
-    let info = ctx.fleet.pool_info(pool);
+    let info = crate::pool_info::info(&ctx.fleet, &ctx.api.liveness, pool, ctx.now);
     let short = ctx.fleet.wanted_size(pool).saturating_sub(info.size);
     let groups = match by_topology {
         true => super::topology::by_location(ctx, name),
@@ -102,7 +102,7 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
     let spares = ctx
         .fleet
         .pool(name)
-        .and_then(|pool| crate::spares::info(&ctx.fleet, &ctx.api.liveness, pool, ctx.now));
+        .and_then(|pool| crate::pool_info::spares(&ctx.fleet, &ctx.api.liveness, pool, ctx.now));
     let budget = ctx.fleet.pool_spec(name).and_then(|spec| spec.budget.as_ref());
     html! {
         section class="card" id="costs" data-live {
@@ -116,7 +116,7 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
                     @let percent = percent_of(spent, budget.dollars_a_month);
                     dt { "Cost budget" }
                     dd { (money(budget.dollars_a_month)) " per month, " (percent) " % spent" (bar(percent))
-                        @if budget.hold { "Once the cost budget is exceeded, only lost instances are replaced." } }
+                        @if budget.hold { "Once the cost budget is exceeded, the pool does not grow, but failed machines are still replaced." } }
                 }
             }
         }

@@ -44,10 +44,14 @@ fn card(ctx: &PageContext, rollout: &Rollout) -> Markup {
                 h2 { "Rollout " (info.id) ": " (untrusted(&info.action)) }
                 span class=(if is_stopped { "pill warn" } else { "pill" }) { (info.state) }
             }
-            // The script does not refresh a part whose form is in use, so the progress is its own.
+            // The progress refreshes separately, because the script skips a section whose form is
+            // in use.
             div id=(format!("progress-{}", info.id)) data-live {
                 dl class="facts" {
-                    dt { "Progress" } dd { (done) " of " (all) " nodes have had their turn" (bar(done * 100 / all.max(1))) }
+                    dt { "Progress" }
+                    dd {
+                        (done) " of " (all) " nodes processed" (bar(done * 100 / all.max(1)))
+                    }
                     dt { "Selection" } dd { (untrusted(&info.selection)) }
                     @if let Some(unavailable) = info.unavailable {
                         dt { "Unavailable" } dd { (unavailable) ", with a limit of " (info.max_unavailable) }

@@ -7,8 +7,8 @@ use prost_types::Timestamp;
 
 use super::format::{date_and_time, span};
 
-/// The changed fields that are shown, with their labels. The rest repeat the event's kind or its
-/// reason, or are internal; `navarch events -o json` has all.
+/// The changed fields of an event that are shown, with their labels. Other fields are internal or
+/// repeat the event's kind or reason. `navarch events -o json` shows all fields.
 const FIELDS: [(&str, &str); 27] = [
     ("health", "latest health report"),
     ("target", "target"),
@@ -44,8 +44,8 @@ pub(super) fn capitalized(text: &str) -> String {
     letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
 }
 
-/// Returns a reason with readable times, and with a period. The start is capitalized unless it may
-/// be a name.
+/// Formats a stored reason as a sentence, with readable times and a final period. The first word is
+/// capitalized unless it may be a name.
 pub(super) fn sentence(reason: &str) -> String {
     const OPENERS: [&str; 18] = [
         "spare",
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_reported_message_is_quoted() {
+    fn gpu_fault_description_puts_only_the_gpu_error_message_in_quotation_marks() {
         assert_eq!(
             sentence("rule r, GPU 4: XID 95; no job runs"),
             "GPU 4 reported “XID 95” (rule r); no job runs."
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_reasons_read_as_sentences() {
+    fn web_ui_formats_stored_reason_strings_as_readable_sentences() {
         for (stored, shown) in [
             (
                 "rule fatal-xid, GPU 5, xid: XID 79: off the bus.",
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn events_show_no_raw_fields() {
+    fn web_ui_describes_events_in_plain_text_without_internal_field_names() {
         let mut event = FleetEvent {
             kind: "node-forgotten".to_owned(),
             reason: "forgotten".to_owned(),

@@ -88,7 +88,7 @@ pub(super) fn closed() -> [HeaderValue; 2] {
     [HeaderValue::from_static(GONE), HeaderValue::from_static(GONE_PLAIN)]
 }
 
-/// Returns the cookie that is named `secure` with HTTPS, and `plain` without.
+/// Returns the value of the cookie named by `secure` or, on a loopback host only, by `plain`.
 pub(super) fn cookie<'a>(headers: &'a HeaderMap, secure: &str, plain: &str) -> Option<&'a str> {
     let cookies = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let pairs =

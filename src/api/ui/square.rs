@@ -81,7 +81,8 @@ impl Square {
         }
     }
 
-    /// Returns the name of a node's state, which distinguishes more than its square does.
+    /// Returns the name of a node's state. Unlike the square, it distinguishes `lost` and
+    /// `drained`.
     pub(super) fn word_for(self, node: &Node) -> &'static str {
         match (self, node.administrative) {
             (Self::Silent, _) if node.is_lost() => "lost",

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_of_uniform_distribution_are_within_error_bound() {
+    fn histogram_percentiles_of_uniform_samples_are_accurate_to_one_part_in_64() {
         let mut histogram = Histogram::new();
         assert_eq!(histogram.percentile_ms(99), 0.0);
         for ms in 1..=1_000 {

@@ -33,13 +33,13 @@ fn slow_run() -> CheckRun {
 }
 
 #[test]
-fn id_is_a_name_or_a_number() {
+fn check_id_is_parsed_from_a_bare_number_or_a_name_like_check_3() {
     assert_eq!((parse_id(&sweep_name(3)), parse_id("3")), (Ok(3), Ok(3)));
     assert!(parse_id("ro-3").unwrap_err().contains("navarch check list"));
 }
 
 #[test]
-fn run_succeeds_only_if_it_finished_with_a_passed_node_and_no_faulty_one() {
+fn check_command_succeeds_only_if_it_finishes_with_a_passing_node_and_no_faulty_node() {
     use CheckVerdict::{Faulty, Passed, Unknown};
     use SweepState::{Canceled, Finished, Stopped};
     for (state, verdicts, expected) in [
@@ -55,7 +55,7 @@ fn run_succeeds_only_if_it_finished_with_a_passed_node_and_no_faulty_one() {
 }
 
 #[test]
-fn nodes_without_a_verdict_are_named_with_their_reason() {
+fn check_output_lists_each_node_without_a_verdict_and_the_reason() {
     use CheckVerdict::{Faulty, Passed, Unknown, Unspecified};
     let sweep = sweep(SweepState::Canceled, &[Unknown, Passed, Unspecified, Faulty, Unknown]);
     let expected = [
@@ -66,7 +66,7 @@ fn nodes_without_a_verdict_are_named_with_their_reason() {
 }
 
 #[test]
-fn burn_in_that_ends_early_is_reported() {
+fn check_output_shows_how_early_a_burn_in_test_ended() {
     let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
     let ended = |until| run::shortfall(&Sweep { until, finished_at: at(60), ..Sweep::default() });
     assert_eq!(ended(at(3_660)).as_deref(), Some("the burn-in ended 60m early"));
@@ -74,7 +74,7 @@ fn burn_in_that_ends_early_is_reported() {
 }
 
 #[test]
-fn progress_counts_runs_and_verdicts() {
+fn check_progress_line_counts_running_and_ended_runs_and_nodes_per_verdict() {
     let mut sweep = sweep(SweepState::Running, &[CheckVerdict::Passed, CheckVerdict::Unspecified]);
     sweep.runs = vec![slow_run(), CheckRun { state: CheckRunState::Running.into(), ..slow_run() }];
     assert_eq!(
@@ -84,7 +84,7 @@ fn progress_counts_runs_and_verdicts() {
 }
 
 #[test]
-fn report_identifies_the_faulty_machine_first_and_escapes_its_text() {
+fn html_check_report_lists_faulty_machines_first_and_escapes_check_output() {
     let mut sweep = sweep(SweepState::Finished, &[CheckVerdict::Passed, CheckVerdict::Faulty]);
     sweep.runs = vec![CheckRun { message: "<script>&".into(), ..slow_run() }];
     let node = NodeInfo {
@@ -117,7 +117,7 @@ fn report_identifies_the_faulty_machine_first_and_escapes_its_text() {
 }
 
 #[test]
-fn checking_the_report_path_changes_no_file() {
+fn verifying_that_the_report_file_is_writable_neither_creates_nor_modifies_it() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("report.html");
     report::check_writable(&path).unwrap();

@@ -33,7 +33,7 @@ impl Machines {
             let what = "list the instances";
             let page = invocation.call_on::<ListInstances>(&client, what, request.clone()).await?;
             for instance in page.instances {
-                // A node ID may have belonged to an earlier instance.
+                // Skip earlier instances that used the same node ID.
                 let node = machines.nodes.get(&instance.node_id);
                 if node.is_none_or(|node| node.instance_id == instance.instance_id) {
                     machines.instances.insert(instance.node_id.clone(), instance);

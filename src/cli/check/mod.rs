@@ -59,7 +59,7 @@ pub(crate) enum CheckCommand {
     },
 }
 
-/// Also accepts the number alone, which is how JSON output shows the ID.
+/// Parses a check ID such as `check-3`. Also accepts the bare number, as shown in JSON output.
 fn parse_id(text: &str) -> Result<u64, String> {
     let number = text.strip_prefix("check-").unwrap_or(text).parse();
     number.map_err(|_| "use an ID from `navarch check list`, such as check-3".to_owned())

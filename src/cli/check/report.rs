@@ -36,9 +36,9 @@ section.faulty { border-color: #b3261e }
 "#;
 /// The labels of the machine facts that the report shows.
 const FACTS: [(&str, &str); 8] = [
-    ("ports", "Fabric ports (most that worked since boot)"),
+    ("ports", "Working fabric ports (highest count since boot)"),
     ("gbps", "Port rate in Gb/s (highest since boot)"),
-    ("nvlinks", "NVLinks (most that worked since boot)"),
+    ("nvlinks", "Working NVLinks (highest count since boot)"),
     ("driver", "GPU driver"),
     ("vbios", "GPU firmware"),
     ("card_firmware", "Network card firmware"),

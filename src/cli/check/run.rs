@@ -19,7 +19,7 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The most nodes that one message names.
+/// Maximum number of node IDs listed in one message.
 const NAMED: usize = 10;
 /// The exit code that shells report for a process that was killed by SIGINT.
 const INTERRUPTED: u8 = 130;
@@ -36,7 +36,8 @@ pub(crate) struct RunArguments {
     /// Only check this node; may be repeated [default: all nodes of the pool]
     #[arg(long = "node", value_name = "ID")]
     node_ids: Vec<String>,
-    /// Burn-in: repeat the check with other pairs for this long, such as 4h [default: one pass]
+    /// Burn-in: repeat the check with different node pairs for this long, such as 4h [default: one
+    /// pass]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration::parse_positive)]
     duration: Option<Duration>,
     /// Return as soon as the check has started; otherwise, an explicit --timeout limits the wait
@@ -111,7 +112,7 @@ async fn wait(
     while sweep.state() == SweepState::Running {
         let waited = invocation.clock.now().since(started);
         if invocation.settings.timeout_given && waited >= invocation.settings.timeout {
-            let text = format!("{name} has not ended after {waited:.1?}; it continues");
+            let text = format!("{name} has not finished after {waited:.1?}; it is still running");
             return Err(Failure::new(FailureKind::TimedOut, text));
         }
         invocation.clock.sleep(POLL_INTERVAL).await;
@@ -162,8 +163,8 @@ pub(super) fn without_verdict(sweep: &Sweep) -> Vec<String> {
     groups.into_iter().map(line).collect()
 }
 
-/// Returns a note if a burn-in was shorter than requested, which happens when a pass has no passed
-/// run or the sweep has reached its limit of runs.
+/// Returns a note if a burn-in was shorter than requested, which happens when no check run succeeds
+/// in one pass over the nodes, or the sweep has reached its limit of runs.
 pub(super) fn shortfall(sweep: &Sweep) -> Option<String> {
     let left_ms = to_unix_ms(&sweep.until?).saturating_sub(to_unix_ms(&sweep.finished_at?));
     (left_ms >= 1_000).then(|| format!("the burn-in ended {} early", age::humanize(left_ms)))
@@ -177,7 +178,7 @@ fn names(ids: &[&str]) -> String {
     }
 }
 
-/// Returns the failure that an ended sweep means for the command.
+/// Returns the command's result for a finished sweep of active checks.
 pub(super) fn outcome(sweep: &Sweep) -> Result<(), Failure> {
     let with = |verdict: CheckVerdict| -> Vec<&str> {
         let nodes = sweep.nodes.iter().filter(|node| node.verdict() == verdict);

@@ -40,11 +40,11 @@ enum Fault {
     /// An InfiniBand port stays down until the machine reboots
     #[value(alias = "port-down")]
     DeadPort,
-    /// The cloud announces that it takes the machine in two minutes
+    /// The cloud announces that it will reclaim the machine in two minutes
     SpotNotice,
     /// Every machine in the node's rack loses power
     DarkRack,
-    /// The machines of dark racks start again
+    /// Machines that lost power start again
     PowerOn,
     /// The leader's process is killed
     KillLeader,
@@ -60,7 +60,9 @@ impl InjectArguments {
             return Err(Failure::usage("--code applies only to the fault `xid`; remove it"));
         }
         if self.node.is_some() && matches!(self.fault, Fault::KillLeader | Fault::PowerOn) {
-            return Err(Failure::usage("this fault takes no node; remove it"));
+            return Err(Failure::usage(
+                "this fault does not apply to a node; remove the node argument",
+            ));
         }
         invocation.settings.endpoints = plan.replicas.iter().map(ReplicaPlan::address).collect();
         invocation.settings.ca_file = None;
@@ -128,8 +130,10 @@ impl InjectArguments {
 
     fn choose<'a>(&self, nodes: &'a [NodeInfo]) -> Result<&'a NodeInfo, Failure> {
         let missing = |text: String| {
-            Failure::new(FailureKind::NotFound, text)
-                .help("`navarch list` shows the nodes, a few seconds after the start")
+            Failure::new(FailureKind::NotFound, text).help(
+                "`navarch list` shows the nodes; they appear a few seconds after `navarch dev` \
+                 starts",
+            )
         };
         if let Some(id) = &self.node {
             return nodes
@@ -209,8 +213,9 @@ async fn call_cloud(
     body: Value,
     invocation: &Invocation,
 ) -> Result<Value, Failure> {
-    let failed =
-        |why: String| Failure::refused(format!("the fake cloud did not cause the fault: {why}"));
+    let failed = |why: String| {
+        Failure::refused(format!("cannot inject the fault into the fake cloud: {why}"))
+    };
     let client = navarch_outbound::client("navarch", Trust::Plaintext).map_err(failed)?;
     let request =
         client.post(format!("http://{}/v1/admin/{path}", plan.cloud_address())).json(&body);

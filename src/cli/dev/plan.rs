@@ -119,7 +119,13 @@ impl Plan {
         let layout = fs::read(directory.join(LAYOUT_FILE))
             .ok()
             .and_then(|bytes| serde_json::from_slice::<Layout>(&bytes).ok());
-        let layout = layout.ok_or_else(|| Failure::usage(format!("{} has no group of `navarch dev`", directory.display())).help("run this in the directory in which you started `navarch dev`, or pass its --data-dir"))?;
+        let layout = layout.ok_or_else(|| {
+            Failure::usage(format!("{} is not a `navarch dev` data directory", directory.display()))
+                .help(
+                    "run this in the directory in which you started `navarch dev`, or pass its \
+                     --data-dir",
+                )
+        })?;
         Self::new(directory, layout.replicas, layout.port)
     }
 

@@ -82,7 +82,7 @@ fn replicas_of_a_dev_cluster_share_a_join_key() {
 }
 
 #[test]
-fn dev_cluster_loads_go_implementation_config_with_local_addresses_and_fake_cloud() {
+fn dev_cluster_adapts_a_go_implementation_config_to_local_addresses_and_a_fake_cloud() {
     let plan = plan();
     let base = Yaml::read(ORIGINAL, "navarch.yaml").unwrap();
     let yaml = plan.configuration(&plan.replicas[1], &base, Path::new("/etc/navarch"));

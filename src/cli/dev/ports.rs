@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn port_in_use_error_names_port_and_purpose() {
+    fn port_in_use_error_names_the_port_and_the_component_that_needs_it() {
         let taken = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
         let failure = check_free(&[(port, "replica r1".to_owned())]).unwrap_err().to_string();

@@ -42,7 +42,8 @@ pub(super) async fn authorize(
     let (sender, mut responses) = mpsc::channel(1);
     let callback = async move |Query(query): Query<HashMap<String, String>>| {
         if query.get("state") != Some(&state) {
-            return "This response belongs to another sign-in. Open the link in your terminal.";
+            return "This response belongs to another sign-in. Open the link shown in your \
+                terminal.";
         }
         let _ = sender.try_send(query);
         "You can close this page. Your terminal shows the result of the sign-in."

@@ -35,7 +35,7 @@ pub(crate) struct LoginArguments {
     /// Print a code to enter in a browser on any machine, for example when you use SSH
     #[arg(long, conflicts_with = "port")]
     device: bool,
-    /// For programs: sign in with the ID token in this file, or - for standard input
+    /// For automation: sign in with the ID token in this file, or - for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["device", "port"])]
     jwt_file: Option<PathBuf>,
     /// Port of the redirect URI `http://127.0.0.1:PORT/callback`; 0 selects a free one
@@ -68,8 +68,8 @@ impl LoginArguments {
         saved::write(&invocation.settings.endpoints, &secret.text())?;
         if has_other_token {
             message(
-                "warning: a token is set by a flag, the environment or the context file; commands \
-                 use the session only without it",
+                "warning: a token is set by a flag, the environment or the context file; it takes \
+                 precedence, so unset it to use this session",
             );
         }
         wait_for_replicas(&secret, invocation).await;
@@ -99,7 +99,7 @@ async fn call<R: Rpc>(
     request: R::Request,
     invocation: &Invocation,
 ) -> Result<R::Response, Failure> {
-    // A second attempt must not overtake one that is waiting for the provider.
+    // The long timeout avoids a retry while the first attempt waits for the identity provider.
     let options =
         CallOptions { attempt_timeout: Duration::from_secs(20), ..invocation.call_options() };
     match invocation.client()?.call::<R>(request, &options).await {

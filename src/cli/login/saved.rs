@@ -16,7 +16,7 @@ fn path(endpoint: &str) -> Option<PathBuf> {
     Some(context_file::default_path()?.with_file_name("sessions").join(&name[..32]))
 }
 
-/// Returns the session that is saved for all of the addresses.
+/// Returns the saved session token, if the same one is saved for every address in `endpoints`.
 pub(crate) fn read(endpoints: &[String]) -> Option<SecretString> {
     let mut tokens = endpoints.iter().map(|endpoint| read_token(&path(endpoint)?).ok());
     let first = tokens.next()??;
@@ -28,7 +28,7 @@ pub(super) fn write(endpoints: &[String], token: &str) -> Result<(), Failure> {
         let path = path(endpoint).ok_or_else(|| io::Error::other("there is no home directory"))?;
         let directory = path.with_file_name("");
         fs::create_dir_all(&directory)?;
-        // Only its owner can read a temporary file.
+        // The temporary file is created readable only by its owner, which protects the token.
         let mut file = tempfile::NamedTempFile::new_in(directory)?;
         writeln!(file, "{token}")?;
         file.persist(path)?;

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn csv_quotes_separators_and_keeps_formulas_as_text() {
+    fn csv_output_quotes_cells_with_separators_and_escapes_spreadsheet_formulas() {
         let cells = ["n-1", "-", "a, \"b\"", "=1+1", " @SUM(A1)", "x;-2+3"];
         assert_eq!(line(cells), r#"n-1,,"a, ""b""",'=1+1,' @SUM(A1),"x;'-2+3""#);
     }

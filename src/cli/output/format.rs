@@ -1,7 +1,7 @@
 use clap::ValueEnum;
 use serde::Deserialize;
 
-/// A format of command output on stdout that every command has.
+/// An output format that every command supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Format {
@@ -37,7 +37,8 @@ impl From<FormatChoice> for Format {
             FormatChoice::Wide => Self::Wide,
             FormatChoice::Json => Self::Json,
             FormatChoice::Yaml => Self::Yaml,
-            // With either, a command prints one line per record, and no totals or summaries.
+            // For both names and CSV, a command prints one line per record, without totals or
+            // summaries.
             FormatChoice::Name | FormatChoice::Csv => Self::Name,
         }
     }

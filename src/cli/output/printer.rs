@@ -21,7 +21,7 @@ pub(crate) struct ResultLine {
     pub(crate) value: Value,
 }
 
-/// Output that was kept instead of printed.
+/// Command output that was buffered instead of printed.
 #[derive(Default, PartialEq, Eq)]
 pub(crate) struct Captured {
     pub(crate) output: String,

@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn event_topic_is_shown_by_its_display_name_if_it_has_one_and_unchanged_otherwise() {
+    fn event_topic_purchases_is_displayed_as_launches_and_other_topics_are_unchanged() {
         assert_eq!(topic_label("purchases"), "launches");
         assert_eq!(topic_label("breaker"), "breaker");
     }

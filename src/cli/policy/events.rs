@@ -149,13 +149,13 @@ mod tests {
     }
 
     #[test]
-    fn null_gpu_index_names_no_gpu() {
+    fn null_gpu_index_is_parsed_as_no_gpu() {
         let input = read(&[XID.replace(": 3", ": null") + "}"]).unwrap();
         assert_eq!(input[0].event.gpu_index, -1);
     }
 
     #[test]
-    fn policy_test_command_counts_earlier_input_events_for_time_window_health_rules() {
+    fn policy_test_command_evaluates_time_window_rules_against_earlier_input_events() {
         let policy = "version: v1\nrules:\n  - {name: third, condition: 'history.count(\"xid:63\", \"10m\") > 2', result: unhealthy}\n";
         let plain = format!("{XID}}}");
         assert_eq!(

@@ -39,13 +39,14 @@ pub(crate) enum RolloutCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Start the action on no further node; nodes that are draining stay out of service
+    /// Pause a rollout, so that its action starts on no more nodes; draining nodes stay out of
+    /// service
     Pause(Target),
     /// Continue a paused or failed rollout, starting with its failed nodes
     Resume {
         #[command(flatten)]
         target: Target,
-        /// Change the limit, also of a running rollout
+        /// Change the maximum number of unavailable nodes; also works on a running rollout
         #[arg(long, value_name = "N|N%", value_parser = parse_unavailable)]
         max_unavailable: Option<String>,
         /// Skip the failed nodes instead of trying them again
@@ -123,7 +124,7 @@ fn present(rollout: Option<api::RolloutInfo>) -> Result<api::RolloutInfo, Failur
     rollout.ok_or_else(|| Failure::refused("the response contains no rollout"))
 }
 
-/// Says what a rollout's new state means for its nodes.
+/// Describes what a rollout's new state means for its nodes.
 fn changed_text(rollout: &api::RolloutInfo) -> String {
     let api::RolloutInfo { id, state, in_progress, failed, max_unavailable, .. } = rollout;
     let mut text = match state.as_str() {
@@ -134,13 +135,11 @@ fn changed_text(rollout: &api::RolloutInfo) -> String {
     match (state.as_str(), in_progress) {
         ("paused", 1..) => {
             text += &format!(
-                "; of its {in_progress} in progress, those on which the action has started finish, \
-                 and those that are draining stay out of service"
+                "; {in_progress} in progress: actions that have started will finish, and draining \
+                 nodes stay out of service"
             );
         }
-        ("canceled", 1..) => {
-            text += &format!("; it finishes the {in_progress} that it has changed")
-        }
+        ("canceled", 1..) => text += &format!("; {in_progress} already in progress will finish"),
         ("running", _) => text += &format!("; {}", one_line_of(&rollout.message)),
         _ => {}
     }

@@ -21,7 +21,7 @@ use crate::{
     selector::Selectors,
 };
 
-/// The number of nodes that a plan lists before a confirmation.
+/// Maximum number of nodes listed in the rollout plan that precedes the confirmation prompt.
 const CONFIRMED_NODES: usize = 10;
 const COLUMNS: &[Column] = &[
     Column::always("Order"),
@@ -58,8 +58,8 @@ pub(crate) struct StartArguments {
     /// Nodes of the selected pools that may be out of service, for whatever reason [default: 10%]
     #[arg(long, value_name = "N|N%", value_parser = parse_unavailable)]
     max_unavailable: Option<String>,
-    /// For replace: always launch first, up to this many extra machines; 0 always terminates first
-    /// [default: launch first if there is room]
+    /// With --action replace: launch up to this many extra machines before terminating old ones; 0
+    /// always terminates first [default: launch first if the pool has room]
     #[arg(long, value_name = "N|N%", value_parser = parse_surge)]
     max_surge: Option<String>,
     /// Pause after this many failed nodes; a failed canary always pauses [default: 2]
@@ -121,7 +121,8 @@ impl StartArguments {
             let question =
                 format!("This starts {} on {}", plan.action, counted(plan.nodes.len(), "node"));
             confirm(&question, "yes", "--yes").await?;
-            // Nodes that have joined since were not confirmed.
+            // Only the confirmed nodes are sent, which excludes nodes that joined after the plan
+            // was made.
             request.node_ids = plan.nodes.into_iter().map(|node| node.node_id).collect();
         }
         let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
@@ -220,7 +221,7 @@ pub(crate) fn plan_text(plan: &RolloutPlan, limit: usize, screen: Screen) -> Str
     let time = |seconds: u64| humanize(seconds.saturating_mul(1_000));
     let cost =
         plan.expected_cents.map_or("unknown, because a machine has no price".to_owned(), |cents| {
-            format!("about {} for machine time without work", dollars(cents as f64 / 100.0))
+            format!("about {} for idle machine time", dollars(cents as f64 / 100.0))
         });
     let (limit, at_once) = (plan.max_unavailable, plan.concurrency);
     let duration = format!(

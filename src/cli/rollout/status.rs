@@ -51,7 +51,7 @@ async fn fetch(id: &str, client: &Client, invocation: &Invocation) -> Result<Rol
     present(invocation.call_on::<GetRollout>(client, &what, request).await?.rollout)
 }
 
-/// Prints a rollout. The narrow table leaves out the nodes about which there is nothing to say.
+/// Prints a rollout. The default table omits nodes that have succeeded or have no message.
 fn print(mut rollout: RolloutInfo, invocation: &mut Invocation) -> Result<(), Failure> {
     invocation.printer.one(&rollout)?;
     match invocation.printer.format() {
@@ -84,7 +84,8 @@ pub(super) async fn watch(id: &str, invocation: &mut Invocation) -> Result<(), F
     while rollout.state == "running" {
         let waited = invocation.clock.now().since(started);
         if invocation.settings.timeout_given && waited >= invocation.settings.timeout {
-            let text = format!("rollout {id} has not ended after {waited:.1?}; it continues");
+            let text =
+                format!("rollout {id} has not finished after {waited:.1?}; it is still running");
             return Err(Failure::new(FailureKind::TimedOut, text));
         }
         invocation.clock.sleep(POLL_INTERVAL).await;
@@ -92,7 +93,8 @@ pub(super) async fn watch(id: &str, invocation: &mut Invocation) -> Result<(), F
             Ok(current) => rollout = current,
             // A rollout can outlast an outage of the group.
             Err(error) if error.is_transient() => {
-                rollout.message = format!("the last known state, because of this error: {error}");
+                rollout.message =
+                    format!("showing the last known state; cannot refresh it: {error}");
             }
             Err(error) => return Err(error),
         }

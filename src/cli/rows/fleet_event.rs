@@ -33,7 +33,7 @@ impl Record for FleetEvent {
             self.request_id.as_str().into(),
             self.origin.as_str().into(),
             self.log_index.to_string().into(),
-            // Without a reason, the changes are all that describes an event.
+            // An event without a reason is described by its field changes.
             if self.reason.is_empty() {
                 changes.join(", ").into()
             } else {
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn event_without_a_reason_shows_its_changes() {
+    fn event_table_row_shows_the_changed_fields_if_the_event_has_no_reason() {
         let mut event = FleetEvent::default();
         event.changes.resize_with(1, Default::default);
         let change = &mut event.changes[0];

@@ -123,7 +123,7 @@ fn status(node: &NodeInfo) -> Cell {
     Cell::styled(name, style)
 }
 
-/// A fault such as an XID outlasts the report that contained it.
+/// Returns the Health cell. An uncleared fault, such as an XID error, overrides the latest report.
 fn health(node: &NodeInfo) -> Cell {
     let has_fault = !node.unhealthy_reasons.is_empty();
     let status = if has_fault { HealthStatus::Unhealthy } else { node.health_status() };

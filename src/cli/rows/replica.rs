@@ -28,6 +28,7 @@ impl Record for ReplicaInfo {
     fn cells(&self, _now_ms: u64) -> Vec<Cell> {
         let if_known =
             |value: Option<u64>| value.map(|value| value.to_string()).unwrap_or_default();
+        let is_out_of_contact = ReplicaState::of(self) == ReplicaState::Unreachable;
         let round_trip = self.round_trip_us.map(|us| format!("{:.1}ms", f64::from(us) / 1e3));
         vec![
             self.id.to_string().into(),
@@ -36,7 +37,7 @@ impl Record for ReplicaInfo {
             self.public_address.as_str().into(),
             role(self),
             if self.voter { "yes" } else { "no" }.into(),
-            self.term.to_string().into(),
+            if_known((!is_out_of_contact).then_some(self.term)).into(),
             if_known(has_progress(self).then_some(self.applied_index)).into(),
             if_known(known_lag(self)).into(),
             last_contact(self).into(),

@@ -9,14 +9,15 @@ use crate::{
     failure::Failure, file_argument::read_limited, invocation::Invocation, output::message,
 };
 
-/// The number of seeds from which a run must reach every cell of the gate's table.
+/// With this many seeds or more, a run must cover every case in the safety gate's table of rules.
 const SEEDS_FOR_COVERAGE: u32 = 2_000;
 const MAX_SCENARIO_MIB: u64 = 4;
 
 /// `navarch sim swarm`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct SwarmArguments {
-    /// Number of seeds to run; with 2000 or more, every cell of the gate's table must be reached
+    /// Number of seeds to run; with 2000 or more, the run must cover every case in the table of
+    /// safety rules
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(1..))]
     seeds: u32,
     /// First seed
@@ -38,7 +39,7 @@ pub(crate) struct SwarmArguments {
 #[derive(Default)]
 struct Summary {
     violations: Vec<(u64, Violation)>,
-    /// The first scenario that failed, shrunk.
+    /// The first scenario that failed, minimized by dropping events.
     scenario: Option<String>,
     coverage: Coverage,
 }
@@ -61,7 +62,7 @@ impl SwarmArguments {
         let mut text = format!("# {failed} of {seeds} seeds failed");
         if has_gate {
             let (reached, all) = (cells.len() - unreached.len(), cells.len());
-            text += &format!("; {reached} of {all} cells of the gate's table were reached");
+            text += &format!("; {reached} of {all} safety gate cases were covered");
         }
         text.extend(scenario.iter().map(|scenario| format!("\n{}", scenario.trim_end())));
         let lacks_coverage = seeds >= SEEDS_FOR_COVERAGE && !unreached.is_empty();

@@ -45,7 +45,7 @@ impl EndAdoptionArguments {
         message(&render_forecast(&forecast, Screen::default()));
         if !self.yes {
             confirm(
-                "ending the post-restore pause (adopt mode) causes the changes above",
+                "ending the post-restore pause (adopt mode) allows the changes above",
                 "end",
                 "--yes",
             )
@@ -93,12 +93,13 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
         count => vec![format!("{count} agents: {}", forecast.unknown_agent_ids.join(", "))],
     };
     let sections = [
-        ("Will be terminated:", &forecast.terminations),
+        ("Due to be terminated:", &forecast.terminations),
+        ("Nodes whose jobs can be ended:", &forecast.disruptions),
         ("Will be terminated unless their agents register in time:", &forecast.unregistered),
         (
-            "Nodes that have sent no heartbeat to this leader yet. They count in Size, even if their \
-             machines are gone.\nIf they stay silent, they are marked lost, and are the first to \
-             be terminated or replaced:",
+            "Nodes that have sent no heartbeat to this leader yet. They count toward the pool's \
+             size, even if their machines are gone.\nIf they stay silent, they are marked lost, \
+             and are the first to be terminated or replaced:",
             &forecast.silent_nodes,
         ),
         ("Sending heartbeats but not registered; restart these agents:", &unknown),
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn preview_of_ending_machine_adoption_lists_affected_resources_and_omits_empty_sections() {
+    fn end_adoption_preview_lists_affected_pools_and_machines_and_omits_empty_sections() {
         let forecast = api::EndAdoptionResponse {
             pools: vec![api::PoolForecast {
                 name: "training".to_owned(),

@@ -14,7 +14,7 @@ pub(super) struct ExportArguments {
     /// Format of the file
     #[arg(long, value_enum)]
     format: FileFormat,
-    /// What Slurm calls the nodes
+    /// How nodes are named in Slurm
     #[arg(long, value_enum, default_value = "hostname")]
     names: NamesChoice,
     /// Block sizes for slurm-block, such as 16,32 [default: the size of the smallest domain]
@@ -41,7 +41,7 @@ enum NamesChoice {
 impl ExportArguments {
     pub(super) async fn run(self, pool: &str, invocation: &mut Invocation) -> Result<(), Failure> {
         if matches!(self.format, FileFormat::SlurmTree) && !self.block_sizes.is_empty() {
-            return Err(Failure::usage("the format slurm-tree has no block sizes")
+            return Err(Failure::usage("the slurm-tree format does not support block sizes")
                 .help("remove --block-sizes, or use --format slurm-block"));
         }
         let nodes = super::nodes(pool, invocation).await?;
@@ -59,8 +59,8 @@ impl ExportArguments {
         invocation.printer.text(&export.text)?;
         if !export.omitted.is_empty() {
             message(&format!(
-                "warning: the file omits {} in blocks below the first block size: {}; set their \
-                 locations, or lower --block-sizes",
+                "warning: the file omits {} in blocks smaller than the first block size: {}; set \
+                 their locations, or lower --block-sizes",
                 counted(export.omitted.len(), "node"),
                 some_of(&export.omitted, 5)
             ));

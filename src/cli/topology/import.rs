@@ -39,11 +39,11 @@ pub(super) struct ImportArguments {
 #[derive(Debug, Serialize)]
 struct Report<'a> {
     dry_run: bool,
-    /// The number of nodes whose path changed, or would change.
+    /// The number of nodes whose switch path changed, or would change in a dry run.
     changed: usize,
     switches: usize,
     adapters: usize,
-    /// The number of adapters that are parts of switches. `adapters` does not include them.
+    /// The number of InfiniBand adapters that are built into switches. `adapters` excludes them.
     switch_parts: usize,
     nodes: Vec<NodeRow<'a>>,
     other_adapters: Vec<AdapterRow<'a>>,
@@ -52,7 +52,7 @@ struct Report<'a> {
 #[derive(Debug, Serialize)]
 struct NodeRow<'a> {
     node_id: &'a str,
-    /// The path in the listing.
+    /// The node's switch path according to the `ibnetdiscover` output.
     path: Option<String>,
     /// `guid` or `hostname`.
     matched_by: Option<&'static str>,
@@ -95,7 +95,7 @@ impl ImportArguments {
         };
         report.print(&mut invocation.printer)?;
         if entries.is_empty() {
-            return Err(Failure::refused("the listing has a path for none of the nodes").help(
+            return Err(Failure::refused("no node's location was found in the listing").help(
                 "run `ibnetdiscover` on the nodes' fabric; `navarch list -o wide` shows their host \
                  names and the label navarch.ib-guids",
             ));
@@ -111,7 +111,7 @@ fn read(file: &Path) -> Result<Listing, Failure> {
         .map_err(|error| Failure::usage(format!("cannot import {name}: {error}")))
 }
 
-/// Returns the number of nodes whose path changed.
+/// Sends the imported switch paths, and returns the number of nodes whose path changed.
 async fn send(entries: &[Entry], invocation: &Invocation) -> Result<usize, Failure> {
     let client = invocation.client()?;
     let mut changed = 0;
@@ -195,8 +195,8 @@ impl Report<'_> {
         }
         let Self { switches, adapters, switch_parts, .. } = self;
         printer.line(&format!(
-            "switches: {switches}; adapters: {adapters}; adapters of no node: {}{hint}; ignored \
-             parts of switches: {switch_parts}",
+            "switches: {switches}; adapters: {adapters}; unmatched adapters: {}{hint}; ignored \
+             switch-internal adapters: {switch_parts}",
             self.other_adapters.len()
         ))?;
         printer.line(&format!(

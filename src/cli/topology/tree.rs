@@ -13,9 +13,9 @@ use crate::{
     output::{Cell, CellStyle, Column, Format, message, one_line_of, render},
 };
 
-/// The most nodes with an unknown location that are named, unless the output is wide.
+/// Maximum number of nodes with an unknown location to list by ID, unless the output is wide.
 const NAMED: usize = 5;
-/// Each node is in one state. The order is that of the columns.
+/// The node states, in column order. Each node is counted in exactly one.
 const STATES: [(&str, CellStyle); 6] = [
     ("active", CellStyle::Plain),
     ("spare", CellStyle::Plain),
@@ -53,7 +53,8 @@ struct Row<'a> {
 
 pub(super) async fn show(pool: &str, invocation: &mut Invocation) -> Result<(), Failure> {
     let nodes = super::nodes(pool, invocation).await?;
-    // The nodes of an unreachable domain keep their state, so only the breaker shows the outage.
+    // Nodes in an unreachable failure domain keep their status, so only its breaker shows the
+    // outage.
     let breakers = invocation.call::<ListBreakers>("list the breakers", ListBreakersRequest {});
     let breakers = breakers.await?.breakers;
     let (rows, printer) = (rows(&nodes, &breakers), &mut invocation.printer);
@@ -155,7 +156,7 @@ mod tests {
     use crate::output::Screen;
 
     #[test]
-    fn topology_table_indents_switches_counts_states_and_shows_an_open_breaker() {
+    fn topology_table_shows_nested_switches_with_node_counts_and_open_circuit_breakers() {
         let node = |id: &str, path: &str, status: NodeStatus| NodeInfo {
             node_id: id.to_owned(),
             status: status.into(),

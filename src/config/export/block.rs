@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use crate::{Yaml, format_millis, yaml::key_text};
 
-/// A YAML map that is being written. Empty texts, lists and maps are left out.
+/// A YAML map that is being written. Empty strings, lists and maps are omitted.
 #[derive(Default)]
 pub(crate) struct Block(Vec<(String, Yaml)>);
 
@@ -68,7 +68,7 @@ impl Block {
         self.list(key, items.iter().map(|item| text(item)))
     }
 
-    /// Adds a map whose keys are names.
+    /// Adds a map whose keys are user-defined names.
     pub(crate) fn named<'a, V: Into<Yaml>>(
         self,
         key: &str,

@@ -27,7 +27,7 @@ fn exported_configuration_reads_back_unchanged() {
 }
 
 #[test]
-fn exported_texts_stay_texts() {
+fn exported_strings_with_yaml_special_syntax_read_back_unchanged() {
     let mut spec = fleet(&format!("{BASE}pools: {{a: {POOL}}}"));
     for text in ["no", "null", "1.10", "~", "<<", "a: b #c", "", " x", "é\u{2028}", "*a", "\"'"] {
         spec.pools[0].labels.insert(format!("k{}", text.len()), text.to_owned());
@@ -49,7 +49,7 @@ fn exported_texts_stay_texts() {
 }
 
 #[test]
-fn applying_one_pool_keeps_everything_else() {
+fn applying_the_config_of_one_pool_leaves_other_pools_and_server_settings_unchanged() {
     let base = fleet(&format!("{BASE}pools: {{a: {POOL}, b: {POOL}}}"));
     let text = format!(
         "server: {{heartbeat_interval: 1s}}\npools: {{a: {0}, b: {0}}}",
@@ -61,7 +61,7 @@ fn applying_one_pool_keeps_everything_else() {
 }
 
 #[test]
-fn directory_merges_nested_files_and_rejects_a_pool_that_is_defined_twice() {
+fn config_directory_is_merged_recursively_and_a_pool_defined_twice_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
     let error = || read_source(folder.path()).unwrap_err().to_string();
@@ -76,7 +76,7 @@ fn directory_merges_nested_files_and_rejects_a_pool_that_is_defined_twice() {
     assert_eq!((spec.pools.len(), spec.policy_yaml.as_str()), (1, "rules: []"));
     write("z.yaml", "pools:\n  ab:\n    user_data: \"a\\nb\"\n");
     let wrong = load_text(&read_source(folder.path()).unwrap().0, &path).unwrap_err().to_string();
-    assert!(wrong.contains("z.yaml:3:5: pools.ab.user_data: is `agent` or `none`"), "{wrong}");
+    assert!(wrong.contains("z.yaml:3:5: pools.ab.user_data: must be `agent`"), "{wrong}");
     write("z.yaml", "pools: {}\n---\nserver: {}");
     assert!(error().contains("several documents"), "{}", error());
     write("z.yaml", &format!("pools: {{a: {POOL}}}"));

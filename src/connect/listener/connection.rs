@@ -76,8 +76,8 @@ impl Connections {
         }
     }
 
-    /// Serves one connection until it closes. Every agent has a connection, so the opening is boxed
-    /// to free its memory afterward.
+    /// Serves one connection until it closes. Every agent has a connection, so the future of `open`
+    /// is boxed to free its memory after the handshake.
     pub(super) async fn serve(&self, stream: Stream, from: ClientAddress) {
         let opened = tokio::select! {
             opened = Box::pin(self.open(stream)) => opened,

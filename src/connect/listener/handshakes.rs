@@ -9,11 +9,11 @@ use super::ListenerCounts;
 
 /// The number of handshakes that start before the thread serves its other connections again.
 const PER_TURN: usize = 8;
-/// A connection that waits longer is closed, so that those that are served still have a caller.
-/// Clients wait at least a second.
+/// Maximum wait for a TLS handshake to start, after which the connection is closed. Clients wait at
+/// least a second, so no handshake is spent on a client that has given up.
 const LONGEST_WAIT: Duration = Duration::from_millis(500);
 
-/// The handshakes that wait for one thread.
+/// The TLS handshakes that are waiting to start on one thread.
 pub(super) struct HandshakeQueue {
     turns: Semaphore,
     clock: Clock,
@@ -25,8 +25,8 @@ impl HandshakeQueue {
         Self { turns: Semaphore::new(PER_TURN), clock, counts }
     }
 
-    /// Waits until the handshake of a client that has sent its first message may start. The turn
-    /// ends before the next message, so that a slow client blocks no other.
+    /// Waits until the TLS handshake may start for a client that has sent its first message. The
+    /// permit is released before the next message, so that a slow client does not block others.
     pub(super) async fn admit(&self, stream: &TcpStream) -> io::Result<()> {
         let Ok(_turn) = self.clock.timeout(LONGEST_WAIT, self.turns.acquire()).await else {
             self.counts.record_refusal();
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn handshake_is_skipped_after_a_long_wait_or_if_the_client_has_left() {
+    async fn tls_handshake_is_skipped_if_it_was_queued_too_long_or_the_client_disconnected() {
         let (fake, counts) = (FakeClock::new(0), Arc::new(ListenerCounts::new()));
         let queue = HandshakeQueue::new(Clock::fake(Arc::clone(&fake)), Arc::clone(&counts));
         let port = TcpListener::bind("127.0.0.1:0").await.unwrap();

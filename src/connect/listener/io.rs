@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn protocol_is_detected_and_initial_bytes_are_replayed() {
+    async fn http_version_is_detected_from_the_first_bytes_without_consuming_them() {
         let cases: [(&[u8], bool); 4] = [
             (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nrest", true),
             (b"GET / HTTP/1.1\r\n\r\n", false),

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn idle_stream_is_not_detected_as_stalled() {
+    async fn response_stream_with_nothing_to_send_does_not_count_as_stalled() {
         let event = future::ready(Ok::<_, axum::Error>("event"));
         let events = stream::once(event).chain(stream::pending());
         let (fake, stalled, mut body) = watched(Body::from_stream(events));

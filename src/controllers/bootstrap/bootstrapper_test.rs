@@ -149,7 +149,7 @@ async fn setup_commands_run_in_order_on_each_new_machine() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn setup_waits_for_address_and_retries_failed_connections() {
+async fn machine_setup_waits_for_an_ip_address_and_retries_failed_ssh_connections() {
     let mut fixture = Fixture::new(&["one", "two"]);
     fixture.world.cloud().script_lookups([None, Some(navarch_provider::MachineState::Terminating)]);
     fixture.machines.answer([lost(), lost(), ended(0, ""), lost(), ended(0, "")]);
@@ -163,7 +163,7 @@ async fn setup_waits_for_address_and_retries_failed_connections() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn repeatedly_failing_command_fails_instance_with_redacted_output() {
+async fn setup_command_that_keeps_failing_fails_the_instance_and_its_output_is_redacted() {
     let mut fixture = Fixture::new(&["one", "apt-get install x --token abc"]);
     fixture.world.launched("i1", "a");
     let bad = || ended(100, "E: \u{1b}[1mno package x\npassword=abc\n");
@@ -177,7 +177,7 @@ async fn repeatedly_failing_command_fails_instance_with_redacted_output() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn command_ssh_and_address_timeouts_each_fail_the_instance() {
+async fn instance_fails_if_a_setup_command_ssh_connection_or_wait_for_an_ip_address_times_out() {
     let late = Session::Ended("\nnavarch-set-up: ended 137 300\nbegun\n".to_owned());
     for (answers, address, after_s, reason) in [
         (

@@ -149,7 +149,7 @@ async fn open_circuit_breaker_pauses_node_replacement_in_progress() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn zone_breaker_raises_an_alert_unless_a_pool_breaker_has_raised_one() {
+async fn zone_circuit_breaker_raises_no_alert_if_a_pool_circuit_breaker_already_has() {
     let (zone, pool) = ((BreakerScope::Zone, "cloud//z1"), (BreakerScope::Pool, "a"));
     for (order, alerts) in [([zone, pool], 2), ([pool, zone], 1)] {
         let (world, mut controller) = (world(), crate::notify::alerts::Alerts::default());

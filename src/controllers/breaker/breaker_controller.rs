@@ -137,7 +137,8 @@ impl BreakerInputs<'_> {
         }
     }
 
-    /// Like `step`, but also keeps the counts and the unreachable nodes of a tripped breaker current.
+    /// Like `step`, for a failure domain. Also updates a tripped breaker's counts and unreachable
+    /// nodes.
     fn domain_step(
         &self,
         key: &BreakerKey,

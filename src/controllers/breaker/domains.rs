@@ -1,5 +1,6 @@
-//! Decides which domains have an incident. A rack is often both a leaf switch and an NVLink domain, and
-//! a part of wider domains, but its outage opens only one breaker.
+//! Decides which failure domains (switches and NVLink domains) have an outage. A rack is often both
+//! a leaf switch and an NVLink domain, and part of wider domains, but its outage opens only one
+//! breaker.
 
 use std::{
     cmp::Reverse,
@@ -13,10 +14,10 @@ use super::{
     heartbeats::NodeHeartbeat,
 };
 
-/// A smaller domain has no breaker.
+/// Minimum number of nodes that a failure domain needs to have a breaker.
 pub(super) const LEAST_NODES: usize = 4;
 
-/// A domain's counts, and its failing nodes.
+/// A failure domain's node counts and its failing nodes.
 pub(super) struct DomainGroup<'a> {
     pub(super) group: Group,
     pub(super) failing: Vec<NodeHeartbeat<'a>>,
@@ -24,8 +25,8 @@ pub(super) struct DomainGroup<'a> {
 
 pub(super) type Domains<'a> = BTreeMap<Domain<'a>, DomainGroup<'a>>;
 
-/// Counts a node in each of its domains. Once an operator has closed a breaker that covers the node,
-/// its failure opens no other.
+/// Counts a node in each of its failure domains. If an operator has forced a breaker that covers
+/// the node closed, the node's failure does not open any other breaker.
 pub(super) fn count<'a>(
     domains: &mut Domains<'a>,
     fleet: &FleetState,
@@ -50,13 +51,14 @@ pub(super) fn count<'a>(
 }
 
 impl<'a> FailureRatios<'a> {
-    /// Returns the domains whose breakers are tripped, and the widest ones whose failures no other
-    /// breaker accounts for, each with its unreachable nodes.
+    /// Returns the failure domains with a tripped breaker, and the widest domains whose failures no
+    /// other breaker covers. Each comes with the IDs of its unreachable nodes.
     pub(super) fn incidents(&self, fleet: &FleetState, now: LogTime) -> Vec<(&Group, Vec<String>)> {
         let is_affected =
             |one: &&DomainGroup<'_>| one.group.is_tripped || self.judge(&one.group).mass;
         let mut affected: Vec<_> = self.domains.values().filter(is_affected).collect();
-        // Of two domains with the same nodes, the name with the longer path says more.
+        // If two domains have the same nodes, the one with the longer, more specific path is
+        // preferred.
         affected.sort_by_key(|DomainGroup { group, .. }| {
             (!group.is_tripped, Reverse((group.counts().size, group.key.name.matches('/').count())))
         });

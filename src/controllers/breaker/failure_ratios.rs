@@ -22,7 +22,7 @@ pub(crate) struct FailureRatios<'a> {
     whole: Group,
     pools: HashMap<&'a str, Group>,
     zones: HashMap<ZoneName<'a>, Group>,
-    /// Empty below feature level 2.
+    /// The counts for each failure domain. Empty below feature level 2.
     pub(super) domains: Domains<'a>,
     /// Whether any node is sending heartbeats.
     any_heartbeat: bool,
@@ -90,8 +90,9 @@ impl Group {
         }
     }
 
-    /// Counts a node in the first category that applies: lost, silent or unhealthy. Maintenance and
-    /// cloud notices explain an outage, so such a node is in none. Returns whether it is in one.
+    /// Counts a node in the first category that applies: lost, silent or unhealthy, unless
+    /// maintenance or a cloud notice explains its outage. Returns whether the node was counted as
+    /// failing.
     pub(super) fn count(
         &mut self,
         fleet: &FleetState,

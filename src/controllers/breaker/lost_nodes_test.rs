@@ -69,7 +69,7 @@ async fn silent_node_is_declared_lost_at_heartbeat_timeout() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn silent_node_is_lost_only_one_timeout_after_the_last_refused_connection() {
+async fn heartbeat_timeout_restarts_whenever_the_leader_refuses_a_connection() {
     static REFUSED: AtomicU64 = AtomicU64::new(0);
     let world = nodes(4, one_zone);
     world.liveness.refused_connections().count_with(|| REFUSED.load(Relaxed));
@@ -82,7 +82,7 @@ async fn silent_node_is_lost_only_one_timeout_after_the_last_refused_connection(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_without_heartbeats_is_lost_one_timeout_after_registration() {
+async fn node_that_never_sends_a_heartbeat_is_lost_one_heartbeat_timeout_after_registration() {
     let world = nodes(4, one_zone);
     let mut controller = controller(&world);
     live(&world, &mut controller, 99, |_| true).await;
@@ -102,7 +102,7 @@ async fn new_leader_waits_a_full_heartbeat_timeout_before_declaring_a_node_lost(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_loss_timeout_follows_assigned_heartbeat_interval_across_leader_change() {
+async fn old_and_new_leaders_derive_the_heartbeat_timeout_from_the_assigned_interval() {
     let mut whole = spec(vec![pool("a", 0, 9)]);
     // With 40 nodes and one heartbeat per second in total, the interval is 40 s and the timeout 120
     // s.
@@ -196,7 +196,7 @@ async fn rate_limit_on_declaring_nodes_lost_survives_leader_change() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn nodes_of_a_one_or_two_node_fleet_are_declared_lost_after_ten_timeouts_if_all_are_silent() {
+async fn fully_silent_fleet_of_one_or_two_nodes_is_declared_lost_after_ten_heartbeat_timeouts() {
     for count in [1, 2] {
         let world = nodes(count, one_zone);
         let lost = live(&world, &mut controller(&world), 400, |_| false).await;
@@ -212,7 +212,7 @@ async fn nodes_of_a_one_or_two_node_fleet_are_declared_lost_after_ten_timeouts_i
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn heartbeat_just_before_the_proposal_prevents_declaring_the_node_lost() {
+async fn heartbeat_that_arrives_just_before_a_node_is_declared_lost_cancels_the_declaration() {
     let world = nodes(4, one_zone);
     world.advance(30).await;
     for id in ["n0", "n2", "n3"] {

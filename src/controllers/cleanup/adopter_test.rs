@@ -68,7 +68,7 @@ async fn only_live_machines_without_an_instance_record_are_imported_after_a_rest
 }
 
 #[tokio::test]
-async fn failed_provider_listings_and_machines_that_cannot_be_imported_are_reported() {
+async fn import_after_a_restore_reports_provider_errors_and_machines_that_it_cannot_import() {
     let (world, mut adopter) = restored();
     let report = world.reconcile(&mut adopter);
     assert!(
@@ -109,7 +109,7 @@ async fn machine_of_another_cluster_is_not_imported_after_a_restore() {
 }
 
 #[tokio::test]
-async fn provider_machines_are_listed_for_import_only_in_post_restore_adopt_mode() {
+async fn machines_are_no_longer_imported_once_recovery_from_a_backup_has_ended() {
     let (world, mut adopter) = restored();
     world.accept(Kind::EndAdoption(EndAdoption {}));
     world.cloud().list_from_now(vec![machine("m-i4", "i4", "running")]);
@@ -118,7 +118,7 @@ async fn provider_machines_are_listed_for_import_only_in_post_restore_adopt_mode
 }
 
 #[test]
-fn only_allowlisted_controllers_run_in_post_restore_adopt_mode() {
+fn only_allowlisted_controllers_run_while_machines_are_imported_after_a_restore() {
     let (world, _) = restored();
     let parts = crate::ControllerParts {
         liveness: Arc::clone(&world.liveness),

@@ -55,7 +55,7 @@ impl<'a> Disposal<'a> {
         by_name.or_else(by_label).map(|node| &**node)
     }
 
-    /// Returns whether the node's drain for the termination of its machine has been requested.
+    /// Returns whether the drain that precedes terminating the node's machine has been requested.
     pub(super) fn is_under_way(&self, node: &Node) -> bool {
         match self.fleet.has_operations() {
             true => node.is_orphan_being_removed(),
@@ -106,7 +106,8 @@ impl<'a> Disposal<'a> {
         denial.map(|denial| Obstacle::Kept(denial.reason))
     }
 
-    /// Returns why a person's hold keeps the node's machine, if it does.
+    /// Returns a message if an operator's cordon or maintenance blocks terminating the node's
+    /// machine.
     fn hold(&self, node: &Node) -> Option<String> {
         let (state, remedy) = match self.fleet.has_operations() {
             true if self.fleet.is_protected(node, self.now) => ("in maintenance", "uncordon"),
@@ -121,7 +122,7 @@ impl<'a> Disposal<'a> {
         ))
     }
 
-    /// Returns a sign of work that the node's drain would not wait for.
+    /// Returns a message if the node may be running work that its drain would not wait for.
     fn possible_work(&self, node: &Node) -> Option<String> {
         let fleet = self.fleet;
         if node.is_lost() {

@@ -166,7 +166,7 @@ impl ListingHistory {
                     continue;
                 }
                 ListingMatch::Late(id) => Some(id),
-                // Where the name is the ID, this may be the recorded machine under a new name.
+                // If a provider uses names as IDs, this may be the recorded machine after a rename.
                 ListingMatch::DuplicateOf(recorded) if !listed.contains(&*recorded) => continue,
                 ListingMatch::DuplicateOf(_) | ListingMatch::Orphan => None,
             };

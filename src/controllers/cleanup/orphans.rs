@@ -63,14 +63,16 @@ pub(super) struct SweepState {
     pub(super) listing_history: ListingHistory,
     /// When the provider is next listed. `None` means immediately.
     next: Option<Instant>,
+    /// The position in the list of missing machines at which the next lookups start.
+    pub(super) next_lookup: usize,
     /// Orphans that have been reported and are left running.
     pub(super) reported: BTreeSet<String>,
     /// Nodes whose machines are terminated after their drain.
     pub(super) draining: Vec<NodeId>,
     /// One message for each machine in the last listing whose termination is blocked.
     pub(super) kept: Vec<String>,
-    /// The nodes of the machines in the last listing that are to be terminated, confirmed or not.
-    /// `None` before the first listing.
+    /// The nodes whose machines the last listing showed as due for termination, even if a second
+    /// listing has not confirmed that yet. `None` before the first listing.
     pub(super) unwanted: Option<BTreeSet<NodeId>>,
 }
 

@@ -1,5 +1,5 @@
-//! Holds orphans that are too many to be terminated automatically. So many suggest that records were
-//! lost, or that two groups share a cluster ID, and the machines may be working.
+//! Blocks automatic termination when there are too many orphaned machines. A large number suggests
+//! lost records or two groups that share a cluster ID, and the machines may be running jobs.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,22 +9,23 @@ use navarch_store::liveness::Liveness;
 
 use crate::notify::alert_rules::{AlertSource, Condition};
 
-/// This many orphans or fewer are never held.
+/// Termination is never blocked for this many orphaned machines or fewer.
 const FEW: usize = 3;
-/// Orphans are held only if they are more than this percentage of a listing.
+/// Termination is blocked only if orphans exceed this percentage of a provider's listed machines.
 const HELD_ABOVE_PERCENT: usize = 10;
-/// How many silent orphans of a provider are terminated per hour despite the hold.
+/// Orphans without heartbeats that may be terminated per provider and hour, even if there are too
+/// many.
 const PER_HOUR: usize = 3;
 const HOUR_MS: u64 = 3_600_000;
 
-/// Returns whether `orphans` of `listed` machines are too many.
+/// Returns whether `orphans` out of `listed` machines are too many to terminate automatically.
 pub(super) fn are_too_many(orphans: usize, listed: usize) -> bool {
     orphans > FEW && orphans * 100 > listed * HELD_ABOVE_PERCENT
 }
 
-/// Returns how many more of a provider's silent orphans may be terminated now. The event log is
-/// replicated, so the terminations of earlier leaders count. The result is 0 if the event log does
-/// not cover the last hour.
+/// Returns how many more of a provider's orphans without heartbeats may be terminated now. The
+/// event log is replicated, so the terminations of earlier leaders count. The result is 0 if the
+/// event log does not cover the last hour.
 pub(super) fn allowance(fleet: &FleetState, provider: &str, now_ms: u64) -> usize {
     let is_recent = |event: &&Arc<FleetEvent>| {
         event.time.as_ref().is_some_and(|time| now_ms < to_unix_ms(time).saturating_add(HOUR_MS))
@@ -33,7 +34,7 @@ pub(super) fn allowance(fleet: &FleetState, provider: &str, now_ms: u64) -> usiz
     if fleet.first_event_index() > 1 && events.peek().is_none_or(is_recent) {
         return 0;
     }
-    // The event of an orphan that is only reported has no such change.
+    // An orphan that is reported but not terminated has no `provider` change in its event.
     let is_termination = |event: &&Arc<FleetEvent>| {
         event.kind == EventKind::OrphanFound.as_str()
             && event.changes.iter().any(|one| one.field == "provider" && one.after == provider)
@@ -41,7 +42,7 @@ pub(super) fn allowance(fleet: &FleetState, provider: &str, now_ms: u64) -> usiz
     PER_HOUR.saturating_sub(events.filter(is_termination).filter(is_recent).count())
 }
 
-/// Raises an alert for each provider that has held orphans.
+/// Raises an alert for each provider that has too many orphans to terminate automatically.
 pub(crate) struct OrphanAlerts(pub(crate) Arc<Liveness>);
 
 impl AlertSource for OrphanAlerts {
@@ -58,8 +59,9 @@ impl AlertSource for OrphanAlerts {
                     text: format!(
                         "more than {FEW} machines, and more than {HELD_ABOVE_PERCENT} % of this \
                          cluster's machines at provider {name}, match no instance record; only \
-                         silent ones are terminated, {PER_HOUR} an hour: list them with `navarch \
-                         instance terminate --orphans --dry-run`, then adopt or terminate them"
+                         those that send no heartbeats are terminated, at most {PER_HOUR} per \
+                         hour: list them with `navarch instance terminate --orphans --dry-run`, \
+                         then adopt or terminate them"
                     ),
                     lasting: Duration::ZERO,
                 }),

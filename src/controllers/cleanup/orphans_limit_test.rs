@@ -42,7 +42,7 @@ fn draining(world: &TestFleet) -> usize {
 }
 
 #[test]
-fn orphan_count_is_excessive_above_three_machines_and_ten_percent() {
+fn orphans_are_too_many_to_terminate_if_over_three_and_over_ten_percent_of_machines() {
     let cases = [(3, 3), (4, 4), (4, 39), (4, 40)];
     assert_eq!(
         cases.map(|(orphans, listed)| are_too_many(orphans, listed)),
@@ -51,7 +51,7 @@ fn orphan_count_is_excessive_above_three_machines_and_ten_percent() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn three_of_many_silent_orphans_are_terminated_per_hour_across_leaders() {
+async fn large_batch_of_silent_orphans_is_terminated_at_three_per_hour_across_leader_changes() {
     for level in [1, 2] {
         let mut world = with_orphans(level, 12, 0);
         sweep(&world, &mut orphans(&world), 5).await;
@@ -67,7 +67,7 @@ async fn three_of_many_silent_orphans_are_terminated_per_hour_across_leaders() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drains_of_lost_orphans_count_toward_the_hourly_limit() {
+async fn draining_lost_orphan_nodes_counts_toward_the_hourly_limit_on_orphan_terminations() {
     let world = with_orphans(2, 8, 8);
     for node in world.fleet().nodes() {
         let (node_id, node_revision) = (node.id.to_string(), node.revision.0);
@@ -82,7 +82,7 @@ async fn drains_of_lost_orphans_count_toward_the_hourly_limit() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn many_orphans_with_heartbeats_wait_for_an_operator_and_are_then_drained() {
+async fn large_batch_of_orphans_that_send_heartbeats_is_drained_only_after_operator_approval() {
     for level in [1, 2] {
         let world = with_orphans(level, 5, 5);
         let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());

@@ -20,7 +20,7 @@ use super::{
 use crate::provisioning::{launch_response, shortage};
 
 const HELD: &str = "too many machines look like orphans; `navarch instance terminate --orphans` \
-                    releases them";
+    allows their termination";
 
 /// Plans the steps for one listing of one provider.
 struct Plan<'a> {
@@ -30,7 +30,7 @@ struct Plan<'a> {
     known: &'a mut SweepState,
     /// Generates IDs for instance records.
     new_id: &'a dyn Fn() -> String,
-    /// How many more silent orphans may be terminated, or `None` if the orphans are not too many.
+    /// How many more orphans without heartbeats may be terminated, or `None` if no limit applies.
     allowance: Option<usize>,
     steps: Vec<Kind>,
 }
@@ -85,7 +85,7 @@ impl Orphans {
         plan.steps
     }
 
-    /// Cancels the operations of nodes whose machine no provider lists as unwanted any more.
+    /// Cancels the removal of nodes whose machine no provider's listing still shows as an orphan.
     pub(super) fn needless_operations(&self, fleet: &FleetState) -> Vec<Kind> {
         let is_wanted = |node: &Node| {
             let mut listings = self.known.values().map(|known| known.unwanted.as_ref());
@@ -94,7 +94,8 @@ impl Orphans {
         let needless = fleet
             .operations()
             .filter(|(node, _)| node.is_orphan_being_removed() && is_wanted(node));
-        let reason = "the machine is no longer listed as an orphan, or orphans are only reported";
+        let reason =
+            "the machine is no longer listed as an orphan, or orphan cleanup is set to report only";
         let cancel = |operation_id| {
             Kind::CancelOperation(CancelOperation {
                 operation_id,
@@ -117,8 +118,9 @@ impl Plan<'_> {
             || launched_by_another(self.fleet, self.provider, machine).is_some()
     }
 
-    /// Notes the nodes of unwanted machines, and sets the allowance. Returns the orphans to hold.
-    /// Unconfirmed orphans count too, so that they cannot pass as a few at a time.
+    /// Records the nodes of the machines to terminate, sets `allowance`, and returns the orphans
+    /// whose termination is blocked. Unconfirmed orphans count too, so that small batches cannot
+    /// evade the limit.
     fn survey(&mut self, findings: &Findings, now_ms: u64) -> Vec<OrphanInfo> {
         let disposal = &self.disposal;
         let orphans = findings.unrecorded.iter().filter(|one| !self.is_only_reported(one));
@@ -148,7 +150,8 @@ impl Plan<'_> {
         let Some(instance) = self.fleet.instance(instance_id) else { return };
         match self.disposal.obstacle(self.provider, machine, "") {
             Some(obstacle) => self.wait(machine, obstacle),
-            // Only the record of an orphan can name a node that has another ID than its machine.
+            // Treated as an orphan, because only an orphan record can have a node ID other than the
+            // machine ID.
             None if self.differing_node_id(machine).is_some() => self.terminate(machine, ""),
             None => {
                 self.known.listing_history.forget(&machine.id);
@@ -161,7 +164,8 @@ impl Plan<'_> {
         }
     }
 
-    /// Plans the next step for a machine without a record. `release` describes an operator's release.
+    /// Plans the next step for a machine without a record. `release` describes an operator's
+    /// approval to terminate it, if any.
     fn orphan(&mut self, machine: &Machine, release: Option<String>) {
         if self.is_only_reported(machine) {
             if self.known.reported.insert(machine.id.clone()) {
@@ -213,7 +217,8 @@ impl Plan<'_> {
         self.known.listing_history.forget(&machine.id);
     }
 
-    /// Returns the ID of the machine's node if apply needs it to find that node.
+    /// Returns the machine's node ID if it differs from the machine ID. The state machine then
+    /// needs it to find the node.
     fn differing_node_id(&self, machine: &Machine) -> Option<String> {
         let node = self.disposal.node_of(machine).filter(|_| self.fleet.has_operations())?;
         (node.id.as_str() != machine.id).then(|| node.id.to_string())

@@ -25,7 +25,7 @@ fn state(world: &TestFleet, node_id: &str) -> String {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machines_of_another_provider_on_the_account_are_not_orphans() {
+async fn machines_of_another_provider_that_shares_the_cloud_account_are_not_orphans() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.running("i1", "a");
     world.running("i2", "a");
@@ -53,7 +53,7 @@ async fn machines_of_another_provider_on_the_account_are_not_orphans() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn renaming_a_provider_terminates_nothing() {
+async fn renaming_a_provider_does_not_terminate_its_machines_as_orphans() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.running("i1", "a");
     let mut renamed = spec(vec![pool("a", 0, 5)]);
@@ -200,7 +200,7 @@ fn observe() -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn pause_circuit_breaker_and_observe_mode_keep_orphans_at_every_feature_level() {
+async fn pausing_the_pool_opening_a_circuit_breaker_or_observe_mode_stops_orphan_termination() {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
     let blocks = [
         Kind::PausePool(pause),
@@ -226,7 +226,7 @@ async fn pause_circuit_breaker_and_observe_mode_keep_orphans_at_every_feature_le
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_is_not_recorded_before_an_operation_has_drained_its_node() {
+async fn proposal_to_terminate_an_orphan_machine_is_rejected_until_its_node_is_drained() {
     let world = with_idle_orphan(2);
     assert_eq!(world.reject(record_stray()), RejectionCode::Stale);
     start_drain(&world).await;
@@ -245,7 +245,7 @@ async fn orphan_is_drained_and_terminated_below_feature_level_two() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_named_after_the_machine_is_terminated_with_it() {
+async fn terminating_an_orphan_machine_also_terminates_the_node_with_the_same_name() {
     let world = with_idle_orphan(2);
     let machine = Machine {
         name: "stray".to_owned(),
@@ -267,7 +267,7 @@ async fn node_named_after_the_machine_is_terminated_with_it() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_whose_node_an_operator_drained_is_kept() {
+async fn orphan_machine_is_not_terminated_if_an_operator_drained_its_node() {
     let world = with_idle_orphan(2);
     world
         .accept(Kind::DrainNode(DrainNode { node_id: "stray".to_owned(), ..DrainNode::default() }));
@@ -279,7 +279,7 @@ async fn orphan_whose_node_an_operator_drained_is_kept() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn operation_is_canceled_when_its_machine_is_no_longer_to_be_terminated() {
+async fn orphan_removal_is_canceled_when_the_machine_no_longer_needs_termination() {
     let report_only =
         reconfigure(|spec| spec.settings.get_or_insert_default().orphans_report_only = true);
     for change in [Some(report_only), Some(observe()), None] {
@@ -298,7 +298,7 @@ async fn operation_is_canceled_when_its_machine_is_no_longer_to_be_terminated() 
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_keeps_the_operation_of_an_orphan() {
+async fn new_leader_does_not_cancel_an_orphan_removal_in_progress() {
     let mut world = with_idle_orphan(2);
     start_drain(&world).await;
     world.new_session();
@@ -310,7 +310,7 @@ async fn new_leader_keeps_the_operation_of_an_orphan() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_that_may_be_working_is_kept_without_a_workload_system() {
+async fn orphan_machine_with_possibly_busy_gpus_is_kept_if_no_workload_scheduler_is_configured() {
     for (utilization, why) in [(Some(40.0), "GPUs are in use"), (None, "no GPU utilization")] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.raise_level_to(2);

@@ -122,7 +122,7 @@ async fn report_only_mode_does_not_terminate_orphans() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn provider_listing_matches_machines_to_pending_and_already_terminated_instances() {
+async fn machine_listed_by_provider_confirms_a_pending_launch_or_reopens_a_termination() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.order("open", "a");
     world.launched("closed", "a");
@@ -187,7 +187,7 @@ async fn instance_fails_when_provider_cannot_find_its_machine_and_heartbeats_sto
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_with_a_new_id_is_a_duplicate_only_if_the_recorded_one_is_listed_too() {
+async fn second_machine_for_an_instance_is_terminated_only_if_the_provider_lists_both_machines() {
     for (missing, terminated) in [(&[3][..], 0), (&[][..], 1)] {
         let world = silent(10).await;
         let mut machines = all_but(&world, 10, missing);
@@ -248,7 +248,7 @@ async fn many_machines_missing_from_provider_listing_are_treated_as_provider_out
 /// If all machines are gone, no heartbeat can close the breaker, so the breaker must not keep the
 /// instances from being marked as failed forever.
 #[tokio::test(flavor = "current_thread")]
-async fn instances_eventually_fail_when_all_machines_are_gone() {
+async fn instances_eventually_fail_even_if_the_provider_reports_all_machines_as_gone() {
     for (ended, passes, expected) in [(false, 8, 0), (false, 12, 3), (true, 0, 3)] {
         let world = silent(3).await;
         world.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level: 1 }));
@@ -327,4 +327,28 @@ async fn control_plane_stops_launching_if_it_finds_a_machine_launched_by_its_res
     let scale =
         navarch_proto::fleet::RequestInstance { pool: "a".to_owned(), ..Default::default() };
     world.reject(Kind::RequestInstance(scale));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn instances_of_terminated_machines_are_marked_failed_despite_a_low_provider_rate_limit() {
+    let world = silent(8).await;
+    let mut spec = FleetSpec::clone(world.fleet().spec().unwrap());
+    spec.providers[0].max_calls_per_second = 1;
+    let apply = navarch_proto::fleet::ApplyFleetSpec { spec: Some(spec), ..Default::default() };
+    world.accept(Kind::ApplyFleetSpec(apply));
+    world.raise_level_to(1);
+    let mut listed = all_but(&world, 8, &[]);
+    listed.iter_mut().for_each(|machine| machine.state = MachineState::Terminated);
+    world.cloud().list_from_now(listed);
+    world.cloud().script_lookups([Some(MachineState::Terminated); 16]);
+    let (mut controller, leader) = (orphans(&world), world.leader("orphans"));
+    for expected in [5, 8] {
+        let seconds = async {
+            for _ in 0..70 {
+                world.advance(1).await;
+            }
+        };
+        tokio::join!(controller.reconcile(&leader), seconds);
+        assert_eq!(failed(&world).len(), expected);
+    }
 }

@@ -22,7 +22,7 @@ use crate::{
 const NAME: &str = "terminator";
 /// Interval between status checks of a machine that is still terminating.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// With many machines shutting down at a cloud, each adds this much to the interval, up to a minute.
+/// Time added to the poll interval for each machine that a cloud is shutting down, up to a minute.
 const POLL_SPACING: Duration = Duration::from_millis(250);
 /// How long a provider must consistently report a machine as not found before it counts as
 /// terminated. A single such response may be spurious, and a machine wrongly recorded as terminated

@@ -1,5 +1,7 @@
 //! The part of the orphan sweep that fails instances whose machine is gone.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use navarch_fleet::{FleetState, Instance};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
@@ -17,7 +19,9 @@ use crate::{breaker::breaker_check::BreakerCheck, provisioning::launch_response}
 
 /// Maximum number of missing machines looked up by ID after one listing. The rest wait for the next
 /// listing.
-const MAX_LOOKUPS: usize = 32;
+const MAX_LOOKUPS: u32 = 32;
+/// The longest time that the lookups after one listing may wait for the provider's rate limit.
+const MAX_PACING: Duration = Duration::from_secs(10);
 
 impl Orphans {
     /// Fails each instance in `absent` whose agent is silent and whose machine a lookup by ID
@@ -26,12 +30,21 @@ impl Orphans {
         &mut self,
         leader: &LeaderSession,
         name: &str,
-        absent: Vec<Absence>,
+        mut absent: Vec<Absence>,
         report: &mut Report,
     ) {
         let fleet = leader.view().fleet;
         let Ok(provider) = self.providers.get(&fleet, name) else { return };
-        let absent = &absent[..absent.len().min(MAX_LOOKUPS)];
+        // A lookup takes up to two calls.
+        let pace = provider.call_interval() * 2;
+        let count = (1..=MAX_LOOKUPS).rfind(|count| pace * *count <= MAX_PACING).unwrap_or(1);
+        // Lookups that decide nothing must not keep the other machines waiting.
+        if let Some(known) = self.known.get_mut(name).filter(|_| absent.len() > count as usize) {
+            let first = known.next_lookup % absent.len();
+            absent.rotate_left(first);
+            absent.truncate(count as usize);
+            known.next_lookup = first + absent.len();
+        }
         let lookups = absent.iter().map(async |Absence { instance, .. }| {
             let reference = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
             let machine =
@@ -42,7 +55,8 @@ impl Orphans {
             Ok::<_, ProviderError>((machine, reason))
         });
         let clock = leader.store().clock();
-        let Ok(lookups) = clock.timeout(PASS_TIMEOUT, join_all(lookups)).await else {
+        let Ok(lookups) = clock.timeout(PASS_TIMEOUT + pace * count, join_all(lookups)).await
+        else {
             return report
                 .fail(format!("timed out checking with {name} whether missing machines are gone"));
         };

@@ -3,8 +3,8 @@ use std::ops::Deref;
 use navarch_fleet::Permit;
 use navarch_provider::{HostFault, Provider, ProviderError, Restart, Termination};
 
-/// A provider's client. Its methods hide the provider's disruptive ones, so that those cannot be
-/// called without the gate's permit.
+/// A wrapper of a provider's client whose disruptive methods, such as `terminate`, require a
+/// `Permit` from the safety gate.
 pub(crate) struct Client<'a>(pub(super) &'a (dyn Provider + 'static));
 
 impl Client<'_> {

@@ -17,7 +17,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
 /// logged, because nothing waits for a location.
 pub(crate) struct Locations {
     providers: Arc<Providers>,
-    /// The client and the queries of each provider that has a topology.
+    /// The client and the location query state of each provider that reports network topology.
     queries: BTreeMap<String, (Arc<RateLimitedProvider>, LocationQueries)>,
     period: Duration,
 }
@@ -31,7 +31,8 @@ impl Locations {
         let (fleet, clock) = (leader.view().fleet, leader.store().clock());
         let provider = self.providers.get(&fleet, name).ok().filter(|one| one.has_topology());
         let Some(provider) = provider else { return };
-        // A changed configuration has a new client, and may have other locations or credentials.
+        // The query state is reset if the provider was reconfigured, as locations or credentials
+        // may differ.
         let known = self.queries.remove(name).filter(|(known, _)| Arc::ptr_eq(known, &provider));
         let mut queries = known.map(|(_, queries)| queries).unwrap_or_default();
         let due = queries.due(&fleet, name, clock.now());
@@ -61,7 +62,7 @@ impl Locations {
                 Err(error) => queries.record_failure(name, &error, clock.now()),
             }
         }
-        // A node that registers during a pause is queried when the pause ends.
+        // A node that registers while location queries are paused is queried when the pause ends.
         if !queries.pause(clock.now()).is_zero() {
             self.period = SHORTEST_PAUSE;
         }

@@ -4,7 +4,8 @@ use navarch_provider::{MachineLocation, ProviderError};
 use super::locations::Locations;
 use crate::testing::{Call, TestFleet, pool};
 
-/// Runs a pass after `seconds`, in which the cloud gives `answer`. Returns its queries and proposals.
+/// Advances `seconds` and runs the controller once, with `answer` as the cloud's response. Returns
+/// the numbers of queries and proposals.
 async fn pass(
     (world, controller): &mut (TestFleet, Locations),
     seconds: u64,
@@ -19,7 +20,7 @@ async fn pass(
 }
 
 #[tokio::test]
-async fn location_is_queried_once_per_boot_and_outlasts_failures() {
+async fn machine_location_is_queried_once_per_boot_and_kept_when_a_query_fails() {
     let topology = Some(PoolTopology { ignores_provider: true, ..PoolTopology::default() });
     let world = TestFleet::new(vec![pool("a", 0, 5), PoolSpec { topology, ..pool("b", 0, 5) }]);
     world.running("i1", "a");

@@ -147,7 +147,7 @@ impl Providers {
         Ok(provider)
     }
 
-    /// Refreshes what is known about the reservations of some pools.
+    /// Refreshes the cached capacity reservations of the pools that `is_wanted` selects.
     pub(crate) async fn refresh_reservations(
         &self,
         fleet: &FleetState,

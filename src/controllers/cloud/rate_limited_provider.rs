@@ -123,6 +123,11 @@ impl RateLimitedProvider {
         Client(&*self.provider)
     }
 
+    /// Returns the interval between calls at the steady rate.
+    pub(crate) fn call_interval(&self) -> Duration {
+        self.bucket.lock().unwrap_or_else(PoisonError::into_inner).step
+    }
+
     /// Like `acquire`, but also applies the rate limit for launch requests.
     pub(crate) async fn acquire_for_launch(&self) -> Client<'_> {
         if let Some(orders) = &self.orders {

@@ -57,7 +57,8 @@ impl AlertSource for Arc<CallCounts> {
         let providers = fleet.spec().into_iter().flat_map(|spec| &spec.providers);
         let condition = |name: &str| {
             let key = format!("provider/{name}/failing");
-            // One failure proves no outage, and a new leader knows nothing before its first call.
+            // The alert is left unchanged after a single failure, and before a new leader's first
+            // call.
             if matches!(self.failures_in_a_row(name), None | Some(1)) {
                 return Condition::still_firing(fleet, &key).pop();
             }
@@ -106,8 +107,8 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     all
 }
 
-/// Returns a condition for each open breaker without an override. A zone's breaker raises no second
-/// alert beside that of the fleet, or of a pool with nodes in the zone.
+/// Returns a condition for each open breaker without an override. A zone's breaker raises no alert
+/// if the fleet's breaker, or that of a pool with nodes in the zone, already does.
 fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condition> {
     let is_alarming = move |one: &Breaker| one.is_open(now) && one.force(now).is_none();
     let has_wider = move |zone: &BreakerKey| {
@@ -121,11 +122,13 @@ fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condi
         })
     };
     let firing = Condition::still_firing(fleet, "breaker/");
-    let wanted = move |key: &BreakerKey| {
+    let wanted = move |key: &BreakerKey, breaker: &Breaker| {
         let is_covered = (key.scope == BreakerScope::Zone && has_wider(key))
             || fleet.is_part_of_open_domain(key, now);
         // An alert that has fired must not be resolved while its breaker is open.
-        !is_covered || firing.iter().any(|one| one.key == format!("breaker/{key}"))
+        (is_alarming(breaker) && !is_covered)
+            || (breaker.is_open(now)
+                && firing.iter().any(|one| one.key == format!("breaker/{key}")))
     };
     fleet.breakers().filter_map(move |(key, breaker)| {
         let subject = match key.scope {
@@ -133,7 +136,7 @@ fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condi
             BreakerScope::Domain => format!("domain/{}", key.name),
             BreakerScope::Fleet | BreakerScope::Zone => "fleet".to_owned(),
         };
-        (is_alarming(breaker) && wanted(key)).then(|| Condition {
+        wanted(key, breaker).then(|| Condition {
             key: format!("breaker/{key}"),
             subject,
             text: format!(
@@ -173,15 +176,15 @@ fn blocked(node: &Node) -> Option<Condition> {
     Some(of_node(node, "operation-blocked", text))
 }
 
-/// Warns during the last sixth of the time for which maintenance protects a broken machine, which
-/// is 12 hours by default.
+/// Warns that maintenance will soon stop protecting a broken machine from repair. The warning
+/// covers the last sixth of the maintenance limit, so it lasts 12 hours by default.
 fn protection_ending(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Condition> {
-    // The operator who set an expiry needs no reminder of it.
+    // No alert is raised if the protection ends at an expiry time that the operator chose.
     let until = node.operator_hold().and_then(|hold| hold.until);
     let ends = fleet.protection_ends(node).filter(|ends| now < *ends && Some(*ends) != until);
     let ends = ends.filter(|_| node.operation().is_some())?;
     let text = format!(
-        "node {0} is in maintenance and is faulty or unreachable; Navarch will repair or replace \
+        "node {0} is in maintenance and is faulty or unreachable; Navarch may repair or replace \
          it from {1} on, unless you run `navarch cordon {0}` again",
         node.id,
         ends.to_timestamp()
@@ -190,18 +193,28 @@ fn protection_ending(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Co
         .then(|| of_node(node, "maintenance-ending", text))
 }
 
+/// Returns the alert condition for a pool below its target. Once fired, the alert lasts until the
+/// machines exist, even if the pool is paused or a launch is retried.
 fn short(fleet: &FleetState, pool: &Pool) -> Option<Condition> {
-    let (name, size) = (&pool.name, fleet.pool_counts(pool.name.as_str()).size());
-    let is_held = !pool.held_reason.is_empty() && !pool.paused;
-    (size < pool.target && is_held).then(|| Condition {
-        key: format!("pool-short/{name}"),
+    let (name, counts) = (&pool.name, fleet.pool_counts(pool.name.as_str()));
+    let size = counts.size();
+    if size.saturating_sub(counts.provisioning) >= pool.target {
+        return None;
+    }
+    let key = format!("pool-short/{name}");
+    if size >= pool.target || pool.held_reason.is_empty() || pool.paused {
+        return Condition::still_firing(fleet, &key).into_iter().find(|one| one.key == key);
+    }
+    Some(Condition {
+        key,
         subject: format!("pool/{name}"),
         text: format!("pool {name} has {size} of {} machines: {}", pool.target, pool.held_reason),
         lasting: SHORT_FOR,
     })
 }
 
-/// Keeps the alerts of lower thresholds firing, because "resolved" would be untrue.
+/// Returns a pool's cost budget conditions. Alerts for lower thresholds keep firing, because those
+/// thresholds are still exceeded.
 fn budget_marks(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec<Condition> {
     let Some(highest) = budget_mark(fleet, spec, now) else { return Vec::new() };
     let prefix = highest.key.trim_end_matches(|letter: char| letter.is_ascii_digit());

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{
-    ApplyFleetSpec, BreakerScope, Budget, HoldPool, RecordBreaker, SetLevel,
+    ApplyFleetSpec, BreakerScope, Budget, HoldPool, OverrideBreaker, RecordBreaker, SetLevel,
 };
 use navarch_provider::{CallCounts, ProviderError};
 
@@ -33,6 +33,10 @@ async fn pool_below_target_fires_one_alert_after_thirty_minutes() {
     }
     assert_eq!(world.events("alert").len(), 1);
     world.accept(hold(""));
+    world.running("i1", "a");
+    world.reconcile(&mut Alerts::default());
+    assert_eq!(keys(&world), ["pool-short/a"], "one machine is still missing");
+    world.running("i2", "a");
     world.reconcile(&mut Alerts::default());
     assert_eq!(keys(&world), Vec::<String>::new());
     assert_eq!(world.events("alert"), ["alert-firing", "alert-resolved"]);
@@ -64,7 +68,7 @@ async fn each_cost_budget_threshold_fires_one_alert() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn provider_alert_lasts_across_a_leader_change_until_a_call_succeeds() {
+async fn alert_for_a_failing_provider_survives_a_leader_change_until_a_provider_call_succeeds() {
     let (world, calls) = (TestFleet::new(vec![pool("a", 0, 5)]), Arc::new(CallCounts::default()));
     world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let mut controller = Alerts::default().with_source(Box::new(Arc::clone(&calls)));
@@ -85,7 +89,25 @@ async fn provider_alert_lasts_across_a_leader_change_until_a_call_succeeds() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn zone_alert_is_hidden_only_by_a_pool_with_nodes_in_the_zone() {
+async fn breaker_alert_is_not_resolved_by_forcing_the_breaker_open() {
+    let (world, mut controller) = (TestFleet::new(vec![pool("a", 0, 5)]), Alerts::default());
+    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
+    let (scope, name, reason) = (BreakerScope::Pool.into(), "a".to_owned(), "6 of 9".to_owned());
+    let open = RecordBreaker { scope, name, reason, open: true, ..Default::default() };
+    world.accept(Kind::RecordBreaker(open.clone()));
+    world.reconcile(&mut controller);
+    world.advance(1_800).await;
+    world.reconcile(&mut controller);
+    let RecordBreaker { name, reason, .. } = open;
+    let (force, duration_ms) = (navarch_proto::fleet::BreakerForce::Open.into(), 60_000);
+    let force = OverrideBreaker { scope, name, reason, force, duration_ms, breaker_revision: 0 };
+    world.accept(Kind::OverrideBreaker(force));
+    world.reconcile(&mut controller);
+    assert_eq!(keys(&world), ["breaker/pool a"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn zone_breaker_alert_is_suppressed_only_by_the_breaker_of_a_pool_in_that_zone() {
     for (open_pool, alerts) in [("a", 1), ("b", 2)] {
         let world = TestFleet::new(vec![pool("a", 0, 5), pool("b", 0, 5)]);
         world.running("i1", "a");

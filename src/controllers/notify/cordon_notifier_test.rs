@@ -38,7 +38,7 @@ fn drain(world: &TestFleet, node_id: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cordons_and_uncordons_are_notified_once() {
+async fn workload_scheduler_is_notified_once_of_each_cordon_and_uncordon() {
     let world = world();
     let mut announcer = announcer(&world);
     assert_eq!(world.reconcile(&mut announcer), Report::default());
@@ -54,7 +54,7 @@ async fn cordons_and_uncordons_are_notified_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn only_latest_cordon_change_per_node_is_notified() {
+async fn workload_scheduler_is_notified_only_of_the_latest_cordon_or_uncordon_of_a_node() {
     let world = world();
     let mut announcer = announcer(&world);
     cordon(&world, "m-i1", "");
@@ -77,7 +77,7 @@ async fn only_latest_cordon_change_per_node_is_notified() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cancelled_drain_is_notified_as_cordon_or_uncordon() {
+async fn canceling_a_drain_notifies_the_workload_scheduler_whether_the_node_stays_cordoned() {
     let world = world();
     let mut announcer = announcer(&world);
     let refuse = |node_id: &str| {
@@ -132,7 +132,7 @@ async fn failed_cordon_notification_is_retried_for_a_minute() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_cordon_notification_is_not_retried() {
+async fn cordon_notification_that_the_workload_scheduler_refuses_is_not_retried() {
     let world = world();
     let mut announcer = announcer(&world);
     world.workloads.answer([refused()]);
@@ -146,7 +146,7 @@ async fn refused_cordon_notification_is_not_retried() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resends_only_notifications_from_last_minute() {
+async fn new_leader_resends_cordon_notifications_only_from_the_last_minute() {
     let mut world = world();
     cordon(&world, "m-i1", "long ago");
     world.advance(61).await;

@@ -38,7 +38,7 @@ fn held_s(world: &TestFleet, drain_backoff: &mut DrainBackoff) -> u64 {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_backoff_doubles_with_each_refusal() {
+async fn delay_before_the_next_drain_doubles_each_time_the_workload_scheduler_refuses_one() {
     let world = world();
     let mut drain_backoff = DrainBackoff::default();
     assert_eq!(held_s(&world, &mut drain_backoff), 0);
@@ -59,7 +59,7 @@ async fn drain_backoff_doubles_with_each_refusal() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_picks_another_node_after_refused_drain() {
+async fn scale_down_picks_another_node_after_the_workload_scheduler_refuses_a_drain() {
     let world = world();
     let mut scale_down = ScaleDown::new(std::sync::Arc::clone(&world.liveness));
     let scale =

@@ -129,8 +129,9 @@ fn under_way(node: &Node) -> Option<Drain> {
     }
 }
 
-/// Returns whether a lost node's drain has nothing to wait for. An operation goes on to disrupt the
-/// machine, so its drain still asks the workload system, whose jobs may have outlived the agent.
+/// Returns whether a lost node's drain has nothing to wait for. A drain that is part of an
+/// operation precedes a disruptive step, so it still queries the workload system: jobs may outlive
+/// the agent.
 fn is_presumed_dead(node: &Node) -> bool {
     node.is_lost() && node.operation().is_none_or(|operation| operation.drain.is_none())
 }

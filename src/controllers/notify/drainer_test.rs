@@ -60,7 +60,7 @@ async fn drain_finishes_immediately_when_no_workload_scheduler_is_configured() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn unacknowledged_drain_finishes_at_its_deadline() {
+async fn drain_that_the_workload_scheduler_never_acknowledges_finishes_at_its_deadline() {
     let world = world("webhook");
     drain(&world, world.now_ms() + 3_600_000);
     world.advance(3_599).await;
@@ -103,7 +103,7 @@ async fn drain_of_lost_node_finishes_immediately() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn removing_the_notifier_finishes_pending_drains() {
+async fn removing_the_notifier_from_the_configuration_finishes_pending_drains() {
     let world = world("webhook");
     drain(&world, 0);
     let mut spec = (**world.fleet().spec().unwrap()).clone();
@@ -134,7 +134,7 @@ async fn workload_scheduler_is_notified_of_a_drain_and_polled_until_the_node_is_
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_drain_is_rolled_back() {
+async fn node_returns_to_service_when_the_workload_scheduler_refuses_its_drain() {
     let world = world("webhook");
     world.workloads.answer([refused()]);
     drain(&world, 0);
@@ -147,7 +147,7 @@ async fn refused_drain_is_rolled_back() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn late_refusal_of_an_earlier_drain_does_not_cancel_a_newer_drain() {
+async fn workload_schedulers_late_refusal_of_an_earlier_drain_does_not_cancel_a_newer_drain() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);

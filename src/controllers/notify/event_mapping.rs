@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn health_change_notification_names_the_health_rule_even_if_the_rule_is_unchanged() {
+    async fn consecutive_health_notifications_caused_by_the_same_rule_each_name_that_rule() {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.running("i1", "a");
         let verdict = |verdict: HealthStatus| {

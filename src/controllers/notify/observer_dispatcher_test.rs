@@ -112,7 +112,7 @@ fn fail(world: &TestFleet, id: &str, kind: FailureKind) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn each_health_transition_is_delivered_once() {
+async fn each_change_of_node_health_is_delivered_to_an_observer_once() {
     let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
     let mut dispatcher = of(&world, &recorder);
     world.reconcile(&mut dispatcher);
@@ -169,7 +169,7 @@ async fn new_leader_resumes_event_delivery_from_saved_cursor() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_delivery_is_retried_and_keeps_event_order() {
+async fn failed_event_delivery_to_an_observer_is_retried_before_later_events_are_sent() {
     let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
     let mut dispatcher = of(&world, &recorder);
     recorder.failures.lock().unwrap().push(NotifyError::Failed("busy".to_owned()));
@@ -188,7 +188,7 @@ async fn failed_delivery_is_retried_and_keeps_event_order() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn observer_panic_skips_event_without_affecting_other_observers() {
+async fn event_is_skipped_for_an_observer_that_panics_and_still_delivered_to_the_others() {
     let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
     let broken = Arc::new(RecordingObserver { panics: true, ..RecordingObserver::default() });
     let observers =

@@ -18,7 +18,7 @@ use navarch_proto::{
 use super::fixture::{Fixture, HOUR, NODE};
 use crate::scheduling::{schedulers::Schedulers, workload::KnownWork};
 
-/// Adds a queue to the real knowledge about nodes without a scheduler.
+/// Wraps the real `KnownWork` and adds a flag that simulates jobs waiting in a queue.
 struct Queue(KnownWork, Arc<AtomicBool>);
 
 impl Workload for Queue {
@@ -35,7 +35,8 @@ impl Workload for Queue {
     }
 }
 
-/// Returns five busy nodes with a check that needs 100 GB/s, and the switch for waiting jobs.
+/// Returns five busy nodes with a check that needs 100 GB/s, and a flag that simulates waiting
+/// jobs.
 async fn checked(when: &[SweepTrigger]) -> (Fixture, Arc<AtomicBool>) {
     let check = ActiveCheck {
         name: "ring".to_owned(),
@@ -81,7 +82,7 @@ impl Fixture {
         fleet.nodes().filter(|one| one.is_being_checked()).map(|one| one.id.to_string()).collect()
     }
 
-    /// Answers check commands until there are none. `slow` measures 40 GB/s.
+    /// Acknowledges check commands until none remain. The node `slow` reports only 40 GB/s.
     async fn measure(&mut self, slow: &str) {
         while !self.held().is_empty() {
             for node_id in self.held() {
@@ -103,7 +104,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn slow_node_is_rebooted_checked_again_and_then_replaced() {
+async fn node_that_fails_a_bandwidth_check_is_rebooted_and_then_replaced_if_it_fails_again() {
     let (mut fleet, _) = checked(&[]).await;
     fleet.utilization = 0.0;
     fleet.start_sweep().await;
@@ -127,7 +128,7 @@ async fn slow_node_is_rebooted_checked_again_and_then_replaced() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn busy_nodes_are_never_checked_and_a_check_that_cannot_run_blames_no_node() {
+async fn active_checks_skip_busy_nodes_and_mark_no_node_faulty_if_they_cannot_run() {
     let (mut fleet, _) = checked(&[]).await;
     fleet.start_sweep().await;
     fleet.run(180).await;
@@ -143,7 +144,7 @@ async fn busy_nodes_are_never_checked_and_a_check_that_cannot_run_blames_no_node
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn weekly_check_gives_way_to_jobs_and_keeps_the_cordon_of_an_operator() {
+async fn waiting_jobs_cancel_the_weekly_node_check_without_removing_an_operators_cordon() {
     let (mut fleet, waiting) = checked(&[SweepTrigger::Weekly]).await;
     fleet.utilization = 0.0;
     fleet.run(1).await;
@@ -170,7 +171,7 @@ async fn weekly_check_gives_way_to_jobs_and_keeps_the_cordon_of_an_operator() {
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn interrupted_sweep_releases_its_nodes_and_repairs_none(
+async fn interrupting_a_round_of_active_checks_returns_its_nodes_to_service_without_repairs(
     #[values("pause", "observe", "restore")] interruption: &str,
 ) {
     let (mut fleet, _) = checked(&[]).await;
@@ -194,7 +195,7 @@ async fn interrupted_sweep_releases_its_nodes_and_repairs_none(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn open_breaker_ends_the_runs_behind_it_without_a_result() {
+async fn opening_a_circuit_breaker_stops_active_checks_without_passing_or_failing_any_node() {
     let (mut fleet, _) = checked(&[]).await;
     fleet.utilization = 0.0;
     fleet.start_sweep().await;
@@ -207,6 +208,6 @@ async fn open_breaker_ends_the_runs_behind_it_without_a_result() {
     }));
     fleet.run(2).await;
     assert!(fleet.held().is_empty());
-    assert!(fleet.sweep().runs[0].message.ends_with("is behind an open circuit breaker"));
+    assert!(fleet.sweep().runs[0].message.ends_with("is affected by an open circuit breaker"));
     assert_eq!(fleet.sweep().message, "0 passed, 0 faulty, 5 without a verdict");
 }

@@ -64,7 +64,8 @@ impl Controller for Operations {
         ]
     }
 
-    /// An interruption does not wait for an operator. The gate denies every other step.
+    /// In adopt mode, drains for cloud interruptions must still run. The safety gate denies other
+    /// steps.
     fn works_while_adopting(&self) -> bool {
         true
     }
@@ -73,8 +74,8 @@ impl Controller for Operations {
         let mut report = Report::default();
         let clock = leader.store().clock();
         let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.rng());
-        // A controller's own events do not wake it, so the steps that a refresh has made due are
-        // planned in a second round.
+        // A controller's own events do not wake it, so a second round plans the steps that became
+        // due through a `RefreshNodes` proposal.
         for _ in 0..2 {
             let steps = self.plan(&leader.view().fleet, leader.now_ms(), new_id);
             let refreshes = steps.iter().any(|step| matches!(step, Kind::RefreshNodes(_)));

@@ -8,7 +8,7 @@ use navarch_proto::{
 
 use super::fixture::{Fixture, HOUR, NODE, xid};
 
-/// Raises the level, and checks that the converted state survives a snapshot.
+/// Raises the feature level to 2, and checks that the converted state survives a snapshot.
 async fn raise(fleet: &mut Fixture) {
     fleet.world.raise_level_to(2);
     fleet.run(1).await;
@@ -21,7 +21,7 @@ async fn raise(fleet: &mut Fixture) {
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn escalating_repair_runs_each_command_once_whenever_the_feature_level_is_raised(
+async fn raising_the_feature_level_at_any_step_of_a_repair_repeats_no_repair_command(
     #[values(0, 1, 2, 3, 4, 5, 6)] raised_before: u32,
 ) {
     let mut fleet = Fixture::at_level(1, |_| {}).await;
@@ -47,7 +47,7 @@ async fn escalating_repair_runs_each_command_once_whenever_the_feature_level_is_
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cordons_drains_and_notices_keep_their_meaning() {
+async fn cordons_drains_and_interruption_notices_survive_the_upgrade_to_feature_level_2() {
     let mut fleet = Fixture::at_level(1, |_| {}).await;
     fleet.scale(4);
     fleet.run(1).await;
@@ -74,7 +74,7 @@ async fn cordons_drains_and_notices_keep_their_meaning() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn running_preflight_check_and_provider_restart_keep_their_commands() {
+async fn preflight_check_and_machine_restart_in_progress_survive_a_feature_level_upgrade() {
     let mut fleet = Fixture::at_level(1, |pool| pool.preflight = "burn-in".to_owned()).await;
     fleet.world.cloud().offer_restarts();
     fleet.answer("m-i2", "burn-in", "").await;

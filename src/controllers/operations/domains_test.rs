@@ -62,7 +62,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn dark_rack_in_a_pool_of_72_is_one_incident_and_is_kept_until_an_operator_decides() {
+async fn rack_outage_opens_one_circuit_breaker_and_replaces_no_node_until_an_operator_acts() {
     let mut fleet = racks(18, 72, |_| {}).await;
     let rack: Vec<_> = (19..=36).map(|number| format!("m-i{number}")).collect();
     fleet.silent.extend(rack[..11].iter().cloned());
@@ -73,7 +73,8 @@ async fn dark_rack_in_a_pool_of_72_is_one_incident_and_is_kept_until_an_operator
     assert_eq!((fleet.world.events("breaker-opened").len(), fleet.alerts().len()), (1, 1));
     let state = fleet.world.fleet();
     assert_eq!((fleet.wanted(), state.pool_info(state.pool("a").unwrap()).healthy_nodes), (72, 54));
-    // Substitutes come at 10 % per hour, and no machine is removed for them or for a lower target.
+    // Extra machines are added at 10% per hour. Neither they nor a lower target cause a
+    // termination.
     for wanted in [79, 86, 90, 90] {
         fleet.pass(if wanted == 79 { 300 } else { HOUR }).await;
         fleet.scale(72);
@@ -99,7 +100,7 @@ async fn dark_rack_in_a_pool_of_72_is_one_incident_and_is_kept_until_an_operator
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn spares_of_other_racks_cover_a_dark_rack_whose_breaker_closes_when_it_returns() {
+async fn spares_in_other_racks_cover_a_rack_outage_and_the_breaker_closes_on_recovery() {
     let mut fleet = racks(4, 12, |pool| pool.spares = 4).await;
     assert_eq!(fleet.spare_racks(), ["0/leaf-0", "0/leaf-1", "1/leaf-2", "1/leaf-3"]);
     fleet.silent.extend((1..=4).map(|number| format!("m-i{number}")));
@@ -112,7 +113,7 @@ async fn spares_of_other_racks_cover_a_dark_rack_whose_breaker_closes_when_it_re
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn distant_spare_is_preferred_to_a_near_one_that_has_missed_heartbeats() {
+async fn healthy_spare_in_another_rack_is_preferred_to_a_silent_spare_in_the_same_rack() {
     let mut fleet = racks(4, 12, |pool| pool.spares = 4).await;
     let state = fleet.world.fleet();
     let is_spare = |id: &String| state.node(id).unwrap().is_ready_spare();
@@ -126,7 +127,7 @@ async fn distant_spare_is_preferred_to_a_near_one_that_has_missed_heartbeats() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn spare_takes_over_only_within_its_nvlink_domain() {
+async fn spare_node_replaces_only_a_node_in_its_own_nvlink_domain() {
     let mut fleet =
         racks(6, 20, |pool| (pool.spares, pool.spares_per_nvlink_domain) = (1, true)).await;
     assert_eq!(fleet.spare_racks().len(), 4);
@@ -141,7 +142,7 @@ async fn spare_takes_over_only_within_its_nvlink_domain() {
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_empties_whole_racks() {
     let mut fleet = racks(4, 16, |_| {}).await;
-    // The oldest machines, which would go otherwise, are not in the rack that is easiest to empty.
+    // Scale-down normally removes the oldest machines, which are not in the easiest rack to empty.
     fleet.register_with(&[("pool", "a"), (NVLINK_LABEL, "rack-0")], "m-i12", "boot-1");
     fleet.scale(13);
     fleet.run(1).await;
@@ -151,7 +152,7 @@ async fn scale_down_empties_whole_racks() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn spares_move_to_the_nvlink_domains_that_lack_one() {
+async fn spare_nodes_are_rebalanced_so_that_each_nvlink_domain_has_one() {
     let mut fleet = racks(6, 20, |pool| pool.spares = 4).await;
     let state = fleet.world.fleet();
     for spare in state.ready_spares("a") {

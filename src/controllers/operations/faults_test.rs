@@ -11,7 +11,7 @@ use super::fixture::{Fixture, HOUR, NODE, check, xid};
 const GPU: &str = "m-i1-gpu0";
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_returns_to_service_only_after_a_fresh_report_verifies_its_reset() {
+async fn node_returns_to_service_after_a_gpu_reset_only_once_a_new_health_report_passes() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
     assert_eq!(fleet.progress(NODE), "fault drain running");
@@ -30,7 +30,7 @@ async fn node_returns_to_service_only_after_a_fresh_report_verifies_its_reset() 
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn worse_finding_of_the_same_rule_gets_its_stronger_repair(
+async fn more_severe_fault_from_the_same_health_rule_escalates_the_repair(
     #[values(false, true)] is_during_reset: bool,
 ) {
     let mut fleet = Fixture::new().await;
@@ -52,7 +52,7 @@ async fn worse_finding_of_the_same_rule_gets_its_stronger_repair(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn check_that_fails_once_keeps_work_away_until_it_passes_and_starts_no_repair() {
+async fn single_health_check_failure_makes_the_node_unschedulable_but_starts_no_repair() {
     let mut fleet = Fixture::new().await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;
     assert_eq!(
@@ -83,7 +83,7 @@ async fn drain_is_undone_if_the_failing_check_passes_before_the_node_is_drained(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn check_that_still_fails_after_the_reboot_gets_the_machine_replaced() {
+async fn machine_is_replaced_if_its_health_check_still_fails_after_a_reboot() {
     let mut fleet = Fixture::new().await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;
@@ -97,7 +97,7 @@ async fn check_that_still_fails_after_the_reboot_gets_the_machine_replaced() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn recurring_fault_starts_at_the_next_repair_and_quarantines_only_its_gpu() {
+async fn recurring_fault_escalates_to_the_next_repair_and_quarantines_only_the_faulty_gpu() {
     let mut fleet = Fixture::new().await;
     for repair in ["reset-gpu", "reboot"] {
         fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
@@ -115,7 +115,7 @@ async fn recurring_fault_starts_at_the_next_repair_and_quarantines_only_its_gpu(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn replacement_that_outlives_its_fault_ends_no_job_and_quarantines_nothing() {
+async fn replacing_a_node_whose_fault_has_cleared_waits_for_its_jobs_and_quarantines_no_gpu() {
     let mut fleet = Fixture::with(|pool| pool.repair = vec!["replace".to_owned()]).await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;
@@ -130,7 +130,7 @@ async fn replacement_that_outlives_its_fault_ends_no_job_and_quarantines_nothing
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn disruption_budget_admits_one_repair_of_five_nodes_at_a_time() {
+async fn disruption_budget_allows_one_repair_at_a_time_in_a_pool_of_five_nodes() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", GPU)).await;
     fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
@@ -165,7 +165,7 @@ async fn standalone_node_is_repaired_but_never_replaced() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn requested_replacements_open_no_circuit_breaker_and_quarantine_nothing() {
+async fn replacements_requested_by_an_operator_open_no_circuit_breaker_and_quarantine_no_gpu() {
     let mut fleet = Fixture::new().await;
     let nodes = ["m-i1", "m-i2", "m-i3", "m-i4"];
     for node in nodes {
@@ -202,7 +202,7 @@ async fn pool_whose_faults_opened_the_circuit_breaker_can_still_be_scaled_down()
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_without_a_configured_pool_is_repaired_only_if_standalone_repair_allows_it() {
+async fn node_without_a_pool_is_repaired_only_if_the_standalone_repair_setting_allows_it() {
     let mut fleet = Fixture::new().await;
     fleet.register_in("", "own", "boot-1");
     fleet.event("own", xid(48, "reset-gpu", "own-gpu0")).await;
@@ -218,7 +218,7 @@ async fn node_without_a_configured_pool_is_repaired_only_if_standalone_repair_al
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn reboot_that_waits_for_idle_gpus_is_canceled_once_its_check_passes() {
+async fn pending_reboot_is_canceled_when_the_health_check_that_caused_it_passes() {
     let mut fleet = Fixture::new().await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;

@@ -1,5 +1,5 @@
-//! A fleet with the controllers that take part in operations. Tests play the agents, the cloud and
-//! the workload system.
+//! A test fleet with the controllers that take part in operations. Tests simulate the agents, the
+//! cloud and the workload system.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -168,7 +168,7 @@ impl Fixture {
         }));
     }
 
-    /// Sends a report with check results and all current notices.
+    /// Sends a health report with check results and the full list of current cloud notices.
     pub(super) async fn report(&mut self, node: &str, observations: Vec<Observation>) {
         self.send(
             node,

@@ -1,4 +1,5 @@
-//! Tests of conditions that hold a node, and of the faults that follow them.
+//! Tests of health conditions that only block new work on a node (holds), and of the faults that
+//! they can turn into.
 
 use navarch_fleet::InstanceState;
 use navarch_proto::{
@@ -14,7 +15,7 @@ fn port(repair: &str, only_holds: bool) -> Observation {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn hold_stops_new_work_replaces_nothing_and_ends_with_its_cause() {
+async fn down_network_port_keeps_the_node_unschedulable_but_unreplaced_until_it_recovers() {
     let mut fleet = Fixture::new().await;
     for _ in 0..3 {
         fleet.report(NODE, vec![port("", true)]).await;
@@ -29,7 +30,7 @@ async fn hold_stops_new_work_replaces_nothing_and_ends_with_its_cause() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn reboot_is_not_verified_while_its_port_is_still_held_and_then_escalates() {
+async fn node_whose_network_port_stays_down_after_a_reboot_is_replaced() {
     let mut fleet = Fixture::new().await;
     for only_holds in [true, false, false] {
         fleet.report(NODE, vec![port("reboot", only_holds)]).await;
@@ -45,7 +46,7 @@ async fn reboot_is_not_verified_while_its_port_is_still_held_and_then_escalates(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn override_of_a_hold_also_covers_the_fault_that_follows() {
+async fn uncordoning_a_node_with_a_down_network_port_prevents_a_later_repair_for_that_port() {
     let mut fleet = Fixture::new().await;
     fleet.report(NODE, vec![port("reboot", true)]).await;
     fleet.uncordon(NODE);
@@ -56,7 +57,7 @@ async fn override_of_a_hold_also_covers_the_fault_that_follows() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn same_port_failing_on_every_node_opens_a_breaker_and_replaces_nothing() {
+async fn same_network_port_failing_on_all_nodes_opens_a_circuit_breaker_and_replaces_no_node() {
     let mut fleet = Fixture::new().await;
     let nodes = ["m-i1", "m-i2", "m-i3", "m-i4", "m-i5"];
     for only_holds in [true, false, false, false] {

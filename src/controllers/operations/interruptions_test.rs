@@ -11,7 +11,7 @@ use super::fixture::{Fixture, HOUR, NODE};
 const DAY: u64 = 24 * HOUR;
 
 #[tokio::test(flavor = "current_thread")]
-async fn wave_of_spot_notices_drains_and_replaces_every_node_and_opens_no_breaker() {
+async fn spot_interruptions_of_all_nodes_replace_each_node_without_opening_a_circuit_breaker() {
     let mut fleet = Fixture::new().await;
     for number in 1..=5 {
         let node = format!("m-i{number}");
@@ -28,7 +28,7 @@ async fn wave_of_spot_notices_drains_and_replaces_every_node_and_opens_no_breake
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn nothing_blocks_the_drain_for_a_spot_notice(
+async fn spot_interruption_drains_the_node_despite_pauses_circuit_breakers_and_pool_settings(
     #[values("pause", "breaker", "observe", "no auto_replace", "maintenance", "max_nodes")]
     obstacle: &str,
 ) {
@@ -62,7 +62,7 @@ async fn nothing_blocks_the_drain_for_a_spot_notice(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn maintenance_in_two_weeks_cordons_a_day_ahead_and_drains_65_minutes_ahead() {
+async fn cloud_maintenance_notice_cordons_a_day_ahead_and_drains_65_minutes_ahead() {
     let mut fleet = Fixture::new().await;
     fleet.report(NODE, vec![fleet.notice(14 * DAY)]).await;
     fleet.run(13 * DAY - 10).await;
@@ -77,7 +77,7 @@ async fn maintenance_in_two_weeks_cordons_a_day_ahead_and_drains_65_minutes_ahea
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn spot_notice_after_a_maintenance_notice_drains_at_once() {
+async fn spot_interruption_notice_drains_a_node_at_once_despite_a_pending_maintenance_notice() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, fleet.notice(10 * HOUR)).await;
     fleet.event(NODE, fleet.notice(120)).await;
@@ -85,7 +85,7 @@ async fn spot_notice_after_a_maintenance_notice_drains_at_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn withdrawn_notice_undoes_the_drain_and_keeps_the_machine() {
+async fn drain_is_undone_and_machine_is_kept_when_the_cloud_withdraws_its_interruption_notice() {
     let mut fleet = Fixture::new().await;
     fleet.report(NODE, vec![fleet.notice(HOUR)]).await;
     assert_eq!(fleet.progress(NODE), "interruption drain running");
@@ -113,7 +113,7 @@ async fn announced_cloud_reboot_causes_no_replacement_despite_missed_heartbeats(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn notice_that_was_overridden_early_still_gets_its_drain() {
+async fn node_is_drained_before_an_announced_interruption_even_if_an_operator_uncordoned_it() {
     let mut fleet = Fixture::new().await;
     let notice = fleet.notice(10 * HOUR);
     fleet.report(NODE, vec![notice.clone()]).await;
@@ -125,7 +125,7 @@ async fn notice_that_was_overridden_early_still_gets_its_drain() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn operation_cites_the_notice_that_comes_first() {
+async fn drain_reason_comes_from_the_notice_with_the_earliest_interruption() {
     let mut fleet = Fixture::new().await;
     let named = |message: &str, seconds| Observation {
         message: message.to_owned(),
@@ -144,7 +144,7 @@ async fn operation_cites_the_notice_that_comes_first() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_works_until_65_minutes_before_the_end_of_its_capacity_which_can_be_extended() {
+async fn machine_is_drained_65_minutes_before_it_expires_and_a_later_expiry_cancels_the_drain() {
     let mut fleet = Fixture::new().await;
     let end_in = |fleet: &Fixture, seconds: u64| {
         let (node_id, at_ms) = (NODE.to_owned(), fleet.world.now_ms() + seconds * 1_000);
@@ -152,7 +152,7 @@ async fn machine_works_until_65_minutes_before_the_end_of_its_capacity_which_can
         fleet.world.accept(Kind::RecordMachineEnd(end));
     };
     end_in(&fleet, 8 * HOUR);
-    // The agent does not know of the end, so its list of notices does not withdraw it.
+    // The agent does not know the machine's expiry, so its empty list of notices does not clear it.
     fleet.report(NODE, vec![]).await;
     fleet.run(8 * HOUR - 66 * 60).await;
     assert_eq!((fleet.status(NODE), fleet.requested()), (NodeStatus::Active, vec![]));

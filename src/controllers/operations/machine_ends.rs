@@ -9,15 +9,15 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use crate::Providers;
 
-/// The interval between queries, and the least one after a node has registered.
+/// The interval between queries. After a node registers, the minimum is `SHORTEST_PERIOD`.
 const PERIOD: Duration = Duration::from_secs(60);
 const SHORTEST_PERIOD: Duration = Duration::from_secs(10);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The markets whose machines have a time limit.
+/// The markets (purchase options) whose machines have a time limit.
 const LIMITED: [&str; 3] = ["capacity-block", "flex", "reservation-bound"];
 
-/// The controller that follows reservations, and records when providers will take machines whose
-/// capacity is limited in time. The end of such a machine is an interruption of its node.
+/// The controller that tracks reservations, and records when providers will reclaim machines that
+/// have a time limit. The expiry of such a machine is handled as an interruption of its node.
 pub(crate) struct MachineEnds {
     providers: Arc<Providers>,
     queried_at: Option<Instant>,
@@ -45,7 +45,8 @@ impl MachineEnds {
     }
 }
 
-/// Returns the providers that may have machines with a time limit. A template can set one, too.
+/// Returns the providers that may have machines with a time limit. A launch template can set one
+/// too.
 fn limited_providers(fleet: &FleetState) -> BTreeSet<&str> {
     let mut names = BTreeSet::new();
     for pool in fleet.spec().into_iter().flat_map(|spec| &spec.pools) {
@@ -56,7 +57,8 @@ fn limited_providers(fleet: &FleetState) -> BTreeSet<&str> {
             let is_limited = has_template || LIMITED.contains(&entry.market.as_str());
             names.extend(is_limited.then_some(entry.name.as_str()));
         }
-        // A machine outlives its entry in the configuration.
+        // Existing machines count too, because their provider entry may have left the
+        // configuration.
         let live = fleet.instances_in_pool(&pool.name).filter(|one| one.is_live());
         let limited = live.filter(|one| LIMITED.contains(&&*one.market));
         names.extend(limited.map(|one| one.provider.as_str()));
@@ -65,7 +67,8 @@ fn limited_providers(fleet: &FleetState) -> BTreeSet<&str> {
     names
 }
 
-/// Returns the proposal that records an end, unless it is recorded or has passed.
+/// Returns the proposal that records a machine's expiry, unless it is already recorded or has
+/// passed.
 fn record(fleet: &FleetState, provider: &str, end: &MachineEnd, now: LogTime) -> Option<Kind> {
     let instance = fleet.instance_by_ref(provider, &end.machine).filter(|one| one.is_live())?;
     let node = fleet.node_of_instance(instance.id.as_str())?;
@@ -105,7 +108,7 @@ impl Controller for MachineEnds {
         }
         self.queried_at = Some(started);
         let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
-        // The launch of a replacement does not wait for a reading.
+        // Reservations are refreshed here, because replacement launches use only the cached values.
         self.providers.refresh_reservations(&fleet, |_| true, now).await;
         for name in limited_providers(&fleet) {
             match self.read(leader, name).await {
@@ -115,7 +118,7 @@ impl Controller for MachineEnds {
                         ends.iter().filter_map(|end| record(&fleet, name, end, now)).collect();
                     let _ = leader.apply_steps(steps, &mut report).await;
                 }
-                // The ends that are recorded stay in force.
+                // If the query fails, the expiry times that are already recorded stay in effect.
                 Err(error) => {
                     report.fail(format!("cannot read when {name}'s machines end: {error}"))
                 }

@@ -1,4 +1,4 @@
-//! Tests that a person's hold and observe mode keep Navarch away from a machine.
+//! Tests that an operator's cordon and observe mode prevent Navarch from disrupting a machine.
 
 use navarch_fleet::InstanceState;
 use navarch_proto::{
@@ -59,7 +59,7 @@ async fn machine_in_maintenance_is_kept_despite_missing_driver_and_missed_heartb
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn automatic_scheduler_cordon_does_not_protect_a_node_from_repair() {
+async fn node_that_the_workload_scheduler_cordoned_automatically_is_still_repaired() {
     let mut fleet = Fixture::new().await;
     hold_in_scheduler(&fleet, true);
     fleet.lose(NODE).await;
@@ -67,7 +67,7 @@ async fn automatic_scheduler_cordon_does_not_protect_a_node_from_repair() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn protection_of_a_broken_machine_ends_after_an_alert_and_quarantines_nothing() {
+async fn faulty_node_left_cordoned_raises_an_alert_and_is_then_replaced_without_gpu_quarantine() {
     let mut fleet = Fixture::new().await;
     fleet.cordon(NODE, 0);
     fleet.run(100 * HOUR).await;
@@ -84,7 +84,7 @@ async fn protection_of_a_broken_machine_ends_after_an_alert_and_quarantines_noth
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cordon_cancels_a_repair_that_waits_for_idle_gpus() {
+async fn cordoning_a_node_cancels_its_pending_gpu_reset() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
     fleet.finish_drain(NODE).await;
@@ -95,7 +95,7 @@ async fn cordon_cancels_a_repair_that_waits_for_idle_gpus() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn checks_must_fail_again_after_a_cordon_has_expired() {
+async fn check_failures_during_a_cordon_start_no_repair_when_the_cordon_expires() {
     let mut fleet = Fixture::new().await;
     fleet.cordon(NODE, fleet.world.now_ms() + HOUR * 1_000);
     fleet.report(NODE, vec![check(Unhealthy)]).await;
@@ -110,7 +110,7 @@ async fn checks_must_fail_again_after_a_cordon_has_expired() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn uncordon_overrides_a_failing_check_until_it_passes_and_fails_again() {
+async fn uncordoning_a_node_ignores_its_failing_health_check_until_it_passes_and_fails_again() {
     let mut fleet = Fixture::new().await;
     fleet.report(NODE, vec![check(Unhealthy)]).await;
     fleet.uncordon(NODE);
@@ -122,7 +122,7 @@ async fn uncordon_overrides_a_failing_check_until_it_passes_and_fails_again() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn canceled_repair_leaves_the_node_in_maintenance() {
+async fn node_stays_out_of_service_after_an_operator_cancels_its_repair() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
     let operation_id = fleet.operation(NODE).unwrap().id.0;
@@ -139,7 +139,7 @@ async fn canceled_repair_leaves_the_node_in_maintenance() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn requested_reboot_runs_in_maintenance_and_keeps_the_cordon() {
+async fn reboot_requested_by_an_operator_runs_on_a_cordoned_node_and_keeps_it_cordoned() {
     let mut fleet = Fixture::new().await;
     fleet.cordon(NODE, 0);
     let (node_id, cause, action) = (NODE.to_owned(), "operator".to_owned(), "reboot".to_owned());
@@ -160,7 +160,7 @@ async fn requested_reboot_runs_in_maintenance_and_keeps_the_cordon() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn only_an_operators_scale_down_removes_a_held_machine() {
+async fn only_an_operators_scale_down_removes_a_machine_in_maintenance() {
     let mut fleet = Fixture::new().await;
     fleet.cordon(NODE, 0);
     fleet.world.accept(Kind::SetPoolTarget(SetPoolTarget {
@@ -180,7 +180,9 @@ async fn only_an_operators_scale_down_removes_a_held_machine() {
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn observe_mode_disrupts_nothing_and_leaves_no_backlog(#[values(1, 2)] level: u32) {
+async fn observe_mode_disrupts_no_node_and_skipped_actions_do_not_run_after_it_ends(
+    #[values(1, 2)] level: u32,
+) {
     let mut fleet = Fixture::at_level(level, |_| {}).await;
     fleet.world.cloud().offer_restarts();
     observe(&fleet);
@@ -202,7 +204,7 @@ async fn observe_mode_disrupts_nothing_and_leaves_no_backlog(#[values(1, 2)] lev
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn operators_termination_is_refused_in_observe_mode_instead_of_waiting_for_its_end() {
+async fn operators_termination_request_is_rejected_in_observe_mode_instead_of_deferred() {
     let fleet = Fixture::new().await;
     observe(&fleet);
     let terminate = TerminateInstance { instance_id: "i1".to_owned(), ..Default::default() };

@@ -26,6 +26,8 @@ mod conversion_test;
 #[cfg(test)]
 mod domains_test;
 #[cfg(test)]
+mod drift_test;
+#[cfg(test)]
 mod faults_test;
 #[cfg(test)]
 mod fixture;

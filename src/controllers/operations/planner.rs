@@ -29,24 +29,25 @@ pub(super) struct Planner<'a, N> {
     liveness: &'a Liveness,
     /// Generates instance IDs for launch requests.
     new_id: N,
-    /// For each pool, where this pass has launched so far, and how many more instances fit.
+    /// For each pool, the placement of the launches planned so far, and the room left below
+    /// `max_nodes`.
     placements: BTreeMap<&'a str, (PlacementState, u32)>,
     steps: Vec<Kind>,
 }
 
 /// Why a step does not start.
 enum Wait {
-    /// Every replica can work out this reason from the state.
+    /// The safety gate denied the step. Every replica can derive this reason from the fleet state.
     Denied(Denial),
     /// Only the leader knows this reason, so it is recorded in the operation.
     Held(String),
-    /// Like `Held`, but it is in the normal course of things and is not shown for the pool.
+    /// Like `Held`, but for a routine wait, which is not shown in the pool's status.
     Brief(String),
 }
 
 impl Wait {
-    /// Returns the text that says why a pool's repairs and replacements are on hold, unless this
-    /// wait is in the normal course of things.
+    /// Returns the reason why a pool's repairs and replacements are on hold, or `None` for a
+    /// routine wait.
     fn pool_hold(&self) -> Option<String> {
         match self {
             Self::Denied(denial) => match denial.rule {
@@ -154,7 +155,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
 
     /// Plans what an operation can do now.
     fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
-        // The controller of active checks starts that step, on all nodes of a run together.
+        // `Step::Check` is started by the active checks controller, on all nodes of a check run
+        // together.
         let Some(step) = operation.step().filter(|step| *step != Step::Check) else {
             return Ok(());
         };
@@ -200,18 +202,19 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         Ok(())
     }
 
-    /// Returns whether the node's pool is about to borrow a spare. It gives its failed machine to
-    /// the lender, whose rules then apply.
+    /// Returns whether the node's pool is about to borrow a spare from another pool. The failed
+    /// machine then moves to the lending pool, whose rules apply to it.
     fn is_being_exchanged(&self, node: &Node, operation: &Operation) -> bool {
         let pool = node.pool.as_ref().and_then(|pool| self.fleet.pool(pool.as_str()));
         matches!(operation.cause, Cause::Fault | Cause::Unreachable)
             && pool.is_some_and(|pool| self.fleet.shared_spare(pool).is_some())
     }
 
-    /// Asks the gate, with what only the leader knows. Returns the scheduler's testimony.
+    /// Checks whether the safety gate and the leader's own observations allow `step`. Returns
+    /// whether the scheduler reports the node as busy or idle.
     fn check(&mut self, node: &Node, operation: &Operation, step: Step) -> Result<Witness, Wait> {
         let testimony = self.testimony(node, operation.cause);
-        // A node whose work is in doubt counts as busy.
+        // A node whose running jobs are unknown counts as busy.
         let witness = testimony.as_ref().map_or(Witness::Busy, |witness| *witness);
         match (self.gate.check(node, step, witness), testimony) {
             (Err(Denial { rule: GateRule::Witness, .. }), Err(wait)) => return Err(wait),
@@ -222,7 +225,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             (Ok(_), _) => {}
         }
         let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
-        // Work on a machine that has been changed is finished even after its window has closed.
+        // Once a rollout has changed a machine, it finishes even if the maintenance window has
+        // closed.
         let rollout = self.fleet.rollout_of(operation).filter(|_| !operation.has_acted());
         let (fleet, pool) = (self.fleet, node.pool.as_ref());
         if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.now)) {
@@ -232,7 +236,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         about_to_open.map_or(Ok(witness), |reason| Err(Wait::Held(reason)))
     }
 
-    /// Returns what the node's scheduler says about its work, or why the step must wait for that.
+    /// Returns whether the node's scheduler reports it as busy or idle, or else why the step must
+    /// wait.
     fn testimony(&self, node: &Node, cause: Cause) -> Result<Witness, Wait> {
         let (fleet, now_ms) = (self.fleet, self.now.as_ms());
         let step = node.operation().and_then(Operation::step);
@@ -269,7 +274,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     }
 
     /// Launches a node's replacement. If none is needed or possible, a machine that is broken or
-    /// that an operator wants replaced goes first.
+    /// that an operator wants replaced is removed without waiting for one.
     fn launch(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
         self.check(node, operation, Step::LaunchReplacement)?;
         let fleet = self.fleet;
@@ -306,8 +311,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         Ok(())
     }
 
-    /// Builds a launch request for a pool. The inner error says why no launch is possible before a
-    /// machine is terminated, and the outer one why launches are on hold for now.
+    /// Builds a launch request for a pool. The inner error means that a machine must be terminated
+    /// first. The outer error means that launches are on hold for now.
     fn request(
         &mut self,
         spec: &'a PoolSpec,
@@ -319,7 +324,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             let room = spec.max_nodes.saturating_sub(fleet.pool_counts(&spec.name).occupancy());
             (PlacementState::first(fleet, spec, now), room)
         });
-        // Planned work leaves the room that the pool needs for the machines that it has lost.
+        // Rollouts must leave enough room below `max_nodes` to replace the pool's lost machines.
         let lost = match operation.cause {
             Cause::Planned => fleet.pool(&spec.name).map_or(0, |pool| {
                 let wanted = pool.grown_to.min(fleet.wanted_size(pool));

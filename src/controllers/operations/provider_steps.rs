@@ -10,9 +10,9 @@ use super::planner::advance;
 
 /// Why a provider did not begin a restart or a host repair.
 pub(super) enum Setback {
-    /// The provider does not offer the repair for this machine, so the next one follows.
+    /// The provider does not offer this repair for the machine, so the next repair action is tried.
     Refused(String),
-    /// The request may succeed later. This says nothing about the machine.
+    /// The request may succeed later. The failure does not indicate a fault of the machine.
     CouldNotRun(String),
 }
 
@@ -25,7 +25,7 @@ impl Setback {
     }
 }
 
-/// Asks the gate immediately before a call, because waiting for the rate limit may have taken long.
+/// Checks the safety gate just before a provider call, because the rate limit may have delayed it.
 pub(super) fn permit(
     leader: &LeaderSession,
     instance: &Instance,

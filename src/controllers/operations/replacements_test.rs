@@ -58,7 +58,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn with_a_surge_a_node_serves_until_its_replacement_has_reported_its_health() {
+async fn surge_rollout_keeps_a_node_active_until_its_replacement_reports_its_health() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.start(surging(3, 1)).await.unwrap();
     let new = format!("m-{}", fleet.requested().concat());
@@ -72,7 +72,7 @@ async fn with_a_surge_a_node_serves_until_its_replacement_has_reported_its_healt
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn canceled_surge_gives_up_the_new_machine_without_a_deadline() {
+async fn canceling_a_surge_rollout_drains_the_extra_machine_without_a_deadline() {
     let workload = Workload { drain_deadline_ms: 8_000, ..Workload::default() };
     let mut fleet = Fixture::for_rollouts(|pool| pool.workload = Some(workload)).await;
     fleet.start(surging(1, 1)).await.unwrap();
@@ -84,7 +84,7 @@ async fn canceled_surge_gives_up_the_new_machine_without_a_deadline() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn notice_that_arrives_during_a_launch_delays_the_drain() {
+async fn rollout_delays_its_next_drain_while_a_cloud_interruption_drains_another_node() {
     let mut fleet = Fixture::for_rollouts(|pool| pool.auto_replace = false).await;
     fleet.start(surging(1, 1)).await.unwrap();
     fleet.report("m-i5", vec![fleet.notice(120)]).await;
@@ -99,7 +99,7 @@ async fn notice_that_arrives_during_a_launch_delays_the_drain() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lack_of_capacity_terminates_a_machine_first_only_without_an_explicit_surge() {
+async fn rollout_drains_the_old_node_first_if_the_cloud_is_full_unless_max_surge_is_set() {
     for (request, status) in
         [(surging(1, 1), NodeStatus::Active), (request("replace", 1), NodeStatus::Draining)]
     {
@@ -111,7 +111,7 @@ async fn lack_of_capacity_terminates_a_machine_first_only_without_an_explicit_su
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_is_kept_while_the_zone_that_its_pool_moves_to_has_no_capacity() {
+async fn rollout_to_a_new_zone_keeps_the_old_machine_while_that_zone_has_no_capacity() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.configure(|spec| spec.pools[0].zones = vec!["new".to_owned()]);
     fleet.start(request("replace", 1)).await.unwrap();
@@ -120,7 +120,7 @@ async fn machine_is_kept_while_the_zone_that_its_pool_moves_to_has_no_capacity()
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn replacement_that_is_rejected_fails_the_canary_and_leaves_its_node_in_service() {
+async fn invalid_launch_request_for_the_canary_pauses_the_rollout_and_keeps_the_old_node() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.start(request("replace", 2)).await.unwrap();
     fleet.fail(&fleet.requested().concat(), FailureKind::Invalid).await;
@@ -128,14 +128,14 @@ async fn replacement_that_is_rejected_fails_the_canary_and_leaves_its_node_in_se
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn terminated_machine_counts_until_a_new_one_is_verified() {
+async fn rollout_does_not_advance_until_the_terminated_machines_replacement_is_verified() {
     let mut fleet = Fixture::for_rollouts(|pool| pool.max_nodes = 5).await;
     fleet.start(request("replace", 2)).await.unwrap();
     fleet.terminate(NODE).await;
     fleet.world.launched("n1", "a");
     fleet.fail("n1", FailureKind::Stale).await;
     assert_eq!(fleet.picture(), "paused fpppp", "a broken image must cost only one machine");
-    // The failed machine still occupies its place.
+    // The failed machine still counts toward `max_nodes`.
     fleet.configure(|spec| spec.pools[0].max_nodes = 6);
     fleet.configure(|spec| set_image(spec, "fixed"));
     fleet.change(Change::Resume).await;
@@ -148,7 +148,7 @@ async fn terminated_machine_counts_until_a_new_one_is_verified() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machines_drift_only_while_their_effective_settings_differ() {
+async fn machines_count_as_drifted_only_while_their_settings_differ_from_the_configuration() {
     let fleet = Fixture::new().await;
     let of_provider =
         |spec: &mut FleetSpec| drop(spec.providers[0].options.insert("image".into(), "v1".into()));
@@ -164,7 +164,7 @@ async fn machines_drift_only_while_their_effective_settings_differ() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn automatic_rollout_follows_the_configuration_but_not_past_an_operators_cancellation() {
+async fn each_config_change_starts_a_rollout_but_reapplying_does_not_restart_a_canceled_one() {
     let policy = DriftPolicy { max_surge: "0".to_owned(), ..DriftPolicy::default() };
     let mut fleet = Fixture::for_rollouts(|pool| pool.drift = Some(policy)).await;
     let apply = async |fleet: &mut Fixture, image: &str| {

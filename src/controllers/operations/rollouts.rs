@@ -9,10 +9,11 @@ use navarch_store::{
 
 use crate::periods::{BUSY_PERIOD, IDLE_PERIOD};
 
-/// A rollout may be started, record results, skip nodes and start others in one pass.
+/// Maximum planning rounds per run, enough to start a rollout, record results, skip nodes and start
+/// the next nodes.
 const ROUNDS: usize = 4;
 
-/// The controller that gives the nodes of rollouts their turns, and starts rollouts for drift.
+/// The controller that advances rollouts node by node, and starts rollouts for drifted machines.
 pub(crate) struct Rollouts(pub(crate) Arc<Liveness>);
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! Tests of rollouts that keep their machines.
+//! Tests of rollouts that do not replace machines, such as reboots.
 
 use navarch_config::parse_window;
 use navarch_fleet::{AGENT_LABEL, LogTime, PROGRAMS_LABEL};
@@ -50,7 +50,7 @@ impl Fixture {
         RolloutInfo { nodes, ..navarch_rollout::info(&fleet, rollout, now) }
     }
 
-    /// Returns the rollout's state and the first letter of each node's, with `k` for skipped.
+    /// Returns the rollout's state and the first letter of each node's state, with `k` for skipped.
     pub(super) fn picture(&self) -> String {
         let RolloutInfo { state, nodes, .. } = self.rollout();
         let letters =
@@ -85,7 +85,7 @@ async fn upgrading(max_unavailable: u32) -> Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn canary_is_verified_before_the_other_nodes_start_within_the_limit() {
+async fn rollout_verifies_the_canary_node_and_then_updates_up_to_max_unavailable_nodes_at_once() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.start(request("reboot", 2)).await.unwrap();
     assert_eq!((fleet.picture(), fleet.deadline(NODE)), ("running ipppp".to_owned(), None));
@@ -102,7 +102,7 @@ async fn canary_is_verified_before_the_other_nodes_start_within_the_limit() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn paused_rollout_ends_no_job_at_its_deadline() {
+async fn pausing_a_rollout_removes_the_deadline_of_its_drain_in_progress() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet
         .start(StartRolloutRequest { drain_deadline_ms: 60_000, ..request("reboot", 1) })
@@ -125,7 +125,7 @@ async fn disruption_budget_limits_a_rollout_but_the_rollout_does_not_delay_a_rep
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn fault_takes_over_a_draining_node_which_gets_another_turn_afterward() {
+async fn fault_repair_preempts_a_rollouts_drain_and_the_rollout_retries_the_node_afterward() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.start(request("reboot", 1)).await.unwrap();
     fleet.event(NODE, xid(48, "reset-gpu", "m-i1-gpu0")).await;
@@ -141,7 +141,7 @@ async fn fault_takes_over_a_draining_node_which_gets_another_turn_afterward() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn fault_that_a_program_causes_starts_no_repair_and_does_not_delay_the_reboot() {
+async fn health_check_failure_during_a_rollouts_driver_upgrade_starts_no_repair() {
     let mut fleet = upgrading(1).await;
     fleet.reach_program(NODE).await;
     for _ in 0..3 {
@@ -157,7 +157,7 @@ async fn fault_that_a_program_causes_starts_no_repair_and_does_not_delay_the_reb
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_canary_stays_in_maintenance_and_is_tried_again_first() {
+async fn failed_canary_node_stays_out_of_service_and_is_retried_first_when_the_rollout_resumes() {
     let mut fleet = upgrading(1).await;
     fleet.reach_program(NODE).await;
     fleet.report(NODE, vec![check(HealthStatus::Unhealthy)]).await;
@@ -183,7 +183,7 @@ async fn failed_canary_stays_in_maintenance_and_is_tried_again_first() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn second_failure_after_the_canary_pauses_the_rollout() {
+async fn rollout_pauses_when_two_nodes_fail_after_the_canary_has_succeeded() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.start(request("reboot", 3)).await.unwrap();
     fleet.reboot(NODE).await;
@@ -200,7 +200,7 @@ async fn second_failure_after_the_canary_pauses_the_rollout() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn nodes_in_maintenance_count_against_the_limit_and_are_skipped_last() {
+async fn rollout_counts_cordoned_nodes_toward_max_unavailable_and_finally_skips_them() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     fleet.cordon(NODE, 0);
     fleet.start(request("reboot", 2)).await.unwrap();
@@ -216,7 +216,7 @@ async fn nodes_in_maintenance_count_against_the_limit_and_are_skipped_last() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn steps_start_only_in_the_maintenance_window() {
+async fn rollout_starts_drains_and_reboots_only_during_the_maintenance_window() {
     let mut fleet = Fixture::for_rollouts(|_| {}).await;
     let hour = (fleet.world.now_ms() / 1_000 / HOUR + 2) % 24;
     let window = parse_window(&format!("{{start: {hour}, end: {}}}", hour + 1)).unwrap();
@@ -234,7 +234,7 @@ async fn steps_start_only_in_the_maintenance_window() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn impossible_rollout_is_refused_with_its_cause() {
+async fn rollout_request_that_cannot_be_carried_out_is_rejected_with_an_explanation() {
     let mut fleet = Fixture::for_rollouts(|pool| {
         pool.max_nodes = 6;
         pool.maintenance_windows = vec![parse_window("{start: 1, end: 2}").unwrap()];
@@ -255,7 +255,7 @@ async fn impossible_rollout_is_refused_with_its_cause() {
         (with(&|one| one.max_surge = "2".to_owned()), "raise max_nodes to 7, or use --max-surge 1"),
         (with(&|one| one.windows = vec!["{start: 2, end: 3}".to_owned()]), "never opens"),
         (with(&|one| one.then_reboot = true), "remove --then"),
-        (request("replace", 0), "lets no node drain"),
+        (request("replace", 0), "prevent any node from draining"),
         (request("upgrade", 1), "is not an action"),
         (request("run:reboot", 1), "use --action reboot"),
         (request("run:driver", 1), "on 4 of the 5 nodes selected, such as m-i2"),
@@ -273,7 +273,7 @@ async fn impossible_rollout_is_refused_with_its_cause() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn plan_puts_idle_nodes_first_and_prices_the_time_without_work() {
+async fn rollout_plan_puts_idle_nodes_first_and_estimates_the_cost_of_downtime() {
     let fleet = Fixture::for_rollouts(|_| {}).await.world.fleet();
     let is_busy = |node: &navarch_fleet::Node| Some(node.id.as_str() < "m-i4");
     let prepared =

@@ -5,7 +5,9 @@ use std::time::Duration;
 use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::NodeStatus,
-    fleet::{FailureKind, NotifierSpec, RefuseDrain, RetryOperation, proposal::Kind},
+    fleet::{
+        FailureKind, NotifierSpec, PausePool, RefuseDrain, RetryOperation, Workload, proposal::Kind,
+    },
 };
 use navarch_provider::ProviderError;
 
@@ -15,7 +17,7 @@ use crate::testing::Call;
 const FULL_DISK: &str = "not run: no space left on device";
 
 #[tokio::test(flavor = "current_thread")]
-async fn reset_that_cannot_run_is_blocked_with_an_alert_and_a_substitute_but_never_escalates() {
+async fn gpu_reset_that_cannot_run_raises_an_alert_and_adds_a_machine_instead_of_escalating() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
     fleet.finish_drain(NODE).await;
@@ -38,7 +40,7 @@ async fn reset_that_cannot_run_is_blocked_with_an_alert_and_a_substitute_but_nev
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn reset_that_times_out_is_retried() {
+async fn gpu_reset_that_times_out_is_retried() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
     fleet.finish_drain(NODE).await;
@@ -51,7 +53,7 @@ async fn reset_that_times_out_is_retried() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn preflight_check_with_a_misspelled_name_costs_no_machine_and_runs_once_it_is_corrected() {
+async fn misspelled_preflight_check_replaces_no_machine_and_runs_once_it_is_corrected() {
     let mut fleet = Fixture::with(|pool| pool.preflight = "burnin".to_owned()).await;
     for _ in 0..6 {
         fleet.answer(NODE, "burnin", "not run: diagnostic \"burnin\" is not allowed").await;
@@ -86,7 +88,7 @@ async fn failed_preflight_check_fails_the_instance_without_a_drain() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn rate_limited_restart_is_retried_and_only_one_that_ran_leads_to_a_replacement() {
+async fn restart_that_the_provider_rate_limits_is_retried_before_the_machine_is_replaced() {
     let mut fleet = Fixture::new().await;
     fleet.world.cloud().offer_restarts();
     let (retry_after, message) = (Duration::from_secs(1), "too many requests".to_owned());
@@ -112,7 +114,7 @@ async fn rate_limited_restart_is_retried_and_only_one_that_ran_leads_to_a_replac
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_drain_is_requested_again_and_lets_the_next_repair_go_first() {
+async fn repair_whose_drain_the_workload_scheduler_refuses_is_retried_after_other_repairs() {
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
     fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
@@ -152,7 +154,7 @@ async fn lost_machine_is_kept_until_the_webhook_reports_it_as_drained() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn restarted_machine_becomes_the_spare_instead_of_a_node_that_has_work() {
+async fn restarted_machine_becomes_the_spare_node_so_that_no_busy_node_is_drained() {
     let mut fleet = Fixture::new().await;
     fleet.world.cloud().offer_restarts();
     fleet.lose(NODE).await;
@@ -166,7 +168,7 @@ async fn restarted_machine_becomes_the_spare_instead_of_a_node_that_has_work() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_is_not_restarted_while_its_refused_agent_is_about_to_register_again() {
+async fn lost_machines_restart_is_delayed_if_its_agent_just_tried_to_register_without_a_secret() {
     let mut fleet = Fixture::new().await;
     fleet.world.cloud().offer_restarts();
     fleet.world.liveness.refused_agents().record(NODE, fleet.world.now_ms());
@@ -178,7 +180,7 @@ async fn machine_is_not_restarted_while_its_refused_agent_is_about_to_register_a
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn restored_repair_drains_its_node_again() {
+async fn repair_in_progress_drains_its_node_again_after_a_snapshot_restore() {
     use navarch_proto::fleet::{BeginAdoption, EndAdoption};
 
     let mut fleet = Fixture::new().await;
@@ -190,4 +192,33 @@ async fn restored_repair_drains_its_node_again() {
     fleet.world.accept(Kind::EndAdoption(EndAdoption {}));
     fleet.run(1).await;
     assert_eq!((fleet.progress(NODE), fleet.command(NODE)), ("fault drain running".into(), None));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn pausing_the_pool_or_unsetting_drain_deadline_removes_a_scale_down_drains_deadline() {
+    let workload = Workload { drain_deadline_ms: 60_000, ..Workload::default() };
+    let mut fleet = Fixture::with(|pool| pool.workload = Some(workload)).await;
+    fleet.scale(4);
+    fleet.run(0).await;
+    let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
+    assert_eq!(fleet.deadline(&node), Some(60));
+    for (paused, deadline) in [(true, None), (false, Some(60))] {
+        let pause = PausePool { pool: "a".to_owned(), paused, ..PausePool::default() };
+        fleet.world.accept(Kind::PausePool(pause));
+        fleet.run(0).await;
+        assert_eq!(fleet.deadline(&node), deadline);
+    }
+    fleet.configure(|spec| spec.pools[0].workload = None);
+    fleet.run(0).await;
+    assert_eq!(fleet.deadline(&node), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn failure_of_a_preflight_check_that_is_no_longer_configured_quarantines_no_gpu() {
+    let mut fleet = Fixture::with(|pool| pool.preflight = "check-gpus-long".to_owned()).await;
+    fleet.configure(|spec| spec.pools[0].preflight = "check-gpus".to_owned());
+    fleet.answer(NODE, "check-gpus-long", "exit status 1").await;
+    let instance = fleet.world.instance("i1");
+    assert_eq!(&*instance.status_message, "the preflight check failed: exit status 1");
+    assert!(fleet.quarantined().is_empty());
 }

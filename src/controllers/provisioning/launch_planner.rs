@@ -99,7 +99,7 @@ impl LaunchPlanner<'_> {
         Ok(request)
     }
 
-    /// Returns the first usable place, ranked by the pool's strategy, and its user data.
+    /// Returns the first usable launch location, ranked by the pool's strategy, and its user data.
     fn choose<'p>(
         &'p self,
         pool: &'p PoolSpec,
@@ -115,7 +115,8 @@ impl LaunchPlanner<'_> {
             .map_err(|error| LaunchHold::Misconfigured(error.to_string()))?;
         let candidate = |entry| self.candidate(pool, entry);
         let candidates: Vec<Candidate> = pool.providers.iter().map(candidate).collect();
-        // A reservation that looks full is asked last, because only its provider knows for sure.
+        // A reservation that looks full is still tried, but last, because only its provider knows
+        // for sure.
         let (mut reasons, mut full) = (Vec::new(), None);
         let awaited = self.awaited_zones(pool);
         for index in rank(strategy, &candidates, placement.count) {
@@ -141,8 +142,8 @@ impl LaunchPlanner<'_> {
         full.ok_or(LaunchHold::NoLocation(reasons))
     }
 
-    /// Returns the zones of a single-zone pool's reservations that have not begun. Machines in any
-    /// other zone would keep the pool out of them.
+    /// Returns the zones of a single-zone pool's future reservations. Launching in any other zone
+    /// would prevent the pool from using those reservations.
     fn awaited_zones(&self, pool: &PoolSpec) -> Vec<String> {
         let entries = pool.providers.iter().filter(|_| pool.single_zone);
         let readings = entries.filter_map(|entry| {
@@ -159,7 +160,8 @@ impl LaunchPlanner<'_> {
             self.fleet.provider_spec(&entry.name).zip(provider).and_then(|(spec, cloud)| {
                 let wanted = instance_type(pool, entry, spec).ok()?;
                 let offer = cloud.offer(wanted, regions(pool, entry, spec));
-                // A market without a price ranks like on demand, which costs at least as much.
+                // A market without a configured price is ranked at the on-demand price, which is an
+                // upper bound.
                 let own = price(spec, wanted, market_of(&entry.market, &entry.reservation));
                 Some(Offer { price_per_hour: own.or(offer.price_per_hour), ..offer })
             });
@@ -167,8 +169,8 @@ impl LaunchPlanner<'_> {
         Candidate { priority: entry.priority, weight: entry.weight, price_per_hour, available }
     }
 
-    /// Returns whether all of the pool's places are out of capacity, so that a replacement is
-    /// possible only after terminating the old machine.
+    /// Returns whether all of the pool's launch locations are out of capacity, so that a
+    /// replacement is possible only after terminating the old machine.
     pub(crate) fn is_sold_out(&self, pool: &PoolSpec, placement: &PlacementState) -> bool {
         let places = self.all_places(pool, placement);
         let out_of_capacity = |place: &Place<'_>| {
@@ -200,7 +202,7 @@ impl LaunchPlanner<'_> {
         places.filter_map(Result::ok).flatten().collect()
     }
 
-    /// Returns why launches in a place are on hold, or `None` if they are allowed. An invalid
+    /// Returns why launches in a location are on hold, or `None` if they are allowed. An invalid
     /// provider name is reported later, when the launch request is rejected.
     fn hold(
         &self,
@@ -222,7 +224,7 @@ impl LaunchPlanner<'_> {
         self.fleet.launch_hold(&pool.name, &launch, self.now).map(LaunchHold::LaunchBackoff)
     }
 
-    /// Returns the places of one of a pool's entries, in the order in which to try them.
+    /// Returns the launch locations of one of a pool's provider entries, in the order to try them.
     fn places<'p>(
         &'p self,
         pool: &'p PoolSpec,

@@ -133,7 +133,7 @@ mod tests {
     use crate::testing::{TestFleet, machine, pool};
 
     #[test]
-    fn invalid_price_is_recorded_as_unknown() {
+    fn negative_or_non_finite_machine_price_is_recorded_as_unknown() {
         let table = [(2.5, 2.5), (0.0, 0.0), (-1.0, 0.0), (f64::NAN, 0.0), (f64::INFINITY, 0.0)];
         for (reported, known) in table {
             assert!((known_price(reported) - known).abs() < f64::EPSILON, "{reported}");
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn duplicate_machine_id_fails_one_of_the_two_instances() {
+    async fn one_of_two_instances_fails_if_the_provider_returns_the_same_machine_id_for_both() {
         for (key, expected) in
             [("", ["running", "failed"]), ("i2", ["failed", "pending_registration"])]
         {

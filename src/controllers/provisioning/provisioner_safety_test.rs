@@ -89,7 +89,7 @@ async fn rate_limited_launch_request_is_withdrawn_after_scale_down() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resolves_unneeded_launch_requests_by_listing_provider_machines() {
+async fn new_leader_looks_up_surplus_pending_launches_at_the_provider_instead_of_resending() {
     let mut world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.accept(scale(3));
     for id in ["i1", "i2", "i3"] {
@@ -120,7 +120,7 @@ async fn new_leader_resolves_unneeded_launch_requests_by_listing_provider_machin
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn launch_refused_after_an_attempt_with_unknown_outcome_is_checked_in_provider_listing() {
+async fn provider_is_searched_for_the_machine_if_it_refuses_the_retry_of_an_unconfirmed_launch() {
     for refusal in [ProviderError::Quota, ProviderError::Capacity, ProviderError::Invalid] {
         for (is_listed, expected) in [
             (Some(true), InstanceState::PendingRegistration),
@@ -150,7 +150,7 @@ async fn launch_refused_after_an_attempt_with_unknown_outcome_is_checked_in_prov
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_launch_retry_fails_instance_only_once_provider_listing_has_had_time_to_update() {
+async fn instance_with_unconfirmed_launch_fails_only_once_providers_machine_list_is_up_to_date() {
     let world = TestFleet::new(vec![pool("a", 1, 1)]);
     world.advance(1).await;
     world.order("i1", "a");

@@ -23,7 +23,7 @@ fn states(world: &TestFleet) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn each_missing_instance_is_launched_exactly_once() {
+async fn provisioner_launches_exactly_one_machine_for_each_instance_that_the_pool_lacks() {
     let world = TestFleet::new(vec![pool("a", 3, 5)]);
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     let report = world.reconcile(&mut provisioner);
@@ -201,7 +201,7 @@ async fn launch_that_returns_terminated_machine_fails_instance() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn proposal_with_unknown_outcome_stops_further_launch_proposals() {
+async fn provisioner_stops_requesting_launches_after_a_raft_write_with_unknown_outcome() {
     let mut spec = spec(vec![pool("a", 100, 200)]);
     for provider in &mut spec.providers {
         (provider.max_calls_per_second, provider.max_concurrent_calls) = (1_000, 1_000);
@@ -290,7 +290,7 @@ async fn hung_provider_does_not_block_launches_at_other_providers() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn launch_is_retried_with_backoff_if_response_cannot_be_recorded() {
+async fn launch_is_retried_with_backoff_if_the_providers_response_cannot_be_written_to_raft() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.order("i1", "a");
     world.group.group.fault([LocalFault::Refuse]);

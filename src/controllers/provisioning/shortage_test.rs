@@ -45,7 +45,7 @@ fn hold(world: &TestFleet, reason: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn requested_and_booting_instances_count_toward_target() {
+async fn requested_and_booting_instances_count_toward_the_pools_target_size() {
     let world = TestFleet::new(vec![pool("a", 4, 8)]);
     assert_eq!(planned(&world), ["order cloud eu"; 4]);
     world.order("i1", "a");
@@ -109,7 +109,7 @@ async fn reason_for_blocked_launches_is_recorded_once_and_cleared_when_unblocked
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn truncated_reason_for_blocked_launches_is_recorded_only_once() {
+async fn overlong_reason_for_blocked_launches_is_truncated_and_recorded_only_once() {
     let regions = (0..100).map(|number| format!("region-{number:04}")).collect();
     let provider = PoolProvider { regions, ..pool_provider("cloud") };
     let mut broad = pool("a", 0, 200);
@@ -134,7 +134,7 @@ async fn truncated_reason_for_blocked_launches_is_recorded_only_once() {
 /// The backoff must use the current time on the replicated clock, because the time of the last Raft
 /// log entry does not advance in an idle fleet.
 #[tokio::test(flavor = "current_thread")]
-async fn launch_backoff_doubles_after_each_refusal_and_expires() {
+async fn delay_before_the_next_launch_doubles_each_time_the_provider_refuses_a_launch() {
     for kind in [FailureKind::Capacity, FailureKind::Quota, FailureKind::Invalid] {
         let world = TestFleet::new(vec![pool("a", 1, 2)]);
         let held = r#"hold a "cloud cannot launch h100-8x in \"eu\" now""#;
@@ -168,7 +168,7 @@ fn steps_ignoring_pauses(world: &TestFleet) -> Kind {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn concurrent_launch_refusals_count_as_one_failure_for_backoff() {
+async fn concurrent_launches_that_the_provider_refuses_count_as_one_failure_for_backoff() {
     let world = TestFleet::new(vec![pool("a", 5, 9)]);
     for number in 0..5 {
         world.order(&format!("i{number}"), "a");
@@ -181,7 +181,7 @@ async fn concurrent_launch_refusals_count_as_one_failure_for_backoff() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_launch_falls_back_to_next_region_then_provider() {
+async fn launch_refused_by_a_provider_falls_back_to_its_next_region_then_to_the_next_provider() {
     let mut broad = pool("a", 1, 4);
     let regions = vec!["eu".to_owned(), "us".to_owned()];
     broad.providers = vec![
@@ -281,7 +281,7 @@ async fn launches_go_to_zone_with_fewest_instances() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn zone_that_refused_a_launch_is_ranked_last() {
+async fn zone_where_the_provider_refused_a_launch_is_tried_last() {
     let mut zoned = pool("a", 2, 9);
     zoned.zones = ["eu-a", "eu-b"].map(str::to_owned).to_vec();
     let world = TestFleet::new(vec![zoned]);

@@ -116,7 +116,7 @@ async fn new_leader_keeps_registration_deadline_but_adds_grace_period() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn many_booting_machines_are_polled_with_one_listing() {
+async fn states_of_many_booting_machines_are_polled_with_one_list_call_to_the_provider() {
     let world = TestFleet::new(vec![pool("a", 40, 50)]);
     world.raise_level_to(2);
     let listed = (0..40).map(|number| {

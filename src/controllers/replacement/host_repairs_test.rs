@@ -34,7 +34,7 @@ fn break_gpu(world: &TestFleet) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn host_is_replaced_after_two_repairs_for_faults_of_one_gpu() {
+async fn machine_is_replaced_when_the_same_gpu_fails_again_after_two_host_repairs() {
     let world = reserved().await;
     for (boot_id, again) in [("b2", false), ("b3", true)] {
         break_gpu(&world);
@@ -76,7 +76,7 @@ async fn host_is_reported_to_provider_as_faulty_when_a_restart_does_not_recover_
 
 /// A reservation would otherwise keep returning the same broken host.
 #[tokio::test(flavor = "current_thread")]
-async fn relaunched_machine_with_quarantined_gpu_gets_host_repair() {
+async fn provider_is_asked_to_repair_the_host_if_a_new_machine_has_a_quarantined_gpu() {
     let world = reserved().await;
     fault(&world);
     let (id, kind) = (|| "a1".to_owned(), FailureKind::NodeUnhealthy.into());
@@ -98,7 +98,7 @@ async fn relaunched_machine_with_quarantined_gpu_gets_host_repair() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn host_repair_waits_for_gpu_driver_that_starts_late() {
+async fn host_repair_waits_ten_minutes_for_the_rebooted_node_to_report_its_gpus() {
     use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
 
     let world = reserved().await;

@@ -134,7 +134,7 @@ async fn repeated_faults_escalate_from_reset_to_reboot_to_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_repair_escalates_to_next_action() {
+async fn failed_gpu_reset_escalates_to_reboot_and_failed_reboot_to_replacement() {
     let world = able("reset-gpu, reboot").await;
     fault(&world);
     drain(&world, RepairAction::ResetGpu);
@@ -246,7 +246,7 @@ async fn repair_is_skipped_if_agent_is_not_allowed_to_perform_it() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn requested_repair_bypasses_disruption_budget_and_does_not_escalate() {
+async fn repair_requested_by_an_operator_bypasses_the_disruption_budget_and_does_not_escalate() {
     let world = able("reboot").await;
     lose(&world, "m-a2");
     pass(&world);

@@ -39,7 +39,7 @@ async fn disruption_budget_limits_hourly_and_concurrent_replacements() {
 
 /// A flapping node would otherwise cause hundreds of launches per day.
 #[tokio::test(flavor = "current_thread")]
-async fn cancelled_replacement_counts_toward_hourly_limit() {
+async fn canceled_node_replacement_counts_toward_the_hourly_disruption_budget() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.reconcile(&mut replacer(&world));

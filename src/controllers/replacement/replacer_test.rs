@@ -179,7 +179,7 @@ async fn clearing_unhealthy_status_prevents_node_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn nodes_without_an_instance_or_in_pools_without_auto_replace_are_not_replaced() {
+async fn standalone_nodes_and_nodes_in_pools_without_auto_replace_are_not_replaced() {
     let mut manual = pool("a", 1, 3);
     manual.auto_replace = false;
     let world = TestFleet::new(vec![manual, pool("b", 0, 3)]);
@@ -206,7 +206,7 @@ async fn replacing_a_lost_machine_does_not_wait_for_the_drain_of_an_unhealthy_ma
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn pool_below_target_starts_no_replacement() {
+async fn lost_node_is_not_replaced_while_its_pool_is_below_its_target_size() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.accept(Kind::ScalePool(ScalePool {
@@ -221,7 +221,7 @@ async fn pool_below_target_starts_no_replacement() {
 /// A replacement in an oversized pool would be scaled down immediately and then launched again, in
 /// a loop.
 #[tokio::test(flavor = "current_thread")]
-async fn surplus_machine_is_not_replaced() {
+async fn lost_node_is_not_replaced_while_its_pool_is_above_its_target_size() {
     let world = roomy(3);
     let scale = |target| {
         let pool = "a".to_owned();
@@ -257,7 +257,7 @@ fn come_up(world: &TestFleet, id: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn replacement_is_launched_before_drain_if_pool_has_room() {
+async fn replacement_is_launched_before_the_old_node_drains_if_the_pool_is_below_max_nodes() {
     let world = roomy(3);
     world.report("m-a2", HEALTHY, UNHEALTHY);
     world.report("m-a2", HEALTHY, UNKNOWN);

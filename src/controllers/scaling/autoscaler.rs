@@ -96,7 +96,8 @@ fn plan(
             SchedulerAnswer::NoScheduler => Some(Demand::default()),
             SchedulerAnswer::Silent(why) => Some(Demand { nodes: None, figures: why }),
             SchedulerAnswer::Fresh(view) => {
-                // A pool that is newer than the poll waits for the next one.
+                // A pool that was created after the scheduler's last poll is skipped until the next
+                // poll.
                 let demand = view.demands.get(name)?;
                 Some(Demand { nodes: demand.nodes, figures: demand.summary.clone() })
             }
@@ -141,7 +142,7 @@ fn decide_safely(
     if if_busy.target <= decision.target {
         return decision;
     }
-    let reason = "some nodes report no GPU utilization, and may be busy";
+    let reason = "some nodes are unhealthy or report no GPU utilization, and may be busy";
     view.utilization = None;
     reason.clone_into(&mut view.origins.utilization);
     Decision::no_data(&PoolView { limits: decision.limits, ..view.clone() }, reason)

@@ -183,7 +183,7 @@ async fn pool_target_size_changes_only_when_utilization_is_outside_the_threshold
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scaling_step_blocks_next_step_until_cooldown_ends() {
+async fn autoscaler_does_not_scale_again_until_the_cooldown_ends() {
     let world = running(scaled(1, 6), 3, 90.0);
     assert_eq!(pass(&world), 1);
     world.running("i4", "a");
@@ -324,7 +324,7 @@ async fn scheduled_target_size_is_clamped_to_pool_limits() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn stale_scaling_decision_does_not_override_operator() {
+async fn stale_autoscaler_decision_does_not_override_a_target_size_set_by_an_operator() {
     let world = running(scaled(1, 6), 3, 90.0);
     let stale = steps(&world);
     scale(&world, 5, 0);

@@ -149,7 +149,7 @@ async fn pool_removal_can_be_paused_and_cancelled() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn removed_provider_is_deleted_after_last_machine_and_grace_period() {
+async fn provider_removed_from_config_is_deleted_a_grace_period_after_its_last_machine_is_gone() {
     let world = world();
     let mut spec = spec(Vec::new());
     spec.providers.retain(|provider| provider.name == "other");

@@ -7,7 +7,7 @@ use navarch_fleet::{
 use navarch_proto::fleet::{
     DrainNode, HoldScaleDown, PoolSpec, RefuseDrain, UncordonNode, proposal::Kind,
 };
-use navarch_scaling::{can_be_surplus, removal_order, surplus};
+use navarch_scaling::ScaleDownPlan;
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
@@ -42,7 +42,7 @@ pub(crate) struct ScaleDown {
 struct Choice<'a> {
     removed: Vec<&'a Instance>,
     kept: Kept<'a>,
-    /// Why the pool stays above its target, or empty if the scheduler does not prevent that.
+    /// Why the scheduler keeps the pool from scaling down to its target, or empty if it does not.
     blocked: String,
 }
 
@@ -104,38 +104,22 @@ impl ScaleDown {
         view: Option<&SchedulerView>,
         now_ms: u64,
     ) -> Choice<'a> {
-        let name = pool.name.as_str();
-        let surplus = surplus(fleet, name, pool.target);
-        let mut choice = Choice::default();
-        if surplus == 0 {
+        let plan = ScaleDownPlan::of(fleet, &self.liveness, pool, LogTime::from_ms(now_ms));
+        let (mut choice, mut candidates) = (Choice::default(), Vec::new());
+        if plan.awaited.is_some() {
             return choice;
         }
-        let may_be_gone = |one: &Instance| self.unconfirmed_node(fleet, one).is_some();
-        let mut uncertain = 0;
-        for one in fleet.instances_in_pool(name) {
-            match self.unconfirmed_node(fleet, one) {
-                Some(node) if !node.is_lost() => return choice,
-                Some(_) => uncertain += usize::from(is_protected(fleet, one, now_ms)),
-                None => {}
-            }
-        }
-        let surplus = surplus.saturating_sub(uncertain);
-        let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
-        let order = removal_order(fleet, name, pool.target, last_seen);
-        let mut candidates = Vec::new();
-        let order = order.into_iter().filter(|one| can_be_surplus(fleet, one));
-        for one in order.filter(|one| !is_protected(fleet, one, now_ms)) {
+        for &one in &plan.candidates {
             // An operator's removal of the pool overrides the scheduler's protection.
-            let protector = view.filter(|_| !fleet.is_retiring(name));
+            let protector = view.filter(|_| !fleet.is_retiring(pool.name.as_str()));
             match protector.and_then(|view| view.scale_down_protection(fleet, one)) {
                 Some(why) => drop(choice.kept.insert(one.id.as_str(), why)),
-                None => candidates.push(&**one),
+                None => candidates.push(one),
             }
         }
-        if candidates.len() < surplus {
+        if candidates.len() < plan.count {
             choice.blocked = choice.kept.values().next().cloned().unwrap_or_default();
         }
-        let surplus = fleet.gate(LogTime::from_ms(now_ms)).removable(name, surplus);
         let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
         let occupation =
             |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
@@ -143,22 +127,13 @@ impl ScaleDown {
         // refusal, the pool waits instead of draining a busy machine.
         candidates.sort_by_cached_key(|one| {
             let occupation = occupation(one);
-            (occupation >= Occupation::Busy || !may_be_gone(one), occupation, is_held(one))
+            (occupation >= Occupation::Busy || !plan.may_be_gone(one), occupation, is_held(one))
         });
-        for one in candidates.split_off(surplus.min(candidates.len())) {
+        for one in candidates.split_off(plan.count.min(candidates.len())) {
             choice.kept.insert(one.id.as_str(), "another machine is removed instead".to_owned());
         }
         candidates.retain(|one| !is_held(one));
         Choice { removed: candidates, ..choice }
-    }
-
-    /// Returns an instance's node if it is from a restored snapshot and has sent no heartbeat since.
-    /// Its machine may be gone, and its replacement would then look like a surplus.
-    fn unconfirmed_node<'a>(&self, fleet: &'a FleetState, one: &Instance) -> Option<&'a Node> {
-        let node = fleet.node_of_instance(one.id.as_str())?;
-        let seen_ms = self.liveness.last_seen_ms(fleet, node.number);
-        let is_silent = seen_ms.max(node.registered_at.as_ms()) < fleet.restored_ms();
-        (is_silent && one.state == InstanceState::Running).then_some(&**node)
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that
@@ -172,11 +147,6 @@ impl ScaleDown {
             SchedulingState::Draining(_) | SchedulingState::Terminated => false,
         })
     }
-}
-
-fn is_protected(fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
-    let node = fleet.node_of_instance(instance.id.as_str());
-    node.is_some_and(|one| fleet.is_protected_from_scale_down(one, LogTime::from_ms(now_ms)))
 }
 
 /// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.

@@ -69,7 +69,7 @@ async fn scale_down_drains_before_terminating_and_stops_at_target() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_removes_least_useful_instances_first() {
+async fn scale_down_removes_unregistered_unhealthy_and_cordoned_instances_before_idle_ones() {
     let world = running(6);
     world.advance(1).await;
     world.launched("i7", "a");
@@ -99,7 +99,7 @@ async fn scale_down_does_not_terminate_an_instance_whose_launch_is_pending() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn pending_launch_requests_do_not_displace_running_instances() {
+async fn scale_down_does_not_drain_running_instances_to_make_room_for_pending_launches() {
     let world = running(3);
     scale(&world, 5);
     world.order("i4", "a");

@@ -54,8 +54,8 @@ impl Spares {
         Some(Kind::ReserveSpare(ReserveSpare { node_id }))
     }
 
-    /// Returns the nearest of a pool's spares, and among those the one with the latest heartbeat,
-    /// because the others may have failed together with the node being replaced.
+    /// Returns the spare that is nearest in the network to the failed nodes. Ties go to the latest
+    /// heartbeat, because the other spares may have failed together with the node being replaced.
     fn best_spare(
         &self,
         fleet: &FleetState,

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use navarch_proto::{
-    api::{GpuInfo, GpuMetrics, NodeMetrics, RegisterNodeRequest},
+    api::{GpuInfo, GpuMetrics, HealthStatus, NodeMetrics, RegisterNodeRequest},
     fleet::{
         Autoscaling, PoolSpec, Reactive, RegisterNode, ScalePool, autoscaling::Strategy,
         proposal::Kind,
@@ -46,7 +46,7 @@ fn fleet(utilizations: &[f64]) -> TestFleet {
 #[case::known_nodes_are_busy(&[UNKNOWN, 90.0], 3)]
 #[case::unknown_is_no_reason_to_grow(&[UNKNOWN, UNKNOWN, UNKNOWN, 50.0], 4)]
 #[tokio::test(flavor = "current_thread")]
-async fn pool_shrinks_only_if_nodes_with_unknown_utilization_cannot_change_the_decision(
+async fn pool_shrinks_only_if_it_would_be_underused_even_with_all_unmeasured_nodes_busy(
     #[case] utilizations: &[f64],
     #[case] target: u32,
 ) {
@@ -76,4 +76,24 @@ async fn scale_down_removes_node_with_unknown_gpu_utilization_last() {
     let order = removal_order(&fleet, "a", 0, |node| world.liveness.last_seen(&fleet, node.number));
     let order: Vec<_> = order.iter().map(|instance| instance.id.as_str()).collect();
     assert_eq!(order, ["i2", "i1", "i0"]);
+}
+
+#[rstest]
+#[case::busy(100.0, 4)]
+#[case::idle(0.0, 3)]
+#[tokio::test(flavor = "current_thread")]
+async fn busy_unhealthy_node_counts_as_fully_used_before_a_pool_shrinks(
+    #[case] utilization: f64,
+    #[case] target: u32,
+) {
+    let world = fleet(&[0.0, 0.0, 0.0, utilization]);
+    let mut spec = navarch_proto::fleet::FleetSpec::clone(world.fleet().spec().unwrap());
+    spec.pools[0].auto_replace = false;
+    let apply = navarch_proto::fleet::ApplyFleetSpec { spec: Some(spec), ..Default::default() };
+    world.accept(Kind::ApplyFleetSpec(apply));
+    world.report("m-i3", HealthStatus::Unhealthy, HealthStatus::Unknown);
+    world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
+    let fleet = world.fleet();
+    let pool = fleet.pool("a").unwrap();
+    assert_eq!(pool.target, target, "{}", pool.reason);
 }

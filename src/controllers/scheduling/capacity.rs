@@ -9,7 +9,7 @@ use navarch_scheduler::{SchedulerNode, learn};
 
 use super::{drain_reasons::is_by_hand, schedulers::SchedulerView};
 
-/// The most launch locations of a pool whose shape is kept.
+/// Maximum launch locations per pool for which a node shape (resources, labels, taints) is stored.
 const MAX_SHAPES: usize = 16;
 
 /// Returns the Slurm partition of a pool, or an empty string if its scheduler has none.
@@ -48,11 +48,12 @@ pub(super) fn gpus_per_node(
     current.iter().map(gpus).max().filter(|gpus| *gpus > 0).or_else(of_type).unwrap_or(0)
 }
 
-/// The machines of a pool by their use, without its spares.
+/// Counts of a pool's machines by how they are used, excluding spares.
 #[derive(Default)]
 pub(super) struct Usage<'a> {
     pub(super) busy: u32,
-    /// Idle nodes that are cordoned by an operator, or broken with no repair planned.
+    /// Idle nodes that are cordoned by an operator, broken with no repair planned, or both
+    /// unavailable and protected from scale-down.
     pub(super) held: u32,
     /// Idle nodes that the scheduler has stopped using, with no replacement planned.
     pub(super) unusable: u32,
@@ -67,7 +68,7 @@ pub(super) struct Usage<'a> {
 }
 
 impl SchedulerView {
-    /// Updates the shapes of a pool from its ready nodes.
+    /// Updates a pool's node shapes (resources, labels and taints) from its ready nodes.
     pub(super) fn learn_shapes(
         &self,
         fleet: &FleetState,
@@ -126,19 +127,30 @@ impl SchedulerView {
                 _ if is_cordoned || is_by_hand(fleet, node) || (is_broken && is_stuck) => {
                     usage.held += 1;
                 }
-                // The pool launches another machine after this one has failed, with a backoff.
+                // A failed launch still counts as joining, because the pool launches another
+                // machine only after the instance is marked as failed, with a backoff.
                 (_, Some(one)) if one.is_joining || one.verdict() == Verdict::FailedLaunch => {
                     usage.joining += 1;
                 }
-                (_, Some(_)) => usage.unusable += u32::from(node.operation().is_none()),
-                (Some(seen), None) if seen.protection.is_some() => {
-                    usage.protected += u32::from(!node.wants_attention());
+                // Scale-down keeps a protected node, and would remove a busy one in its place.
+                (Some(seen), _) if seen.protection.is_some() => {
+                    match not_ready.is_some() || node.wants_attention() {
+                        true => {
+                            usage.held +=
+                                u32::from(!node.awaits_preflight && !node.is_being_checked())
+                        }
+                        false => usage.protected += 1,
+                    }
                 }
+                (_, Some(_)) => usage.unusable += u32::from(node.operation().is_none()),
                 (Some(seen), None) if seen.cordoned_by_us.is_none() && seen.not_ready.is_none() => {
                     usage.idle.push(seen);
                 }
                 (_, None) => {}
             }
+        }
+        for instance in fleet.instances_in_pool(&spec.name) {
+            usage.busy += u32::from(self.busy_without_agent(fleet, instance).is_some());
         }
         let others = spares + usage.busy + usage.held + usage.unusable + usage.protected;
         usage.present = fleet.pool_counts(&spec.name).size().saturating_sub(others);

@@ -20,12 +20,13 @@ const NAMED: usize = 3;
 /// What the leader has learned about the pools of one scheduler, by pool name.
 #[derive(Default)]
 pub(super) struct PoolMemories {
-    /// From feature level 2 on, each poll starts from the shapes in the log.
+    /// Each pool's node shapes (resources, labels and taints). From feature level 2 on, each poll
+    /// starts from the shapes in the replicated state.
     shapes: BTreeMap<String, LearnedShapes>,
     checks: BTreeMap<String, IdleCheck>,
 }
 
-/// Returns the pools that follow the demand of the scheduler `spec`.
+/// Returns the pools that autoscale on the job demand reported by the scheduler `spec`.
 fn pools<'a>(fleet: &'a FleetState, spec: &NotifierSpec) -> Vec<&'a PoolSpec> {
     let follows = |pool: &&PoolSpec| {
         scales_by_demand(pool)
@@ -35,7 +36,8 @@ fn pools<'a>(fleet: &'a FleetState, spec: &NotifierSpec) -> Vec<&'a PoolSpec> {
 }
 
 impl PoolMemories {
-    /// Forgets the pools that were changed, retried or removed after the event `index`.
+    /// Drops what was learned about pools that were changed, retried or removed after the fleet
+    /// event at `index`.
     pub(super) fn forget_changed(&mut self, fleet: &FleetState, index: u64) {
         let kinds = [EventKind::PoolChanged, EventKind::PoolRetried, EventKind::PoolRemoved];
         for event in fleet.events_since(index, usize::MAX) {
@@ -81,7 +83,7 @@ impl PoolMemories {
                 shapes: self.shapes[&pool.name].by_location.values().collect(),
                 gpus_per_node: gpus_per_node(fleet, pool, current),
                 max_nodes: pool.max_nodes,
-                is_stalled: is_stalled(fleet, pool),
+                is_stalled: is_stalled(fleet, pool) || view.doubt(Some(&pool.name)).is_some(),
                 ..PoolWork::default()
             };
             let check = self.checks.entry(pool.name.clone()).or_default();
@@ -107,10 +109,15 @@ impl PoolMemories {
             summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));
             PoolDemand { nodes, summary, not_counted: waiting.not_counted, since_ms: 0 }
         });
-        pools.iter().map(|pool| pool.name.clone()).zip(found).collect()
+        let unless_in_doubt = |(pool, demand): (&&PoolSpec, PoolDemand)| {
+            let unknown = |summary| PoolDemand { summary, ..PoolDemand::default() };
+            (pool.name.clone(), view.doubt(Some(&pool.name)).map_or(demand, unknown))
+        };
+        pools.iter().zip(found).map(unless_in_doubt).collect()
     }
 
-    /// Returns the proposals that record what has changed. `polled` is the view, or why there is none.
+    /// Returns the proposals that record changes in the pools' demand and node shapes. `polled` is
+    /// the result of the scheduler poll, or its error.
     pub(super) fn records(
         &self,
         fleet: &FleetState,
@@ -153,12 +160,12 @@ fn is_stalled(fleet: &FleetState, spec: &PoolSpec) -> bool {
     })
 }
 
-/// Returns how many machines a pool needs. `has_current` is whether it has a machine from which it
-/// will learn the shape of its nodes.
+/// Returns how many machines a pool needs. `has_current` is whether the pool already has a machine
+/// from which it can learn the resources, labels and taints of its nodes.
 fn nodes(waiting: &Demand, usage: &Usage<'_>, has_current: bool) -> u32 {
     let trial = u32::from(waiting.unknown_fit > 0);
     let for_jobs = waiting.nodes.max(if has_current { 0 } else { trial });
-    // An unusable machine is kept only to make room for one that works.
+    // Unusable machines count only while jobs need nodes, so that working ones are added.
     let unusable = if for_jobs > 0 { usage.unusable } else { 0 };
     (usage.busy + usage.held + unusable).saturating_add(for_jobs.max(usage.protected)).max(trial)
 }
@@ -184,8 +191,8 @@ fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
     };
     summary += &match waiting.unknown_fit {
         0 => String::new(),
-        1 => ", 1 job may fit, which the first ready node will show".to_owned(),
-        jobs => format!(", {jobs} jobs may fit, which the first ready node will show"),
+        1 => ", 1 job may fit (unknown until the first node is ready)".to_owned(),
+        jobs => format!(", {jobs} jobs may fit (unknown until the first node is ready)"),
     };
     let mut others = Vec::from_iter(&waiting.others);
     others.sort_by_key(|(_, count)| Reverse(**count));

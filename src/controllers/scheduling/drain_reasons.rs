@@ -1,5 +1,5 @@
-//! The reasons of scale-down drains. Below feature level 2, only they distinguish such a drain from
-//! an operator's. A finished drain keeps its reason as a prefix.
+//! The reason texts of scale-down drains. Below feature level 2, only this text distinguishes such
+//! a drain from an operator's. When a drain finishes, its reason still starts with this text.
 
 use navarch_fleet::{FleetState, Node, SchedulingState};
 

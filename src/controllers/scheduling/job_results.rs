@@ -9,16 +9,18 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 use super::schedulers::{SchedulerView, Schedulers};
 use crate::{Notifiers, notify::notifiers::schedulers};
 
-/// How long after its end a job is counted, so that late reports arrive first. With the period, it
-/// stays well within the 300 seconds for which Slurm lists a finished job (`MinJobAge`).
+/// Delay between the end of a job and its counting, so that late reports arrive first. Together
+/// with the poll interval, it stays well within the 300 seconds for which Slurm lists a finished
+/// job (`MinJobAge`).
 const LAG_MS: u64 = 60_000;
-/// Older jobs are not counted, because they would be added to the current day.
+/// Jobs that ended longer ago than this are ignored, because they would be added to today's counts.
 const OLDEST_MS: u64 = 3_600_000;
 
-/// The controller that adds finished jobs to the track records of their nodes.
+/// The controller that adds the results of finished jobs to the track record (recent history) of
+/// each node.
 pub(crate) struct JobResults(pub(crate) Arc<Notifiers>, pub(crate) Schedulers);
 
-/// Returns a proposal for each pool in which jobs ended between its last count and `until_ms`.
+/// Returns a proposal for each pool that has uncounted jobs that ended by `until_ms`.
 fn records(
     fleet: &FleetState,
     view: &SchedulerView,

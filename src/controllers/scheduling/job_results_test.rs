@@ -7,7 +7,7 @@ use super::{job_results::JobResults, scheduler_nodes::SchedulerNodes, schedulers
 use crate::testing::{TestFleet, pool, scheduler::ScriptedScheduler, spec};
 
 #[tokio::test]
-async fn each_job_counts_once_across_leaders() {
+async fn finished_job_is_counted_once_despite_leader_changes() {
     let mut whole = spec(vec![pool("a", 0, 9)]);
     let slurm = Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..SlurmSpec::default() });
     let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..NotifierSpec::default() };

@@ -4,7 +4,6 @@
 use std::{collections::BTreeMap, fmt, time::Duration};
 
 use navarch_fleet::{FleetState, Liveness, Node, PoolName};
-use navarch_scheduler::SchedulerNode;
 
 use super::{
     occupation::describe_work,
@@ -175,13 +174,7 @@ impl Schedulers {
             }
             SchedulerAnswer::Fresh(view) => view,
         };
-        let is_it = |seen: &&SchedulerNode| {
-            let mut known = seen.machine_ids.iter().chain(&seen.hosts).chain([&seen.name]);
-            seen.is_responding && known.any(|one| !one.is_empty() && names.contains(&one.as_str()))
-        };
-        let mut busy =
-            view.unmatched_busy.iter().filter_map(|index| view.snapshot.nodes.get(*index));
-        let work = describe_work(&busy.find(is_it)?.work);
+        let work = describe_work(&view.unmatched_busy_named(names)?.work);
         Some(Protection::Busy { scheduler: view.name, work }.to_string())
     }
 }

@@ -145,7 +145,7 @@ async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_schedule
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_node_is_not_disrupted_if_a_job_started_just_before_the_cordon() {
+async fn lost_node_is_not_restarted_or_replaced_if_a_job_started_just_before_it_was_cordoned() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.lose_agent();
     world.run(5).await;
@@ -155,7 +155,7 @@ async fn lost_node_is_not_disrupted_if_a_job_started_just_before_the_cordon() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_node_is_not_disrupted_while_scheduler_is_unreachable() {
+async fn lost_node_is_not_restarted_or_replaced_while_the_workload_scheduler_is_unreachable() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.silence(true);
     world.lose_agent();
@@ -184,7 +184,7 @@ async fn timeout_for_jobs_on_a_lost_node_starts_when_the_node_stops_responding_t
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scheduler_cordon_is_released_when_agent_returns() {
+async fn lost_node_is_uncordoned_in_the_workload_scheduler_when_its_heartbeats_resume() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.run("n1", &["job 17"]);
     world.lose_agent();

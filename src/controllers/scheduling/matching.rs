@@ -1,4 +1,7 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use navarch_fleet::{FleetState, Node, SchedulingState};
 use navarch_proto::fleet::NotifierSpec;
@@ -26,27 +29,24 @@ pub(super) fn view(
     mut snapshot: Snapshot,
 ) -> SchedulerView {
     let mut view = SchedulerView { name, ..SchedulerView::default() };
-    let mut unknown = Vec::new();
+    let (mut matches, mut unknown) = (Vec::new(), Vec::new());
     for (index, seen) in snapshot.nodes.iter().enumerate().filter(|(_, seen)| seen.is_there) {
         match by_id(fleet, spec, seen) {
-            Match::Node(node) => {
-                view.indexes.insert(node.id.as_str().to_owned(), index);
-            }
+            Match::Node(node) => matches.push((node.id.as_str().to_owned(), index)),
             Match::Gone => view.gone.push(index),
             Match::Unknown => unknown.push(index),
         }
     }
+    keep_best(matches, &mut view.indexes, &mut snapshot.nodes);
     let hosts = hosts(fleet, spec, &view);
     let by_host = |seen: &SchedulerNode| {
         let mut names = seen.hosts.iter().chain([&seen.name]);
         names.find_map(|name| hosts.get(&host_name(name))?.as_deref())
     };
     unknown.extend(view.gone.iter().filter(|index| snapshot.nodes[**index].is_responding));
-    for index in unknown {
-        if let Some(node_id) = by_host(&snapshot.nodes[index]) {
-            view.indexes.entry(node_id.to_owned()).or_insert(index);
-        }
-    }
+    let named = |index: usize| Some((by_host(&snapshot.nodes[index])?.to_owned(), index));
+    let matches = unknown.into_iter().filter_map(named).collect();
+    keep_best(matches, &mut view.indexes, &mut snapshot.nodes);
     let known: BTreeSet<usize> = view.indexes.values().copied().collect();
     view.gone.retain(|index| !known.contains(index));
     let nodes = snapshot.nodes.iter_mut().enumerate();
@@ -59,8 +59,48 @@ pub(super) fn view(
             view.unmatched_busy.push(index);
         }
     }
+    note_unknown_pools(fleet, spec, &mut view);
     view.snapshot = snapshot;
     view
+}
+
+/// Finds out whether the scheduler knows none of several nodes that have joined it, in one pool or at
+/// all. A wrong cluster or lost state looks like that, and says nothing about their jobs.
+fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut SchedulerView) {
+    let has_joined = |node: &&Arc<Node>| {
+        fleet.instance_of(node).is_some_and(|instance| instance.is_live())
+            && !node.is_lost()
+            && fleet.join_timeout_ms(node).is_some()
+            && fleet.not_ready(node).is_none_or(|one| !one.is_joining)
+    };
+    let mut missing = 0;
+    for pool in fleet.pools().filter(|pool| fleet.notifier_of(Some(&pool.name)) == Some(spec)) {
+        let nodes = || fleet.nodes_in_pool(pool.name.as_str());
+        if !nodes().any(|node| view.indexes.contains_key(node.id.as_str())) {
+            let count = nodes().filter(has_joined).count();
+            view.unknown_pools.extend((count > 1).then(|| pool.name.to_string()));
+            missing += count;
+        }
+    }
+    view.knows_no_node = view.indexes.is_empty() && missing > 1;
+}
+
+/// Matches each fleet node to the best of its scheduler nodes. A renamed machine leaves a stale node
+/// behind, which would make it look idle and broken.
+fn keep_best(
+    matches: Vec<(String, usize)>,
+    indexes: &mut BTreeMap<String, usize>,
+    nodes: &mut [SchedulerNode],
+) {
+    let rank = |seen: &SchedulerNode| (seen.is_responding, !seen.work.is_empty());
+    for (id, mut other) in matches {
+        let best = indexes.entry(id).or_insert(other);
+        if rank(&nodes[other]) > rank(&nodes[*best]) {
+            std::mem::swap(best, &mut other);
+        }
+        // Navarch's cordon is still on the other node, so no operator has lifted it.
+        nodes[*best].was_never_cordoned |= other != *best && nodes[other].cordoned_by_us.is_some();
+    }
 }
 
 fn by_id<'a>(fleet: &'a FleetState, spec: &NotifierSpec, seen: &SchedulerNode) -> Match<'a> {
@@ -72,8 +112,9 @@ fn by_id<'a>(fleet: &'a FleetState, spec: &NotifierSpec, seen: &SchedulerNode) -
             if fleet.notifier_of(node.pool.as_ref()) == Some(spec) {
                 return Match::Node(node);
             }
-        } else if instance.is_some_and(|one| one.is_finished()) {
-            is_gone = true;
+        } else if let Some(instance) = instance.filter(|one| one.is_finished()) {
+            // The machine of an abandoned launch may appear late, and has not been terminated.
+            is_gone |= instance.provider_ref.is_some() || !seen.is_responding;
         }
     }
     if is_gone { Match::Gone } else { Match::Unknown }

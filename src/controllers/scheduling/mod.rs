@@ -39,6 +39,8 @@ mod job_results_test;
 #[cfg(test)]
 mod lost_nodes_test;
 #[cfg(test)]
+mod matching_test;
+#[cfg(test)]
 mod readiness_test;
 #[cfg(test)]
 mod scheduling_test;

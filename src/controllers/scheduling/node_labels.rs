@@ -13,8 +13,8 @@ use crate::{Notifiers, notify::notifiers::schedulers, periods::IDLE_PERIOD};
 /// The most nodes of a cluster that are labeled in one pass, so that drains are not delayed.
 const NODES_PER_PASS: usize = 64;
 
-/// The controller that reads locations from the labels of Kubernetes nodes, and publishes them as
-/// labels of its own.
+/// The controller that reads each node's network location from its Kubernetes labels, and publishes
+/// node locations as Navarch's own Kubernetes labels.
 pub(crate) struct NodeLabels(pub(crate) Arc<Notifiers>, pub(crate) Schedulers);
 
 #[async_trait]

@@ -85,7 +85,7 @@ pub(super) fn plan(
     NodePlan { call, step, record }
 }
 
-fn under_way(node: &Node) -> Option<Drain> {
+pub(super) fn under_way(node: &Node) -> Option<Drain> {
     match node.administrative {
         SchedulingState::Draining(drain) => (!drain.drained).then_some(drain),
         SchedulingState::Active | SchedulingState::Cordoned | SchedulingState::Terminated => None,
@@ -119,7 +119,7 @@ fn drained(
 /// Builds the proposal for a node that an operator resumed in the scheduler. Like
 /// `navarch uncordon`, it ends the drain and clears the verdict.
 fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
-    let other = if fleet.restored_ms() > 0 { " or the group before the restore" } else { "" };
+    let other = if fleet.restored_ms() > 0 { " or the pre-restore replica group" } else { "" };
     Kind::UncordonNode(UncordonNode {
         node_id: node.id.as_str().to_owned(),
         reason: format!("an operator{other} resumed the node in {scheduler}"),

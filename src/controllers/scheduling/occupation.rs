@@ -14,8 +14,8 @@ pub(crate) enum Occupation {
     NotReady,
     /// The machine runs no work.
     Idle,
-    /// The machine runs no work, but has Pods that a drain must evict. A disruption budget may block
-    /// that.
+    /// The machine runs no jobs, but has Pods that a drain must evict. A PodDisruptionBudget may
+    /// block the eviction.
     Serving,
     /// The machine runs work.
     Busy,
@@ -56,9 +56,36 @@ impl SchedulerView {
         fleet: &FleetState,
         instance: &Instance,
     ) -> Option<String> {
+        if let Some(seen) = self.busy_without_agent(fleet, instance) {
+            let (name, work) = (&seen.name, describe_work(&seen.work));
+            return Some(format!("{} node {name} has no agent, and runs {work}", self.name));
+        }
         let seen = self.node(fleet.node_of_instance(instance.id.as_str())?.id.as_str())?;
         let why = seen.protection.as_ref()?;
         Some(format!("{} node {} is protected, because {why}", self.name, seen.name))
+    }
+
+    /// Returns the busy scheduler node of a machine whose agent has not registered.
+    pub(super) fn busy_without_agent(
+        &self,
+        fleet: &FleetState,
+        instance: &Instance,
+    ) -> Option<&SchedulerNode> {
+        let (id, machine) = (instance.id.as_str(), instance.provider_ref.as_ref());
+        if !instance.is_live() || fleet.node_of_instance(id).is_some() {
+            return None;
+        }
+        self.unmatched_busy_named(&[id, machine.map_or("", |one| one.as_str())])
+    }
+
+    /// Returns a responding, busy scheduler node that matches no fleet node and has one of `names`.
+    pub(super) fn unmatched_busy_named(&self, names: &[&str]) -> Option<&SchedulerNode> {
+        let mut busy =
+            self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
+        busy.find(|seen| {
+            let mut known = seen.machine_ids.iter().chain(&seen.hosts).chain([&seen.name]);
+            seen.is_responding && known.any(|one| !one.is_empty() && names.contains(&one.as_str()))
+        })
     }
 
     /// Returns whether a node runs work, or could be an unidentified node that does.
@@ -78,7 +105,8 @@ impl SchedulerView {
         self.busy_since(fleet, fleet.instance_of(node).map(|one| &**one))
     }
 
-    /// Returns one of the node's possible aliases that is in its pool's partition or has its labels.
+    /// Returns an unmatched busy scheduler node that could be this node's machine, and that is in
+    /// the pool's partition or has the pool's labels.
     pub(super) fn unmatched_busy_node(
         &self,
         fleet: &FleetState,
@@ -88,8 +116,9 @@ impl SchedulerView {
         self.possible_aliases(fleet, node).find(|seen| is_of_pool(fleet, pool, seen))
     }
 
-    /// Returns the unmatched busy nodes, without those that joined before the instance's machine
-    /// existed. Adopted machines and static hosts are older than their instances.
+    /// Returns the busy scheduler nodes that match no fleet node, except those that joined before
+    /// the instance was created. Adopted machines and static hosts predate their instances, so none
+    /// are excluded for them.
     fn busy_since(
         &self,
         fleet: &FleetState,
@@ -102,7 +131,7 @@ impl SchedulerView {
         };
         let created_ms = instance.filter(is_new).map_or(0, |one| one.created_at.as_ms());
         let busy = self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
-        // Schedulers round the time down to a second.
+        // One second is added, because schedulers round the join time down to a second.
         busy.filter(move |seen| {
             seen.joined_ms.is_none_or(|ms| ms.saturating_add(1_000) > created_ms)
         })

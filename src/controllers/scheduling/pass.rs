@@ -19,7 +19,7 @@ use super::{
     demand::PoolMemories,
     health_conditions::HealthConditions,
     matching,
-    node_steps::{Call, NodePlan, plan},
+    node_steps::{Call, NodePlan, plan, under_way},
     readiness::Observed,
     schedulers::{SchedulerView, Schedulers},
 };
@@ -103,7 +103,7 @@ impl Pass {
         Ok((scheduler, snapshot))
     }
 
-    /// Relates a snapshot that was requested at `at_ms` to the fleet.
+    /// Matches a scheduler snapshot, requested at `at_ms`, to the fleet's nodes and evaluates it.
     fn assess(
         &mut self,
         fleet: &FleetState,
@@ -128,8 +128,10 @@ impl Pass {
         scheduler: &dyn Scheduler,
         report: &mut Report,
     ) {
-        let now_ms = self.leader.now_ms();
-        let mut calls = Vec::new();
+        if let Some(why) = view.doubt(view.unknown_pools.first().map(String::as_str)) {
+            report.fail(why);
+        }
+        let (now_ms, mut calls) = (self.leader.now_ms(), Vec::new());
         for id in view.indexes.keys() {
             if let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) {
                 let plan = plan(fleet, node, seen, view.name, now_ms);
@@ -193,17 +195,23 @@ impl Pass {
         let mut before = std::mem::take(&mut self.memory.unknown);
         let mut steps = Vec::new();
         for node in fleet.inactive_nodes().filter(is_unknown) {
-            if !matches!(node.administrative, SchedulingState::Draining(drain) if !drain.drained) {
-                continue;
-            }
+            let Some(drain) = under_way(node) else { continue };
+            let is_overdue = drain.deadline.is_some_and(|at| at.as_ms() <= self.leader.now_ms());
             let id = node.id.as_str();
             let since = before.remove(id).unwrap_or(now);
             self.memory.unknown.insert(id.to_owned(), since);
-            if let Some(unmatched) = view.unmatched_busy_node(fleet, node) {
-                let waits_for = format!(
+            let waits_for = match view.unmatched_busy_node(fleet, node) {
+                Some(unmatched) => Some(format!(
                     "the work on an unidentified {} node that may be this machine ({})",
                     view.name, unmatched.name
-                );
+                )),
+                None if is_overdue => None,
+                None => {
+                    let why = view.doubt(node.pool.as_ref().map(|pool| pool.as_str()));
+                    why.map(|why| format!("a report of its jobs ({why})"))
+                }
+            };
+            if let Some(waits_for) = waits_for {
                 node_records.push(SchedulerNodeRecord {
                     node_id: id.to_owned(),
                     waits_for,

@@ -9,11 +9,11 @@ use navarch_scheduler::SchedulerNode;
 use super::schedulers::SchedulerView;
 use crate::provisioning::shortage::truncate_reason;
 
-/// How long the leader must have observed a problem without a gap, unless the join timeout is
-/// shorter. A node gets this time after an outage of its scheduler, a reboot or a maintenance.
+/// How long the leader must continuously see a node as not ready before it acts, unless the join
+/// timeout is shorter. This is a grace period after a scheduler outage, a reboot or maintenance.
 const OBSERVED_MS: u64 = 300_000;
 
-/// Since when the leader has observed each node as not ready without a gap, by node ID.
+/// The time since which the leader has continuously seen each node as not ready, by node ID.
 pub(super) type Observed = BTreeMap<String, u64>;
 
 impl SchedulerView {
@@ -83,7 +83,8 @@ impl SchedulerView {
         }
     }
 
-    /// Returns the verdict on an idle node. `is_due` is whether its time has run out.
+    /// Decides whether an idle node that is not ready counts as a failed launch, as faulty, or as
+    /// neither. `is_due` is whether its timeout for becoming ready has expired.
     fn verdict(
         &self,
         fleet: &FleetState,
@@ -111,8 +112,8 @@ impl SchedulerView {
         }
     }
 
-    /// Returns a busy node that may be this machine under a name that Navarch does not recognize. A
-    /// node without GPUs, or with the labels of another pool, is not.
+    /// Returns a busy scheduler node that may be this machine under a name that Navarch does not
+    /// recognize. Nodes that lack the expected GPUs or have another pool's labels are excluded.
     fn alias(&self, fleet: &FleetState, node: &Node) -> Option<&SchedulerNode> {
         let spec = fleet.pool_spec(node.pool.as_ref()?.as_str())?;
         let labels = || spec.workload.iter().flat_map(|workload| &workload.node_labels);
@@ -126,7 +127,8 @@ impl SchedulerView {
     }
 }
 
-/// Returns whether something other than the scheduler accounts for the node's state.
+/// Returns whether the node is expected to be not ready, because it is lost, in maintenance, or in
+/// an operation that is unrelated to its readiness.
 fn is_outage_expected(node: &Node) -> bool {
     let is_own = |cause| match cause {
         Cause::NotJoined | Cause::ScaleDown => true,

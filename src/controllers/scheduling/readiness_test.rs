@@ -105,7 +105,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_that_does_not_join_in_time_is_a_failed_launch() {
+async fn machine_that_does_not_join_the_workload_scheduler_in_time_counts_as_a_failed_launch() {
     for (gpus, reason) in
         [(None, "Slurm has no node that matches the machine"), (Some(0), "Slurm offers 0 of the")]
     {
@@ -142,7 +142,7 @@ async fn new_node_that_slurm_rejects_fails_at_once_and_does_not_grow_the_pool() 
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_is_kept_if_it_may_be_working_or_need_not_join_or_had_no_chance() {
+async fn machine_missing_from_the_scheduler_is_kept_unless_it_certainly_failed_to_join() {
     let mut world = Fixture::new(|_| {});
     world.slurm.join("other", "unknown");
     world.slurm.run("other", &["job 1"]);
@@ -178,7 +178,7 @@ async fn machine_is_kept_if_it_may_be_working_or_need_not_join_or_had_no_chance(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cordoned_machine_that_has_not_joined_is_kept_beside_another_one() {
+async fn cordoned_machine_that_never_joined_the_scheduler_is_kept_and_pool_target_rises() {
     let mut world = Fixture::new(|_| {});
     world.slurm.wait(1);
     world.fleet.accept(Kind::CordonNode(CordonNode {
@@ -190,7 +190,7 @@ async fn cordoned_machine_that_has_not_joined_is_kept_beside_another_one() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn older_node_that_slurm_drains_has_a_fault_once_it_is_idle() {
+async fn previously_working_node_that_slurm_drains_is_marked_faulty_once_it_is_idle() {
     let mut world = Fixture::new(|_| {});
     world.slurm.join("n1", "i1");
     world.slurm.run("n1", &["job 1"]);
@@ -231,7 +231,7 @@ async fn fault_from_a_scheduler_is_cleared_when_the_scheduler_is_no_longer_confi
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn job_beside_an_idle_node_is_named_and_counts_again_after_a_retry() {
+async fn job_that_does_not_start_on_an_idle_node_causes_no_scale_up_until_an_operator_retries() {
     let mut world = Fixture::new(|_| {});
     world.slurm.join("n1", "i1");
     world.slurm.wait(1);
@@ -247,7 +247,7 @@ async fn job_beside_an_idle_node_is_named_and_counts_again_after_a_retry() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn shape_outlives_its_node_and_the_leader_and_a_steady_pool_writes_nothing() {
+async fn node_resources_learned_from_the_scheduler_survive_a_leader_change_without_a_write() {
     let mut world = Fixture::new(|_| {});
     world.slurm.join("n1", "i1");
     let shape = NodeShape { resources: [("cpu".to_owned(), 8_000)].into(), ..NodeShape::default() };

@@ -1,5 +1,5 @@
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -47,19 +47,32 @@ pub(crate) struct SchedulerView {
     /// The lost nodes that also do not respond to the scheduler, with the time this leader first
     /// observed that.
     pub(super) unresponsive_since_ms: BTreeMap<String, u64>,
-    /// The snapshot index of each matched fleet node, by node ID.
+    /// The position of each matched fleet node in the scheduler's node list, by node ID.
     pub(super) indexes: BTreeMap<String, usize>,
-    /// Snapshot indexes of nodes whose machine has been terminated.
+    /// Positions in the scheduler's node list of nodes whose machine has been terminated.
     pub(super) gone: Vec<usize>,
-    /// Snapshot indexes of busy nodes that match no fleet node.
+    /// Positions in the scheduler's node list of busy nodes that match no fleet node.
     pub(super) unmatched_busy: Vec<usize>,
+    /// The pools whose nodes have joined the scheduler, and are all missing from it now.
+    pub(super) unknown_pools: BTreeSet<String>,
+    /// Whether that is true of all nodes of the fleet.
+    pub(super) knows_no_node: bool,
     /// The nodes that the scheduler cannot use, by node ID.
     pub(super) not_ready: BTreeMap<String, NotReady>,
-    /// The demand of each pool that scales by it.
+    /// The job demand of each pool that autoscales on scheduler demand, by pool name.
     pub(crate) demands: BTreeMap<String, PoolDemand>,
 }
 
 impl SchedulerView {
+    /// Returns why this view says nothing about the jobs of a pool, or of nodes without one.
+    pub(super) fn doubt(&self, pool: Option<&str>) -> Option<String> {
+        let of = match pool.filter(|pool| self.unknown_pools.contains(*pool)) {
+            Some(pool) => format!("pool {pool}"),
+            None => self.knows_no_node.then(|| "the fleet".to_owned())?,
+        };
+        Some(format!("{} knows no node of {of}; check the notifier", self.name))
+    }
+
     /// Returns the scheduler node that matches a fleet node, if there is one.
     pub(super) fn node(&self, node_id: &str) -> Option<&SchedulerNode> {
         self.snapshot.nodes.get(*self.indexes.get(node_id)?)
@@ -86,7 +99,7 @@ impl Schedulers {
         self.of_any(fleet, Some(pool), now_ms)
     }
 
-    /// Returns the result of a scheduler's last poll, if it is recent and has a node of the fleet.
+    /// Returns the result of a scheduler's last poll, if it is recent and lists any fleet node.
     pub(super) fn matched(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
@@ -102,7 +115,8 @@ impl Schedulers {
         }
     }
 
-    /// Like `of`, but a missing pool selects the fleet-wide scheduler.
+    /// Returns the latest information from the pool's scheduler, or from the fleet-wide scheduler
+    /// if `pool` is `None`.
     pub(crate) fn of_any(
         &self,
         fleet: &FleetState,
@@ -121,7 +135,10 @@ impl Schedulers {
             Ok(_) if poll.at_ms.saturating_add(HOLDS_FOR_MS) < now_ms => {
                 SchedulerAnswer::Silent(format!("{} has not responded recently", spec.r#type))
             }
-            Ok(view) => SchedulerAnswer::Fresh(Arc::clone(view)),
+            Ok(view) => match view.doubt(pool.map(PoolName::as_str)) {
+                Some(why) => SchedulerAnswer::Silent(why),
+                None => SchedulerAnswer::Fresh(Arc::clone(view)),
+            },
         }
     }
 }

@@ -17,9 +17,9 @@ use crate::{
     testing::{TestFleet, pool, scheduler::ScriptedScheduler, spec},
 };
 
-struct Fixture {
-    fleet: TestFleet,
-    slurm: Arc<ScriptedScheduler>,
+pub(super) struct Fixture {
+    pub(super) fleet: TestFleet,
+    pub(super) slurm: Arc<ScriptedScheduler>,
     nodes: SchedulerNodes,
     scale_down: ScaleDown,
     autoscaler: Autoscaler,
@@ -27,7 +27,7 @@ struct Fixture {
 
 /// Returns a fixture whose pool has `count` running machines that have joined Slurm as `n1`, `n2`,
 /// ...
-fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
+pub(super) fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
     let mut pool = pool("a", 0, 9);
     pool.cooldown_ms = 0;
     pool.autoscaling = Some(Autoscaling { strategy: Some(Strategy::Demand(Demand::default())) });
@@ -57,26 +57,26 @@ fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
 }
 
 impl Fixture {
-    fn scale(&self, target: u32) {
+    pub(super) fn scale(&self, target: u32) {
         let pool = "a".to_owned();
         self.fleet.accept(Kind::ScalePool(ScalePool { pool, target, ..ScalePool::default() }));
     }
 
     /// Waits for the poll interval and then polls the scheduler once.
-    async fn poll(&mut self) -> Report {
+    pub(super) async fn poll(&mut self) -> Report {
         self.fleet.advance(5).await;
         self.fleet.reconcile(&mut self.nodes)
     }
 
-    fn scale_down(&mut self) {
+    pub(super) fn scale_down(&mut self) {
         self.fleet.reconcile(&mut self.scale_down);
     }
 
-    fn state(&self, node_id: &str) -> String {
+    pub(super) fn state(&self, node_id: &str) -> String {
         self.fleet.node(node_id).administrative.to_string()
     }
 
-    fn scheduler_status(&self, node_id: &str) -> (String, String) {
+    pub(super) fn scheduler_status(&self, node_id: &str) -> (String, String) {
         let info = self.fleet.node(node_id).to_info(None);
         (info.cordoned_in_scheduler, info.waits_for)
     }
@@ -90,7 +90,7 @@ impl Fixture {
         }));
     }
 
-    fn drain(&self, deadline_ms: u64) {
+    pub(super) fn drain(&self, deadline_ms: u64) {
         self.fleet.accept(Kind::DrainNode(DrainNode {
             node_id: "m-i1".to_owned(),
             reason: "fan".to_owned(),
@@ -136,7 +136,7 @@ async fn drain_deadline_evicts_remaining_jobs() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cordons_sync_both_ways_and_external_cordons_are_never_released() {
+async fn cordons_sync_to_and_from_the_scheduler_and_cordons_set_by_others_are_never_lifted() {
     let mut world = world(2, 0);
     world.cordon();
     world.slurm.change("n2", |node| node.cordoned_by_others = Some("disk (ann)".to_owned()));
@@ -186,7 +186,7 @@ async fn resuming_node_in_scheduler_uncordons_it_in_fleet() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_that_registers_again_is_cordoned_again() {
+async fn cordoned_node_that_registers_with_the_scheduler_again_is_cordoned_there_again() {
     let mut world = world(1, 0);
     world.cordon();
     world.poll().await;
@@ -198,7 +198,7 @@ async fn node_that_registers_again_is_cordoned_again() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_keeps_protected_nodes_and_reports_why() {
+async fn scale_down_keeps_nodes_that_the_scheduler_protects_and_reports_why() {
     for level in [1, 2] {
         let mut world = world(2, 0);
         world.fleet.raise_level_to(level);
@@ -234,7 +234,7 @@ async fn scale_down_keeps_protected_nodes_and_reports_why() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn protected_idle_node_counts_toward_the_nodes_for_queued_jobs() {
+async fn idle_node_protected_from_scale_down_counts_as_capacity_for_queued_jobs() {
     let mut world = world(1, 0);
     world.slurm.change("n1", |node| node.protection = Some("it is reserved".to_owned()));
     world.slurm.wait(3);
@@ -271,7 +271,7 @@ async fn scale_down_prefers_idle_nodes_and_waits_for_scheduler_data() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_prefers_an_empty_node_to_one_with_services() {
+async fn scale_down_removes_an_empty_node_before_one_that_runs_service_pods() {
     for (serving, states) in [("n1", ["active", "draining"]), ("n2", ["draining", "active"])] {
         let mut world = world(2, 0);
         world.slurm.change(serving, |node| node.used_by_services = [("pods".to_owned(), 1)].into());
@@ -318,7 +318,7 @@ async fn autoscaler_target_is_sum_of_busy_nodes_unavailable_nodes_and_nodes_for_
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn terminated_node_is_removed_from_scheduler_and_node_unknown_to_scheduler_still_drains() {
+async fn terminated_node_is_removed_from_the_scheduler_and_a_node_it_does_not_list_can_drain() {
     let mut world = world(1, 0);
     let instance_id = "i1".to_owned();
     world.fleet.accept(Kind::TerminateInstance(TerminateInstance {
@@ -354,7 +354,7 @@ async fn unhealthy_node_is_cordoned_in_scheduler_immediately() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_that_takes_over_an_earlier_machines_scheduler_node_keeps_its_job() {
+async fn scheduler_node_and_its_job_are_kept_when_a_new_machine_reuses_the_old_ones_address() {
     let (mut world, address) = (world(1, 0), || "10.0.0.7".to_owned());
     world.fleet.running("i2", "a");
     let metadata = Some(NodeMetadata { internal_ip: address(), ..NodeMetadata::default() });

@@ -1,4 +1,4 @@
-//! Finds the idle nodes that active checks may take.
+//! Finds the idle nodes on which active health checks may run.
 
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ use super::{
 /// Without a scheduler, a node counts as idle below this GPU utilization, in percent.
 const IDLE_BELOW: u8 = 5;
 
-/// The schedulers' reports, and the heartbeats of nodes without a scheduler.
+/// Determines whether nodes are idle, from scheduler reports or, without a scheduler, from
+/// heartbeats.
 pub(crate) struct KnownWork(pub(crate) Arc<Liveness>, pub(crate) Schedulers);
 
 impl Workload for KnownWork {
@@ -40,14 +41,14 @@ impl Workload for KnownWork {
     fn stays_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<bool> {
         match self.1.of_any(fleet, node.pool.as_ref(), now.as_ms()) {
             SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Some(false),
-            // A poll reads the nodes before their work, so it has any job that preceded the cordon.
-            // An earlier poll may show the cordon of an earlier run.
+            // A poll reads the nodes before their jobs, so it includes any job that started before
+            // the cordon. A poll from before this operation may show an earlier check's cordon.
             SchedulerAnswer::Fresh(view) => {
                 let is_held =
                     view.node(node.id.as_str()).is_none_or(|one| one.cordoned_by_us.is_some());
                 (is_held && node.operation()?.created_at.as_ms() < view.at_ms).then_some(true)
             }
-            // The agent refuses to start the program while a process uses the GPUs.
+            // The agent refuses to start the check while a process uses the GPUs.
             SchedulerAnswer::NoScheduler => Some(true),
             SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => None,
         }

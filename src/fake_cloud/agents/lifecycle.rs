@@ -85,7 +85,8 @@ async fn register(
         let request = readings::registration(machine, &shared.options.provider, boot);
         let request = api::RegisterNodeRequest { secret_hash: secret.to_vec(), ..request };
         match call::<rpc::RegisterNode>(shared, request).await {
-            // The group does not know the node's secret, so the agent falls back to its join token.
+            // The control plane rejected the node's secret, so the agent falls back to its join
+            // token.
             Err(error)
                 if error.code() == Code::Unauthenticated && !std::ptr::eq(shared, joining) =>
             {
@@ -274,7 +275,8 @@ async fn acknowledge(
     Ok(())
 }
 
-/// Takes as long as the machine's repairs do, and clears the fault that the command repairs.
+/// Simulates a repair: waits for the machine's configured repair time, then clears the failing
+/// `port-down` check if the command is a reboot.
 async fn repair(shared: &Shared, machine: &Machine, command: &api::NodeCommand) {
     if let Some(seconds) = readings::setting(machine, "repair-seconds") {
         shared.clock.sleep(Duration::from_secs(seconds.into())).await;

@@ -41,5 +41,5 @@ pub use options::AgentOptions;
 pub use readings::health_report;
 pub use receipts::{Receipt, Receipts};
 
-/// The failing check that asks for a reboot, and that a reboot repairs.
+/// The name of a simulated failing health check that requests a reboot and is cleared by one.
 pub(super) const DEAD_PORT: &str = "port-down";

@@ -65,7 +65,7 @@ pub(super) fn setting(machine: &Machine, name: &str) -> Option<u16> {
     machine.labels.get(&format!("fake-cloud.{name}"))?.parse().ok()
 }
 
-/// Spreads machines over their pool's racks by address.
+/// Returns the machine's simulated switch path. The rack is derived from its IP address.
 fn rack(machine: &Machine) -> Option<String> {
     let address: std::net::Ipv4Addr = machine.ip.as_ref()?.parse().ok()?;
     Some(format!(

@@ -50,7 +50,7 @@ async fn call(
             "RebootInstances" => reboot(&service, request_info, &parameters).await,
             "CreateTags" => tag(&service, &parameters),
             "DescribeInstanceTypes" => types(&service, request_info).await,
-            // The fake machines have no location.
+            // The response is empty, because the fake machines have no network topology.
             "DescribeInstanceTopology" => Ok("<instanceSet/>".to_owned()),
             "DescribeImages" => {
                 Ok("<imagesSet><item><rootDeviceName>/dev/sda1</rootDeviceName></item></imagesSet>"

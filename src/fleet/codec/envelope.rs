@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn applying_log_entry_with_unknown_format_unknown_kind_or_garbage_returns_a_fault() {
+    fn applying_a_log_entry_that_is_corrupt_or_of_unknown_format_or_kind_returns_an_error() {
         assert_eq!(fault(&envelope().encode_to_vec()), None);
         let newer = Envelope { format: 2, ..envelope() };
         assert_eq!(

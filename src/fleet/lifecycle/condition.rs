@@ -8,10 +8,10 @@ use crate::{
     time::LogTime,
 };
 
-/// An interruption is near this long before its date. The 65 minutes cover Google Cloud's notice of
-/// one hour ("Handling GPU host maintenance events").
+/// An interruption counts as near from this long before its scheduled time. The 65 minutes cover
+/// Google Cloud's notice of one hour ("Handling GPU host maintenance events").
 pub const NEAR_MS: u64 = 3_900_000;
-/// How long a notice outlives its date or its maintenance window: 30 minutes.
+/// How long an interruption notice lasts past its scheduled time or maintenance window: 30 minutes.
 const NOTICE_LINGERS_MS: u64 = 1_800_000;
 
 named_enum! {
@@ -23,7 +23,7 @@ named_enum! {
         Hold = "hold",
         /// The node is broken.
         Fault = "fault",
-        /// The cloud will take or reboot the machine.
+        /// The cloud will reclaim or reboot the machine.
         Interruption = "interruption",
     }
 }
@@ -42,7 +42,7 @@ named_enum! {
         Inventory = "inventory",
         /// The workload scheduler. The condition lasts while the scheduler cannot use the node.
         Scheduler = "scheduler",
-        /// The provider's API, which names the end of capacity that is limited in time.
+        /// The provider's API, which reports when time-limited capacity expires.
         Provider = "provider",
     }
 }
@@ -56,11 +56,11 @@ pub struct Condition {
     pub rule: Arc<str>,
     /// What the condition means for the node.
     pub class: ConditionClass,
-    /// Whether the last result was unknown. A fault then keeps work away, but starts nothing.
+    /// Whether the last result was unknown. A fault then blocks new work, but starts no repair.
     pub is_unknown: bool,
-    /// The source's description.
+    /// The description that the check, event or other source gave.
     pub message: Arc<str>,
-    /// The first event, or `None` if the source reports no events.
+    /// The first health event that reported the condition, or `None` if no event did.
     pub event: Option<Arc<DecidingEvent>>,
     /// For an interruption, whether the machine only reboots.
     pub is_reboot: bool,
@@ -74,13 +74,13 @@ pub struct Condition {
     pub count: u32,
     /// The time at which an operator returned the node to service despite the condition.
     pub overridden_at: Option<LogTime>,
-    /// The strongest repair that did not clear the condition, or not for long.
+    /// The most disruptive repair that failed to clear the condition, or cleared it only briefly.
     pub tried: Option<RepairAction>,
     /// Whether the condition began during maintenance or planned work, which may have caused it.
     pub in_maintenance: bool,
-    /// The part of the machine that a check names, if any.
+    /// The hardware component that the health check reported as affected, if any.
     pub component: Arc<str>,
-    /// The repair that a check names. A hold that has one becomes a fault if it lasts.
+    /// The repair that the check suggests. A `Hold` condition with one becomes a fault if it lasts.
     pub repair: Option<RepairAction>,
 }
 
@@ -118,14 +118,14 @@ impl Condition {
                 let gpu = (event.gpu_index, &event.gpu_uuid);
                 (event.event_type, event.code, gpu, &event.action, event.leaves_at)
             });
-            // A notice arrives first as an event, and then as part of the complete set.
+            // A cloud notice arrives as an event, then in the full list, so its source is ignored.
             let source = one.event.is_none().then_some(one.source);
             (source, &one.rule, &one.component, one.is_reboot, event)
         }
         key(self) == key(other)
     }
 
-    /// Returns whether this is a fault that is known to be true and is not overridden.
+    /// Returns whether this is a fault with a known last result that no operator has overridden.
     pub fn is_fault(&self) -> bool {
         self.class == ConditionClass::Fault && !self.is_unknown && self.overridden_at.is_none()
     }
@@ -136,7 +136,7 @@ impl Condition {
         (self.class == ConditionClass::Fault || is_pending) && self.overridden_at.is_none()
     }
 
-    /// Returns whether this is a hold that is not overridden.
+    /// Returns whether the condition has the class `Hold` and no operator has overridden it.
     pub fn is_hold(&self) -> bool {
         self.class == ConditionClass::Hold && self.overridden_at.is_none()
     }
@@ -163,13 +163,13 @@ impl Condition {
         self.tried.map_or(wanted, |tried| wanted.max(tried.next()))
     }
 
-    /// Returns the time that the cloud names for an interruption.
+    /// Returns the scheduled time of an interruption, as announced by the cloud.
     pub fn interrupts_at(&self) -> Option<LogTime> {
         let at = self.event.as_ref()?.leaves_at?;
         (self.class == ConditionClass::Interruption).then(|| LogTime::from_ms(to_unix_ms(&at)))
     }
 
-    /// Returns the time from which an interruption is near.
+    /// Returns the time from which an interruption counts as near: `NEAR_MS` before it is due.
     pub fn near_at(&self) -> Option<LogTime> {
         self.interrupts_at().map(|at| at.minus_ms(NEAR_MS))
     }
@@ -177,13 +177,13 @@ impl Condition {
     /// Returns whether this is an interruption that has not happened as announced, or has passed.
     pub(crate) fn is_expired(&self, now: LogTime) -> bool {
         let Some(at) = self.interrupts_at() else { return false };
-        // A machine may be taken any time after the date, so its notice lasts while it is reported.
+        // A machine may be reclaimed after its scheduled time, so the notice lasts while reported.
         let end = if self.is_reboot { self.window_end.unwrap_or(at) } else { self.last_seen };
         at.max(end).plus_ms(NOTICE_LINGERS_MS) <= now
     }
 
-    /// Returns whether an operator's override is in force. An interruption that was overridden
-    /// earlier still gets its drain when it is near.
+    /// Returns whether an operator's override is active. If an interruption was overridden before
+    /// it became near, the override expires at that point, so that the node is still drained.
     pub fn is_overridden(&self, now: LogTime) -> bool {
         let lapses = |at| self.near_at().is_some_and(|near| at < near && near <= now);
         self.overridden_at.is_some_and(|at| !lapses(at))
@@ -192,7 +192,7 @@ impl Condition {
     /// Returns whether the condition keeps new work away from the node.
     pub fn holds(&self, settings: &Settings, now: LogTime) -> bool {
         let lead_ms = match self.source {
-            // The capacity may last less than the configured lead, and is paid for until its end.
+            // Time-limited capacity is paid to its end, and may be shorter than the lead time.
             ConditionSource::Provider => NEAR_MS,
             _ => settings.interruption_lead_ms.max(NEAR_MS),
         };
@@ -225,21 +225,21 @@ impl Condition {
 }
 
 impl Node {
-    /// Returns whether holds are all that is wrong with the node, so that no other machine is to
-    /// take its place.
+    /// Returns whether the node's most severe condition that is not overridden has the class
+    /// `Hold`, in which case its machine is not replaced.
     pub fn is_only_held(&self) -> bool {
         let is_worse =
             |one: &Condition| one.class > ConditionClass::Hold && one.overridden_at.is_none();
         self.conditions().iter().any(Condition::is_hold) && !self.conditions().iter().any(is_worse)
     }
 
-    /// Returns when the provider will take the node's machine, if its capacity is limited in time.
+    /// Returns when the provider will reclaim the node's machine, if its capacity is time-limited.
     pub fn machine_end(&self) -> Option<LogTime> {
         let end = self.conditions().iter().find(|one| one.source == ConditionSource::Provider);
         end?.interrupts_at()
     }
 
-    /// Returns the interruption that comes first among those that hold the node.
+    /// Returns the earliest of the interruptions that currently keep new work off the node.
     pub fn interruption(&self, settings: &Settings, now: LogTime) -> Option<&Condition> {
         let notices = self.conditions().iter().filter(|one| one.interrupts_at().is_some());
         notices

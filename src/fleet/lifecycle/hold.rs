@@ -1,5 +1,5 @@
-//! Holds by humans, which mean maintenance. All other holds follow from a node's conditions, its
-//! operation and its status as a spare.
+//! Cordons and drains by operators, which put a node in maintenance. All other holds (reasons to
+//! accept no work) are derived from a node's conditions, its operation and its status as a spare.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::{
 /// An operator's cordon or drain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorHold {
-    /// The operator.
+    /// The operator who cordoned or drained the node.
     pub actor: Arc<str>,
     /// The operator's reason.
     pub reason: Arc<str>,
@@ -90,8 +90,8 @@ impl FleetState {
         self.is_protected(node, now) && !is_requested
     }
 
-    /// Returns whether a person, a rollout or the cloud accounts for the node's faults and missing
-    /// heartbeats. These then count toward no breaker and no launch backoff.
+    /// Returns whether maintenance, a rollout or a cloud interruption explains the node's faults
+    /// and missed heartbeats. If so, they do not count toward breakers or launch backoffs.
     pub fn is_outage_expected(&self, node: &Node, now: LogTime) -> bool {
         self.is_protected(node, now)
             || node.is_interruption_near(&self.settings, now)

@@ -53,11 +53,11 @@ pub const LIFECYCLE_LEVEL: u32 = 2;
 /// A node's conditions, holds and operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Lifecycle {
-    /// Oldest first.
+    /// The node's conditions, oldest first.
     pub(crate) conditions: Vec<Condition>,
     pub(crate) hold: Option<OperatorHold>,
     pub(crate) operation: Option<Operation>,
-    /// Since when the scheduler's administrator has held the node.
+    /// The time at which the scheduler's administrator cordoned the node, if it still is cordoned.
     pub(crate) scheduler_hold_since: Option<LogTime>,
     /// When the node's last maintenance ended.
     pub(crate) released_at: Option<LogTime>,
@@ -67,7 +67,7 @@ pub(crate) struct Lifecycle {
     pub(crate) host_reported_at: Option<LogTime>,
 }
 
-/// The lifecycle of a node that stores none.
+/// The default lifecycle, used for nodes that have none stored.
 static EMPTY: Lifecycle = Lifecycle {
     conditions: Vec::new(),
     hold: None,

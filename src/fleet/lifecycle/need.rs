@@ -20,7 +20,7 @@ use crate::{
 /// A fault is confirmed after this time even without further reports, and a GPU driver gets this
 /// long to start: 10 minutes.
 const PATIENCE_MS: u64 = 600_000;
-/// The reports that confirm a fault of a node without a configured pool.
+/// The number of health reports that confirm a fault on a node without a configured pool.
 const DEFAULT_UNHEALTHY_AFTER: u32 = 2;
 
 /// An operation that should run.
@@ -141,8 +141,8 @@ impl FleetState {
 
     fn fault_need(&self, node: &Node, now: LogTime) -> Option<Need> {
         let is_confirmed = |fault: &Condition| self.is_confirmed(node, fault, now);
-        // The GPUs are idle until they are repaired, so an event starts a repair at once. Only a
-        // replacement waits for its confirmation.
+        // Faulty GPUs are idle until repaired, so a health event starts a repair immediately. Only
+        // a replacement waits until the fault is confirmed.
         let is_known = |one: &&Condition| one.source == ConditionSource::Event || is_confirmed(one);
         let faults: Vec<&Condition> = node.faults().filter(is_known).collect();
         let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair())?;
@@ -165,9 +165,9 @@ impl FleetState {
             ConditionSource::Check => {
                 fault.count >= reports && (has_lasted || *fault.rule != *GPU_DRIVER_CHECK)
             }
-            // The leader reports these, and a scheduler's only after the join timeout.
+            // The leader reports these itself, and scheduler faults only after the join timeout.
             ConditionSource::Scheduler | ConditionSource::Provider => true,
-            // These are reported once, so every later health report counts.
+            // These sources report a fault only once, so every later health report counts.
             ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => {
                 has_lasted || fault.tried.is_some() || node.health.unhealthy_reports >= reports
             }
@@ -225,8 +225,8 @@ impl FleetState {
             (Step::Preflight | Step::Check, _) => vec![goal],
             _ => vec![Step::Drain, goal, Step::Verify],
         };
-        // A scheduler testifies whether a lost node has work. A webhook can be asked only through a
-        // drain.
+        // A scheduler reports whether a lost node has jobs, so no drain is needed. A webhook can
+        // report that only in response to a drain.
         if cause == Cause::Unreachable && !self.has_webhook(node) {
             steps.retain(|step| *step != Step::Drain);
         }
@@ -247,17 +247,15 @@ impl FleetState {
 
     /// Returns whether Slurm or Kubernetes runs the node's work.
     pub(crate) fn has_scheduler(&self, node: &Node) -> bool {
-        let notifier = self.notifier_of(node.pool.as_ref());
-        notifier.is_some_and(|spec| spec.slurm.is_some() || spec.kubernetes.is_some())
+        self.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.is_scheduler())
     }
 
     /// Returns whether a drain of the node waits for its jobs.
     pub fn has_workload_system(&self, node: &Node) -> bool {
-        self.has_scheduler(node) || self.has_webhook(node)
+        self.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.is_workload_system())
     }
 
     fn has_webhook(&self, node: &Node) -> bool {
-        let notifier = self.notifier_of(node.pool.as_ref());
-        notifier.is_some_and(|spec| matches!(spec.r#type.as_str(), "webhook" | "custom"))
+        self.has_workload_system(node) && !self.has_scheduler(node)
     }
 }

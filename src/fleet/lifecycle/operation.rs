@@ -29,10 +29,10 @@ impl FromStr for OperationId {
 }
 
 named_enum! {
-    /// Why an operation runs, from most to least urgent. An interruption that is not near yet is
-    /// more urgent only than planned work.
+    /// Why an operation runs, from most to least urgent. An interruption that is not yet imminent
+    /// ranks below all causes except rollouts and active checks.
     Cause {
-        /// The cloud will take or reboot the machine.
+        /// The cloud will reclaim or reboot the machine.
         Interruption = "interruption",
         /// An operator requested a repair.
         Operator = "operator",
@@ -48,7 +48,7 @@ named_enum! {
         Fault = "fault",
         /// The machine is new and has not passed its preflight check.
         Preflight = "preflight",
-        /// The node's turn in a rollout has come.
+        /// A rollout is performing its action on the node.
         Planned = "planned",
         /// The node is idle, and takes part in an active check.
         Check = "check",
@@ -78,7 +78,7 @@ named_enum! {
         Restart = "restart",
         /// The provider repairs the host.
         RepairHost = "repair-host",
-        /// Waits until the cloud's notice has ended.
+        /// Waits until the cloud's interruption notice is no longer active.
         AwaitCloud = "await-cloud",
         /// Waits for a health report that shows whether the repair helped.
         Verify = "verify",
@@ -122,7 +122,7 @@ impl Step {
 named_enum! {
     /// How a step ended. A step that could not run has not ended, and is retried.
     StepResult {
-        /// The next step follows.
+        /// The step succeeded, and the operation continues with the next one.
         Succeeded = "succeeded",
         /// The step ran and did not help, so the operation escalates.
         Failed = "failed",
@@ -169,13 +169,13 @@ pub struct Operation {
     pub node_id: NodeId,
     /// The node's pool.
     pub pool: Option<PoolName>,
-    /// The kind of cause.
+    /// Why the operation runs.
     pub cause: Cause,
     /// The rollout of a planned operation.
     pub rollout: Option<RolloutId>,
     /// The operator or component whose log entry started the operation.
     pub actor: Arc<str>,
-    /// The cause in words.
+    /// A human-readable description of the operation's cause.
     pub reason: Arc<str>,
     /// Descriptions of the conditions behind the operation.
     pub conditions: Vec<String>,
@@ -185,7 +185,7 @@ pub struct Operation {
     pub created_at: LogTime,
     /// When the operation ended.
     pub finished_at: Option<LogTime>,
-    /// The step that the other planned steps prepare or check.
+    /// The operation's main step. The other steps prepare for it or verify its result.
     pub goal: Step,
     /// The steps that have ended, oldest first.
     pub done: Vec<FinishedStep>,
@@ -206,7 +206,7 @@ pub struct Operation {
     pub is_confirmed: bool,
     /// The operation's drain. It lasts until the operation ends.
     pub drain: Option<DrainRequest>,
-    /// Why the current step does not start, if only the leader can know that.
+    /// Why the current step is waiting, for reasons known only to the leader, such as running jobs.
     pub waits_for: Arc<str>,
 }
 
@@ -237,8 +237,8 @@ impl Operation {
             || (self.started_at.is_some() && self.step().is_some_and(Step::ends_work))
     }
 
-    /// Returns whether planned work may be the cause of the node's faults and missing heartbeats. A
-    /// program that could not run may have been interrupted halfway.
+    /// Returns whether a rollout may be the cause of the node's faults and missed heartbeats. That
+    /// includes a failed attempt to run its program, which may have been interrupted halfway.
     pub(crate) fn explains_outage(&self) -> bool {
         self.cause == Cause::Planned
             && (self.has_acted() || (self.step() == Some(Step::Run) && self.attempts > 0))
@@ -247,7 +247,7 @@ impl Operation {
     /// Returns whether the operation keeps new work away from its node.
     pub fn holds_node(&self) -> bool {
         match self.cause {
-            // These may wait for a long time or end by themselves, and the node may be healthy.
+            // These operations may wait long or become unnecessary, and the node may be healthy.
             Cause::ScaleDown
             | Cause::Orphan
             | Cause::Unreachable
@@ -261,7 +261,7 @@ impl Operation {
         }
     }
 
-    /// Returns the operation in the form that earlier feature levels have for a repair.
+    /// Converts the operation to the `Repair` type that feature levels below 2 use.
     pub(crate) fn as_repair(&self) -> Option<Repair> {
         let replace = (self.goal == Step::Terminate).then_some(RepairAction::Replace);
         let action = self.goal.repair().or(replace).filter(|_| self.goal != Step::Restart)?;

@@ -85,8 +85,8 @@ impl FleetState {
         Some((drain, reason))
     }
 
-    /// Returns the deadline of an operation's drain. A deadline ends jobs, so it applies only while
-    /// its reason is true.
+    /// Returns the deadline of an operation's drain. Jobs are killed at the deadline, so it applies
+    /// only while the reason for it, such as a fault, still exists.
     fn drain_deadline(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<LogTime> {
         let own = operation.drain?.deadline;
         let fault = node.faults().find(|fault| self.is_confirmed(node, fault, now));
@@ -97,15 +97,25 @@ impl FleetState {
                 let is_limited = !self.has_scheduler(node) && self.drain_limit_ms(node).is_some();
                 own.filter(|_| fault.is_some() || is_limited)
             }
-            Cause::ScaleDown if self.offers(node, Step::Terminate) => {
-                own.or(fault.map(|fault| fault.first_seen.plus_ms(DRAIN_LIMIT_MS)))
+            Cause::ScaleDown => {
+                let is_limited = self.spec_of(node).is_some_and(|spec| spec.retiring)
+                    || self.drain_limit_ms(node).is_some();
+                let fault = fault.filter(|_| self.offers(node, Step::Terminate));
+                let of_fault = fault.map(|fault| fault.first_seen.plus_ms(DRAIN_LIMIT_MS));
+                own.filter(|_| is_limited).or(of_fault).filter(|_| !self.is_frozen(node))
             }
             Cause::Planned => own.filter(|_| {
                 self.rollout_of(operation).is_some_and(|one| one.state == RolloutState::Running)
             }),
             Cause::NotJoined | Cause::Check => None,
-            Cause::ScaleDown | Cause::Operator | Cause::Orphan | Cause::Preflight => own,
+            Cause::Operator | Cause::Orphan | Cause::Preflight => own,
         }
+    }
+
+    /// Returns whether a pause or observe mode keeps the node's machine from being terminated.
+    fn is_frozen(&self, node: &Node) -> bool {
+        node.pool.as_ref().and_then(|pool| self.pool(pool.as_str())).is_some_and(|pool| pool.paused)
+            || self.instance_of(node).is_some_and(|one| self.is_observed(one))
     }
 
     /// Returns the deadline for a drain that starts now. An interruption's drain has one only if the
@@ -142,7 +152,7 @@ impl FleetState {
         Some(self.spec_of(node)?.workload.as_ref()?.drain_deadline_ms).filter(|ms| *ms > 0)
     }
 
-    /// Returns the health in which the conditions that hold the node are its unhealthy verdicts.
+    /// Returns the node's health, with each condition that blocks new work as an unhealthy verdict.
     pub(crate) fn health_of(&self, node: &Node, now: LogTime) -> Health {
         let before = &node.health;
         let holding = node.conditions().iter().filter(|one| one.holds(&self.settings, now));

@@ -13,8 +13,8 @@ impl FleetState {
         self.level >= LIFECYCLE_LEVEL
     }
 
-    /// Returns the nodes that have an operation, a person's hold, a fault or a notice, or are
-    /// lost. An index avoids scanning the others.
+    /// Returns the nodes that are lost or have an operation, an operator's cordon, a fault or an
+    /// interruption notice. An index avoids scanning the others.
     pub fn tracked_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes.tracked()
     }
@@ -51,7 +51,7 @@ impl FleetState {
     ///
     /// # Errors
     ///
-    /// Returns why the repair cannot run.
+    /// Fails with the reason that the repair cannot run.
     pub fn check_repair_request(
         &self,
         node: &Node,
@@ -75,8 +75,8 @@ impl FleetState {
         Err(obstacle.to_owned())
     }
 
-    /// Returns whether the instance was launched to replace a machine that is kept after all. It is
-    /// the first to go in a scale-down, and its jobs are not ended for that.
+    /// Returns whether the instance was launched for a replacement that was later canceled. A
+    /// scale-down removes such an instance first, but does not kill its jobs.
     pub fn is_needless_replacement(&self, instance: &Instance) -> bool {
         let replaced = instance.replaces.as_ref().and_then(|id| self.instance(id.as_str()));
         self.has_operations()
@@ -95,7 +95,7 @@ impl FleetState {
             _ if operation.step() == Some(Step::LaunchReplacement) => true,
             // The drain does not wait for the launch once the interruption is near.
             Cause::Interruption => operation.goal == Step::Terminate,
-            // A blocked preflight check gets no substitute, because that would be blocked too.
+            // A blocked preflight check launches no replacement, which would be blocked too.
             Cause::Fault | Cause::Unreachable => {
                 operation.state == OperationState::Blocked
                     && self.offers(node, Step::LaunchReplacement)

@@ -1,4 +1,4 @@
-//! Finds the results of the steps that no command reports.
+//! Derives step results from the fleet state, for steps whose result no command reports.
 
 use super::{
     Cause, Condition, ConditionSource, Operation, OperationState, Step, StepResult, Transition,
@@ -15,7 +15,7 @@ use crate::{
 const VERIFY_WITHIN_MS: u64 = 900_000;
 
 impl FleetState {
-    /// Returns the result of the current step, if the state shows one. Commands report theirs.
+    /// Returns the current step's result, if the fleet state shows it. Commands report their own.
     pub(super) fn step_result(
         &self,
         node: &Node,
@@ -45,7 +45,7 @@ impl FleetState {
             },
             Step::Drain => drain_result(node, operation, now),
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
-                // Otherwise the notice was withdrawn before anything happened.
+                // A notice that is withdrawn before the interruption does not complete this step.
                 let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
                 (has_passed || node.registered_at > operation.created_at).then_some(())?;
                 conclude(StepResult::Succeeded, "the notice has ended")

@@ -1,4 +1,4 @@
-//! Queries for sweeps of active checks. The `checks` crate decides what a sweep does next.
+//! Queries for sweeps (an active check on a set of nodes). The `checks` crate plans their steps.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub fn sweep_name(id: u64) -> String {
 }
 
 impl Node {
-    /// Returns whether an active check holds the node.
+    /// Returns whether the node is reserved for an active health check.
     pub fn is_being_checked(&self) -> bool {
         self.operation().is_some_and(|operation| operation.cause == Cause::Check)
     }
@@ -38,7 +38,7 @@ impl FleetState {
         self.sweeps().find(|one| one.state() == SweepState::Running && one.pool == pool)
     }
 
-    /// Returns why a check may not take the node now, apart from the node's work.
+    /// Returns why an active check may not run on the node now, without considering its jobs.
     pub fn check_obstacle(&self, node: &Node, check: &ActiveCheck, now: LogTime) -> Option<String> {
         let name = &check.diagnostic;
         let obstacle = match node.operation() {

@@ -1,5 +1,5 @@
-//! Finds the changes of a node that do not need the gate, because they disrupt nothing: an
-//! operation is created, concludes a step, changes its plan or ends.
+//! Finds the lifecycle changes of a node that need no safety check, because they disrupt nothing:
+//! an operation is created, finishes a step, changes its plan or ends.
 
 use super::{Cause, Condition, Need, Operation, OperationState, Step, StepResult};
 use crate::{
@@ -99,7 +99,7 @@ impl FleetState {
                 None => Transition::Finish(OperationState::Canceled, reason.to_owned()),
             });
         }
-        // The notice that called for the drain is withdrawn, and another is still far away.
+        // The interruption that caused the drain was withdrawn, and the next is not imminent.
         if self.rank(node, operation.cause, now) == (true, Cause::Interruption)
             && operation.drain.is_some_and(|drain| drain.deadline.is_some())
             && own.is_some()
@@ -113,7 +113,7 @@ impl FleetState {
         };
         match own? {
             need if is_open && differs(&need) => Some(Transition::Replan(need)),
-            // Another notice has become the first.
+            // A different interruption notice is now the earliest, so the reason is updated.
             need if need.cause == Cause::Interruption
                 && cut(&need.reason, MAX_REASON_BYTES) != &*operation.reason =>
             {
@@ -123,8 +123,8 @@ impl FleetState {
         }
     }
 
-    /// Returns whether an operation for `cause` may replace the node's current one now. It waits for
-    /// a running command, unless the machine is about to go anyway.
+    /// Returns whether an operation for `cause` may replace the node's current one now. A running
+    /// command must finish first, unless the machine is about to be interrupted or removed anyway.
     pub fn may_take_over(&self, node: &Node, cause: Cause, now: LogTime) -> bool {
         let Some(operation) = node.operation() else { return true };
         let is_more_urgent = self.rank(node, cause, now) < self.rank(node, operation.cause, now);
@@ -133,8 +133,8 @@ impl FleetState {
             && match cause {
                 _ if operation.cause == Cause::Check => true,
                 Cause::Interruption if node.is_interruption_near(&self.settings, now) => true,
-                // Planned work is not left halfway, and its verification judges the faults that it
-                // may have caused.
+                // A rollout's action is not abandoned halfway, and its verification step evaluates
+                // any faults that it caused.
                 Cause::Interruption if operation.cause == Cause::Planned => !operation.has_acted(),
                 Cause::Fault if operation.cause == Cause::Planned => {
                     !operation.has_acted() && node.faults().any(|fault| !fault.in_maintenance)
@@ -151,7 +151,7 @@ impl FleetState {
             }
     }
 
-    /// Returns whether the current step accounts for missing heartbeats.
+    /// Returns whether the node is expected to miss heartbeats during the current step.
     pub(super) fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
         match (operation.step(), operation.started_at) {
             // The delivery of a command is recorded later, so a queued reboot may be running.
@@ -177,8 +177,8 @@ impl FleetState {
             || self.instance_of(node).is_some_and(|instance| instance.is_being_replaced())
     }
 
-    /// Returns whether a reboot is still to happen on a node whose drain had no workload system to
-    /// ask. Its jobs may be running.
+    /// Returns whether a reboot is pending on a node that has no workload system to confirm its
+    /// drain. The node's jobs may still be running.
     fn awaits_idle_gpus(&self, node: &Node, operation: &Operation) -> bool {
         operation.step() == Some(Step::Reboot)
             && operation.started_at.is_none_or(|at| node.registered_at <= at)
@@ -197,7 +197,7 @@ impl FleetState {
             && !self.is_irreversible(operation)
     }
 
-    /// Returns why the operation is no longer needed, if it is not.
+    /// Returns why the operation is no longer needed, or `None` if it still is.
     fn obsolescence(
         &self,
         node: &Node,
@@ -235,7 +235,7 @@ impl FleetState {
         }
     }
 
-    /// Returns why planned work that has not changed the machine yet is called off, if it is.
+    /// Returns the reason, if any, to cancel a rollout's operation before it changes the machine.
     fn planned_obsolescence(
         &self,
         node: &Node,

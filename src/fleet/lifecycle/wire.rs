@@ -38,7 +38,7 @@ impl Condition {
     }
 }
 
-/// Returns the reason of a state that the node's scheduler set by itself.
+/// Returns the reason for a cordon that the node's scheduler set automatically, if any.
 fn scheduler_fault(node: &Node) -> Option<&str> {
     let status = node.scheduler.as_deref().filter(|status| status.is_automatic)?;
     Some(&*status.cordoned_by_others).filter(|reason| !reason.is_empty())
@@ -202,7 +202,7 @@ impl FleetState {
 }
 
 impl Operation {
-    /// Returns the part of the API message that does not depend on the rest of the state.
+    /// Builds the API message from the operation record alone, without reading the fleet state.
     fn to_info(&self) -> OperationInfo {
         let done = self.done.iter().map(|one| OperationStep {
             name: one.step.to_string(),

@@ -28,7 +28,7 @@ impl fmt::Display for BackoffKey {
     }
 }
 
-/// What one launch request asks a provider for. A refusal closes only this.
+/// A launch request's instance type, location and market. Launch backoffs apply per offering.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Offering {
     /// The provider, region and instance type.
@@ -39,12 +39,12 @@ pub struct Offering {
     pub market: Arc<str>,
     /// The provider's ID of the reservation, if any.
     pub reservation: Arc<str>,
-    /// The pool that asks. Empty means every pool.
+    /// The pool that requests the launch. Empty means every pool.
     pub pool: Arc<str>,
 }
 
 impl Offering {
-    /// Returns whether a refusal of this offering also holds for `other`.
+    /// Returns whether a backoff for this offering also applies to `other`.
     pub fn covers(&self, other: &Self) -> bool {
         (&self.key, &self.market, &self.reservation)
             == (&other.key, &other.market, &other.reservation)

@@ -21,7 +21,7 @@ pub enum BreakerScope {
 }
 
 impl BreakerScope {
-    /// The breaker scopes of every feature level.
+    /// The breaker scopes that exist at all feature levels, which excludes `Domain`.
     pub const ALL: [Self; 3] = [Self::Fleet, Self::Pool, Self::Zone];
 
     /// Returns the scope's name on the wire.
@@ -129,11 +129,11 @@ pub struct BreakerTrip {
     pub at: LogTime,
     /// A human-readable reason.
     pub reason: Arc<str>,
-    /// The node counts when the breaker opened. Those of a domain are kept current.
+    /// The node counts when the breaker opened. A `Domain` breaker keeps updating them.
     pub counts: BreakerCounts,
     /// The time since which the share of failing nodes has stayed low, if it has.
     pub calm_since: Option<LogTime>,
-    /// For a domain, its nodes that send no heartbeats.
+    /// For the breaker of a switch or an NVLink domain, the nodes that send no heartbeats.
     pub unreachable: BTreeSet<NodeId>,
 }
 
@@ -156,7 +156,7 @@ pub struct BreakerOverride {
 /// shared. A breaker that was never opened or overridden has no record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Breaker {
-    /// Raised by each change of the record.
+    /// Incremented by each change to the breaker record.
     pub revision: Revision,
     /// Set while the breaker is tripped. An override takes precedence.
     pub opening: Option<BreakerTrip>,
@@ -215,7 +215,3 @@ impl Breaker {
         is_at_rest.then(|| self.resumed_at.unwrap_or_default().plus_ms(RETAIN_BREAKERS_MS))
     }
 }
-
-#[cfg(test)]
-#[path = "breaker_test.rs"]
-mod tests;

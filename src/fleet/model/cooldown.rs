@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_cooldown_keeps_both_directions_and_older_releases_read_the_later_one() {
+    fn scale_up_and_scale_down_cooldowns_are_both_stored_and_old_releases_read_the_later_one() {
         let at = |ms: u64| LogTime::optional(ms);
         for (up, down, common) in [(0, 0, 0), (5, 5, 5), (5, 9, 9), (9, 5, 9), (0, 7, 7), (7, 0, 7)]
         {

@@ -42,7 +42,7 @@ fn first_health_verdict_is_the_worst_of_check_results_and_events() {
 /// An XID is sent only once, so later reports must count for the node to reach the replacement
 /// threshold.
 #[test]
-fn every_report_after_an_unhealthy_event_counts_as_unhealthy() {
+fn health_reports_after_an_unhealthy_event_count_as_unhealthy_even_if_they_pass() {
     assert_eq!(
         replay(&[(Healthy, Unhealthy), (Healthy, Unknown), (Healthy, Healthy)]),
         [(Unhealthy, true, 1), (Healthy, true, 2), (Healthy, true, 3)]
@@ -58,7 +58,7 @@ fn passing_check_resets_unhealthy_report_count_but_node_stays_marked_unhealthy()
 }
 
 #[test]
-fn event_only_report_does_not_reset_the_unhealthy_count() {
+fn health_report_without_check_results_does_not_reset_the_count_of_unhealthy_reports() {
     assert_eq!(
         replay(&[
             (Unhealthy, Unknown),
@@ -106,7 +106,7 @@ fn later_health_reports_keep_the_rule_and_event_that_marked_the_node_unhealthy()
 /// Older builds did not store the time of an unhealthy verdict. Adding a time would make the
 /// verdict appear new and could open a breaker.
 #[test]
-fn later_report_adds_no_timestamp_to_an_unhealthy_verdict_stored_without_one() {
+fn node_marked_unhealthy_without_a_timestamp_gets_none_from_a_later_health_report() {
     let latched = Health { latched: true, rule: "old".into(), ..Health::default() };
     let report = Report {
         checks: Unhealthy,
@@ -141,7 +141,7 @@ fn number_of_additional_health_findings_per_node_is_bounded() {
 }
 
 #[test]
-fn report_without_results_keeps_the_verdict() {
+fn health_report_without_check_results_or_events_leaves_node_health_unchanged() {
     assert_eq!(
         replay(&[(Degraded, Unknown), (Unknown, Unknown)]),
         [(Degraded, false, 0), (Degraded, false, 0)]

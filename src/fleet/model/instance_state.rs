@@ -46,7 +46,7 @@ impl fmt::Display for InstanceState {
     }
 }
 
-/// Whether a failed record still has a machine that costs money.
+/// Whether a failed instance still has a machine that costs money.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Machine {
     Present,

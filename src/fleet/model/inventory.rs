@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn inventory_round_trips_through_pack_and_unpack() {
+    fn gpu_inventory_is_unchanged_after_compact_encoding_and_decoding() {
         let all_alike = (0..8).map(|index| gpu(index, "NVIDIA H100 80GB HBM3", 80 << 30)).collect();
         let mixed = vec![gpu(0, "H100", 80), gpu(1, "", 80), gpu(2, "A100", 0)];
         let nameless = vec![gpu(0, "", 0), gpu(1, "", 0)];
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn packing_identical_gpus_saves_at_least_40_percent() {
+    fn compact_encoding_shrinks_an_inventory_of_identical_gpus_by_at_least_40_percent() {
         let gpus: Vec<_> =
             (0..8).map(|index| gpu(index, "NVIDIA H100 80GB HBM3", 80 << 30)).collect();
         let plain = NodeInventory { gpus, ..Default::default() };
@@ -121,7 +121,7 @@ mod tests {
 
     /// Older snapshots store inventories without a common GPU.
     #[test]
-    fn gpu_inventory_without_shared_fields_can_be_unpacked() {
+    fn gpu_inventory_stored_without_compact_encoding_can_still_be_decoded() {
         let gpus = vec![gpu(0, "H100", 80), gpu(1, "H100", 80)];
         let plain = NodeInventory { gpus, ..Default::default() };
         assert_eq!(unpack(&plain.encode_to_vec()).unwrap(), plain);

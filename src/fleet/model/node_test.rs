@@ -60,7 +60,7 @@ fn status_precedence_is_terminated_draining_unhealthy_cordoned() {
 }
 
 #[test]
-fn node_reason_comes_from_the_condition_that_sets_its_status() {
+fn reason_shown_for_a_node_comes_from_the_condition_that_determines_its_status() {
     assert_eq!(node(SchedulingState::Active, true, true).reason(), "XID 79");
     assert_eq!(node(SchedulingState::Active, false, true).reason(), "silent");
     assert_eq!(node(SchedulingState::Cordoned, false, false).reason(), "decided");

@@ -26,9 +26,9 @@ pub struct Pool {
     pub replacement_held: Arc<str>,
     /// The reason that scale-down is on hold, or empty if it is not.
     pub scale_down_held: Arc<str>,
-    /// What the pool's scheduler needs. Not recorded below level 2.
+    /// The node demand that the pool's scheduler reports. Not recorded below feature level 2.
     pub demand: Option<Arc<PoolDemand>>,
-    /// What the scheduler can place on the pool's nodes. Not recorded below level 2.
+    /// The resources, labels and taints of the pool's nodes. Not recorded below feature level 2.
     pub shapes: Option<Arc<LearnedShapes>>,
     /// Whether an operator paused launches, terminations, replacements and scaling.
     pub paused: bool,
@@ -58,7 +58,7 @@ pub struct Pool {
     pub spare_totals: Option<SpareTotals>,
     /// The GPU time that active checks have used, in milliseconds.
     pub check_gpu_ms: u64,
-    /// The jobs that ended up to this time, in Unix milliseconds, are in the track records.
+    /// The time, in Unix milliseconds, up to which finished jobs are counted in node track records.
     pub jobs_counted_ms: u64,
 }
 

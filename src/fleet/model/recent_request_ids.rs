@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recent_request_ids_are_bounded_by_count_and_five_minutes() {
+    fn recent_request_ids_are_limited_in_number_and_expire_after_five_minutes() {
         let at = LogTime::from_ms;
         let one = RecentRequestIds::default().and("a", at(1)).and("", at(2));
         assert_eq!(one.iter().count(), 1, "an empty id is not stored");

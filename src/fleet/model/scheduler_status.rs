@@ -14,7 +14,7 @@ pub struct SchedulerStatus {
     pub cordoned_by_us: bool,
     /// The reason for a scheduler cordon set outside Navarch, or empty if there is none.
     pub cordoned_by_others: Arc<str>,
-    /// Whether the scheduler set that cordon by itself. Always false below feature level 2.
+    /// Whether the scheduler set `cordoned_by_others` automatically. False below feature level 2.
     pub is_automatic: bool,
     /// The work that the node's drain is waiting for, or empty if none is known.
     pub waits_for: Arc<str>,
@@ -48,8 +48,8 @@ impl SchedulerStatus {
         Self { not_ready: None, ..self.clone() }.non_default()
     }
 
-    /// Returns the status after the node's scheduling state has changed. An active node forgets
-    /// Navarch's cordon, so that its removal is not mistaken for an operator's uncordon later.
+    /// Returns the status after a change of the node's scheduling state. An active node's
+    /// `cordoned_by_us` is cleared, so that the release is not mistaken for an operator's uncordon.
     pub(crate) fn after_change(&self, is_active: bool) -> Option<Arc<Self>> {
         let cordoned_by_us = self.cordoned_by_us && !is_active;
         Self { cordoned_by_us, ..self.clone() }.waiting_for_nothing()

@@ -62,7 +62,7 @@ fn scheduling_state_transitions_match_the_expected_table() {
 }
 
 #[test]
-fn cordon_survives_a_refused_drain() {
+fn cordoned_node_stays_cordoned_after_the_workload_scheduler_refuses_its_drain() {
     let draining = SchedulingState::Cordoned
         .next(SchedulingStep::Drain { deadline: None, for_verdict: false });
     let refused = draining.and_then(|state| state.next(SchedulingStep::RefuseDrain));

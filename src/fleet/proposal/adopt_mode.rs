@@ -98,7 +98,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)
         | Kind::RecordMachineEnd(_)
-        // The gate decides about the steps of operations.
+        // These are allowed because each step of an operation is checked separately.
         | Kind::CreateOperation(_)
         | Kind::AdvanceOperation(_)
         | Kind::RefreshNodes(_)

@@ -103,7 +103,7 @@ fn checked_pools(
             None => new_pool(after)?,
             Some(pool) => {
                 let known = before.and_then(|spec| find_pool(spec, &after.name));
-                let same = known == Some(after);
+                let same = known.is_some_and(|known| !is_changed(known, after));
                 let size = state.instances.counts(&after.name).size();
                 match same {
                     true => pool.clone(),
@@ -114,6 +114,11 @@ fn checked_pools(
         pools.push(pool);
     }
     Ok(pools)
+}
+
+/// A pool that is being removed may inherit a notifier, which does not restart its removal.
+fn is_changed(before: &PoolSpec, after: &PoolSpec) -> bool {
+    before != after && !(before.retiring && after.retiring)
 }
 
 fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
@@ -282,7 +287,7 @@ fn emit_pool_events(
                     .change("min_nodes", "", pool.min_nodes)
                     .change("max_nodes", "", pool.max_nodes),
             ),
-            Some(known) if known != pool => {
+            Some(known) if is_changed(known, pool) => {
                 let target = state.pools.get(pool.name.as_str()).map_or(0, |pool| pool.target);
                 if pool.retiring {
                     let event = Event::new(EventKind::PoolRetiring, subject)

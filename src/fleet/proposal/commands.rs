@@ -42,7 +42,7 @@ pub(super) fn finish(
     }
 }
 
-/// Expires an open command. An agent that is still waiting to run it then does not.
+/// Expires an open command, so that an agent that has not started it yet does not run it.
 pub(super) fn cancel(state: &mut FleetState, context: &mut Context<'_>, id: &str, reason: &str) {
     let Some(command) = state.commands.get(id).filter(|one| one.state.is_open()).cloned() else {
         return;

@@ -42,8 +42,8 @@ pub(super) fn apply(
     Ok(Accepted::default())
 }
 
-/// The old group may have lifted a cordon in the scheduler after the snapshot. That must not
-/// override what the node has reported since the restore.
+/// Forgets Navarch's scheduler cordon on nodes that reported a condition since the restore. The old
+/// group may have removed the cordon after the snapshot, which must not override that condition.
 fn forget_outdated_cordons(state: &mut FleetState, restored_ms: u64) {
     let reported = state.tracked_nodes().filter(|node| {
         node.scheduler.is_some()

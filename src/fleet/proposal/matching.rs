@@ -112,9 +112,9 @@ pub(super) fn join(
     }
 }
 
-/// Joins the standalone node of a late machine to its terminating instance. The node
-/// is then terminated with the machine, and its missed heartbeats open no breaker. Does nothing
-/// below level 2.
+/// Links the standalone node of a machine that appeared after its launch was abandoned to the
+/// terminating instance. The node is then terminated with the machine, and its missed heartbeats
+/// open no breaker. Does nothing below feature level 2.
 pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     let instance = state.instances.get(id).filter(|one| one.node_id.is_none()).cloned();
     let Some(instance) = instance.filter(|_| state.level() >= 2) else { return };

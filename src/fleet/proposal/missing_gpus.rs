@@ -11,7 +11,7 @@ use crate::{
     state::FleetState,
 };
 
-/// The rule name recorded in these verdicts.
+/// The rule name recorded in an unhealthy verdict for missing GPUs.
 pub(super) const RULE: &str = "gpu-count";
 
 /// Marks a node unhealthy if it has fewer GPUs than its instance specifies. A node that registers

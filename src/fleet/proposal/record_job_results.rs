@@ -5,7 +5,7 @@ use navarch_proto::fleet::{Accepted, DailyCounts, RecordJobResults, record_job_r
 use super::shared;
 use crate::{event::Context, outcome::Refusal, state::FleetState};
 
-/// Maximum users whose failures count on one node and day.
+/// Maximum distinct users whose job failures are counted per node and day.
 const MAX_USERS: usize = 16;
 
 /// Adds the jobs that ended in a period to the track records of their nodes.
@@ -27,7 +27,7 @@ pub(super) fn apply(
     Ok(Accepted::default())
 }
 
-/// A user's failures count once per day, so that a faulty script implicates no node.
+/// Adds job counts. A user's failures count once a day, so a buggy script is not blamed on nodes.
 fn add(entry: &Entry, today: &mut DailyCounts) {
     today.jobs = today.jobs.saturating_add(entry.jobs);
     for failure in &entry.failures {

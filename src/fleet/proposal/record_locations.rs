@@ -40,7 +40,7 @@ pub(super) fn apply(
     Ok(Accepted { count, ..Accepted::default() })
 }
 
-/// Takes over the location that a node's agent states.
+/// Updates a node's location from the labels that its agent reported.
 pub(super) fn follow_agent(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     if let Some(node) = state.nodes.get(id).filter(|_| state.has_operations()).cloned()
         && let Some(location) = node.location_by_agent()

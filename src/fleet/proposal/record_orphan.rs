@@ -71,7 +71,7 @@ pub(super) fn apply(
 }
 
 /// Checks that the machine may be terminated, and returns its standalone node, which is terminated
-/// with it. Below level 2, only the proposing leader checks, and the node stays.
+/// with it. Below feature level 2, only the leader checks this, and the node is not terminated.
 fn ask_gate(
     proposal: &RecordOrphan,
     state: &FleetState,
@@ -90,7 +90,7 @@ fn ask_gate(
     permit.map(|_| node.cloned()).map_err(|denial| Refusal::stale(denial.reason))
 }
 
-/// Checks again that a late machine may be terminated, if an operation is draining its node.
+/// Rechecks that an abandoned launch's machine may be terminated, if its node is being removed.
 pub(super) fn check_late(
     state: &FleetState,
     context: &Context<'_>,

@@ -26,8 +26,8 @@ pub(super) fn apply(
         after.shapes = Some(Arc::new(shapes));
     }
     if let Some(demand) = proposal.demand {
-        // The event wakes the autoscaler. A decrease waits for its interval, because the demand
-        // also drops for a moment between one job and the next.
+        // Only an increase emits an event, which wakes the autoscaler. A decrease waits for the
+        // autoscaler's next run, because demand also drops briefly between two jobs.
         let before = pool.demand.as_ref().and_then(|known| known.nodes);
         if let Some(nodes) = demand.nodes.filter(|nodes| *nodes > before.unwrap_or(0)) {
             let before = before.map_or("unknown".to_owned(), |nodes| nodes.to_string());
@@ -43,8 +43,8 @@ pub(super) fn apply(
     Ok(Accepted::default())
 }
 
-/// Forgets the node shapes of pools whose new machines may differ from the earlier ones, and the
-/// demand of pools that no longer follow it.
+/// Clears the learned node shapes of pools whose new machines may differ from the earlier ones, and
+/// the recorded demand of pools that no longer autoscale on it.
 pub(super) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after: &FleetSpec) {
     for pool in pools.iter_mut().filter(|pool| pool.shapes.is_some() || pool.demand.is_some()) {
         let name = pool.name.as_str();

@@ -61,16 +61,20 @@ fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, before: &
     findings::follow_readiness(state, context, &node);
 }
 
-/// Forgets that nodes are not ready if the configuration no longer expects them in a scheduler.
-/// Nothing else would clear their faults.
+/// Clears a node's scheduler status if the node no longer has a scheduler, or only its readiness if
+/// it is no longer required to join. Nothing else would clear the resulting faults and holds.
 pub(super) fn forget_unchecked(state: &mut FleetState, context: &mut Context<'_>) {
     let is_unchecked = |node: &&Arc<Node>| {
-        node.scheduler.as_ref().is_some_and(|status| status.not_ready.is_some())
-            && state.join_timeout_ms(node).is_none()
+        node.scheduler.as_ref().is_some_and(|status| {
+            (status.not_ready.is_some() && state.join_timeout_ms(node).is_none())
+                || (state.has_operations() && !state.has_scheduler(node))
+        })
     };
     for node in state.nodes().filter(is_unchecked).cloned().collect::<Vec<_>>() {
-        let status = node.scheduler.as_ref().and_then(|status| status.without_readiness());
+        let status = node.scheduler.as_ref().filter(|_| state.has_scheduler(&node));
+        let status = status.and_then(|status| status.without_readiness());
         state.nodes.update(node.id.as_str(), |node| node.scheduler = status);
+        holds::follow_scheduler(state, context, node.id.as_str());
         follow_readiness(state, context, &node);
     }
 }

@@ -59,7 +59,7 @@ impl FleetState {
     /// Returns whether a verdict would be accepted at `now` and change nothing, so that it need not
     /// be logged. It applies the verdict to a copy, which is cheap because copies share structure.
     pub fn is_unchanged_by(&self, verdict: &RecordVerdict, now: LogTime) -> bool {
-        // Without events and notices, every change starts with the node's record.
+        // Without events or rule notices, any change also changes the node's revision.
         if !verdict.reported_events.is_empty() || !verdict.remarks.is_empty() {
             return false;
         }

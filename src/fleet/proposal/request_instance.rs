@@ -92,13 +92,13 @@ fn check_replacement(
     let node = node.ok_or_else(|| {
         Refusal::stale(format!("instance {} no longer needs a replacement", replaced.id))
     })?;
-    // A launch ends no work, so the scheduler's testimony is left to the planner.
+    // A launch kills no jobs, so only the proposing controller checks the scheduler's report.
     let permit = state.gate(context.now).check(node, Step::LaunchReplacement, Witness::Idle);
     permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))
 }
 
 fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), Refusal> {
-    // The machine would have the earlier settings, and not be known to have drifted.
+    // A launch with outdated settings is rejected, because its drift would go undetected.
     if ![0, state.spec_revision].contains(&proposal.spec_revision) {
         return Err(Refusal::stale("the configuration has changed since the launch was planned"));
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use navarch_proto::fleet::{FleetSpec, PoolSpec, ProviderSpec};
+use navarch_proto::fleet::{FleetSpec, NotifierSpec, PoolSpec, ProviderSpec};
 
 use super::apply_fleet_spec::find_pool;
 use crate::{
@@ -24,7 +24,7 @@ pub(super) fn with_retiring(
     let mut pools = Vec::new();
     for pool in &before.pools {
         if find_pool(&spec, &pool.name).is_none() {
-            pools.extend(retiring_pool(state, pool, force)?);
+            pools.extend(retiring_pool(state, &spec, pool, force)?);
         }
     }
     let mut providers = Vec::new();
@@ -51,6 +51,7 @@ pub(super) fn with_retiring(
 /// immediately.
 fn retiring_pool(
     state: &FleetState,
+    spec: &FleetSpec,
     pool: &PoolSpec,
     force: bool,
 ) -> Result<Option<PoolSpec>, Refusal> {
@@ -64,7 +65,15 @@ fn retiring_pool(
             omitted_pool_has_instances(&pool.name, occupancy)
         )));
     }
-    Ok(Some(PoolSpec { retiring: true, min_nodes: 0, ..pool.clone() }))
+    // The pool's jobs stay in their workload system, even if `spec` replaces or removes it.
+    let next = spec.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
+    let is_replaced = |old: &&NotifierSpec| {
+        state.has_operations()
+            && old.is_workload_system()
+            && next.is_none_or(|next| next.r#type != old.r#type)
+    };
+    let notifier = pool.notifier.as_ref().or(state.notifier_of(None).filter(is_replaced)).cloned();
+    Ok(Some(PoolSpec { retiring: true, min_nodes: 0, notifier, ..pool.clone() }))
 }
 
 /// Returns an omitted provider marked as retiring so that it can terminate its machines, or `None`

@@ -1,7 +1,7 @@
 //! Sessions of users who signed in through an identity provider. Requires level 2.
 //!
-//! A session is a token whose id is derived from the provider's token. Its record outlives that
-//! token, which therefore opens only one session.
+//! A session is a token whose id is derived from the identity provider's token. The session record
+//! outlives the provider's token, so each such token can open only one session.
 
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ pub(super) fn end(
     !open.is_empty()
 }
 
-/// Ends the sessions of each provider that `spec` changes, because their roles may no longer hold.
+/// Ends the sessions of each identity provider that `spec` changes, as their roles may be outdated.
 pub(super) fn end_outdated(state: &mut FleetState, context: &mut Context<'_>, spec: &FleetSpec) {
     for issuer in &Arc::clone(&state.settings).issuers {
         if !spec.settings.as_ref().is_some_and(|new| new.issuers.contains(issuer)) {

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn full_gpu_incident_table_evicts_the_gpu_with_the_oldest_latest_incident() {
+    fn full_gpu_incident_table_evicts_the_gpu_that_has_gone_longest_without_an_incident() {
         let mut table = GpuRecordTable::default();
         for number in 0..MAX_INCIDENTS as u64 {
             table.add(&format!("GPU-{number}"), fault(number));

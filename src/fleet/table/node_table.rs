@@ -17,7 +17,7 @@ pub(crate) struct NodeTable {
     /// How many nodes each zone has.
     zones: OrdMap<Zone, usize>,
     attention: OrdSet<NodeId>,
-    /// See `Node::is_tracked`.
+    /// The nodes that are held, or whose lifecycle can change with time. See `Node::is_tracked`.
     tracked: OrdSet<NodeId>,
     gpu_holders: GpuHolders,
     last_seen: OrdMap<NodeNumber, LastSeen>,

@@ -8,7 +8,8 @@ const KEY_LIMIT: usize = 32;
 
 /// Returns the error message for a key in a section of a kubeconfig that Navarch does not apply.
 pub fn unsupported_key(section: &str, key: &str) -> String {
-    // If the space after a colon is missing, the parser reads a token as part of its key.
+    // If the space after a colon is missing, a secret value becomes part of the YAML key, so only
+    // the start of the key is quoted.
     let is_plain = |character: &char| character.is_ascii_alphabetic() || "-_".contains(*character);
     let key: String = key.chars().take_while(is_plain).take(KEY_LIMIT).collect();
     let remedy = match key.as_str() {

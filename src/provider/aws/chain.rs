@@ -82,7 +82,7 @@ impl Chain {
         {
             return instance_role::load(&self.services, metadata).await;
         }
-        // As with the CLI's `--profile`, a named profile hides the environment's identity.
+        // As with the AWS CLI's `--profile`, a named profile overrides keys in the environment.
         if let Some(key) = self.environment_key().filter(|_| named.is_empty()) {
             return Ok(key);
         }
@@ -104,7 +104,7 @@ impl Chain {
             return provide(provider.build(), "web identity").await;
         }
         if SOURCES.iter().any(|key| has(key)) {
-            // The CLI prefers a key in the credentials file to a process. The SDK does not.
+            // Unlike the SDK, the AWS CLI prefers a credentials file key to `credential_process`.
             let only_keys = Files { config: String::new(), credentials: files.credentials.clone() };
             let key = only_keys.profile(name).await?.and_then(|one| key_of(&one));
             return match key.filter(|_| !SOURCES[..3].iter().any(|key| has(key))) {
@@ -200,7 +200,7 @@ impl Chain {
             let Some(path) = path else { return Ok(String::new()) };
             match credentials_file::read(&path) {
                 Ok(text) => Ok(unindented(&text)),
-                // A service often has a home directory that it may not enter.
+                // Services often cannot access their home directory. That counts as a missing file.
                 Err(error) if error.kind() == io::ErrorKind::NotFound || !path.exists() => {
                     Ok(String::new())
                 }

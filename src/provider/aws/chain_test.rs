@@ -34,7 +34,7 @@ async fn credentials_file_may_have_bom_crlf_and_irregular_spacing() {
 }
 
 #[tokio::test]
-async fn profile_cannot_ask_the_metadata_service_on_its_own() {
+async fn aws_profile_cannot_use_the_metadata_service_unless_the_provider_enables_it() {
     let text =
         "[default]\nrole_arn = arn:aws:iam::1:role/r\ncredential_source = Ec2InstanceMetadata";
     let error = load("", text).await.unwrap_err().to_string();
@@ -89,7 +89,7 @@ async fn assume_role(response: FixedResponse) -> Result<Credentials, ProviderErr
 }
 
 #[test]
-fn fuzz_token_service_responses_yield_credentials_or_a_short_error() {
+fn fuzz_aws_sts_responses_yield_credentials_or_a_bounded_error_message() {
     let granted = "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult>\
         <Credentials><AccessKeyId>A</AccessKeyId><SecretAccessKey>s</SecretAccessKey>\
         <SessionToken>t</SessionToken><Expiration>2030-01-01T00:00:00Z</Expiration></Credentials>\

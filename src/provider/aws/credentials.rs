@@ -11,7 +11,7 @@ use crate::ProviderError;
 const CACHE_TTL: Duration = Duration::from_secs(60);
 /// How long before its expiry a temporary key is replaced.
 const REFRESH_MARGIN: Duration = Duration::from_secs(300);
-/// The shortest time between two attempts, so that a burst of calls does not repeat a failure.
+/// Minimum interval between key loads, so that a burst of calls does not repeat a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// The time limit for one attempt, which may run a `credential_process`.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(20);

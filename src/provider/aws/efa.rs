@@ -6,7 +6,7 @@ use crate::ProviderError;
 
 const MAX_CARDS: u32 = 256;
 
-/// Returns the interfaces for an instance type, without their subnet and security groups.
+/// Returns the network interfaces for an instance type, without their subnet and security groups.
 pub(super) fn cards(instance_type: &str, network: &Network) -> Result<Vec<Card>, ProviderError> {
     let card = |network_card_index, device_index, kind: &str| Card {
         network_card_index,
@@ -30,9 +30,9 @@ pub(super) fn cards(instance_type: &str, network: &Network) -> Result<Vec<Card>,
         }
         // With a single interface, the instance can still have a public address.
         1 => return Ok(vec![card(0, 0, "efa")]),
-        // Four cards lead to each GPU, and one of them has all of its bandwidth.
+        // Each GPU is connected to four network cards, and one of them gives it full bandwidth.
         _ if instance_type.starts_with("p6e-gb200") => (1..cards).step_by(4).collect(),
-        // A type with more cards than adapters has no EFA on its first card.
+        // If a type has more network cards than EFA interfaces, its first card has no EFA.
         _ => (cards.saturating_sub(adapters)..cards).collect(),
     };
     let adapters = indexes.into_iter().map(|index| card(index, u32::from(index == 0), "efa-only"));
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn efa_interfaces_follow_the_cards_of_the_instance_type() {
+    fn efa_interfaces_are_assigned_to_the_network_cards_of_the_instance_type() {
         let layout = |name: &str, count: u32, adapters: u32| {
             let mut network = Network { maximum_network_cards: count, ..Network::default() };
             network.efa_info.maximum_efa_interfaces = adapters;

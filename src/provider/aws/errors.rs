@@ -10,7 +10,8 @@ use crate::{
 /// Signature Version 4", IAM user guide.
 const CLOCK_LIMIT_MS: u64 = 4 * 60_000;
 
-/// The most bytes of an error that are kept. A capacity error ends with the zones that have capacity.
+/// Maximum length of an EC2 error message, in bytes. It is large because a capacity error ends with
+/// the zones that have capacity.
 const MESSAGE_LIMIT: usize = 900;
 
 /// EC2 error codes for an instance ID that is unknown or not visible yet.
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn ec2_error_message_keeps_its_entities_and_the_zones_at_its_end() {
+    fn ec2_error_message_has_xml_entities_decoded_and_keeps_the_trailing_zone_list() {
         let filler = "x".repeat(500);
         let body = format!(
             "<Error><Code>Unsupported</Code><Message>no &apos;p5&#39; &lt;here&gt; &own; {filler} us-east-1f</Message></Error>"

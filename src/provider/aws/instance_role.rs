@@ -67,7 +67,7 @@ fn parse(text: &str, role: &str, now_ms: u64) -> Result<Credentials, ProviderErr
             "the credentials for role {role} have expired"
         )));
     }
-    // Without an expiry, the key is read again every minute. EC2 rotates it early.
+    // The expiry is omitted so that the key is reloaded every minute, because EC2 rotates it early.
     Ok(Credentials::new(
         key.access_key_id,
         key.secret_access_key,

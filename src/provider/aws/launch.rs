@@ -36,8 +36,8 @@ impl LaunchOptions {
         }
     }
 
-    /// Returns the `RunInstances` parameters for a launch request. The provider's settings give way
-    /// to `template`. `efa` has the interfaces for `efa: true`, and is otherwise empty.
+    /// Returns the `RunInstances` parameters for a launch request. `template` takes precedence over
+    /// the provider's settings. `efa` holds the interfaces for `efa: true`, and is otherwise empty.
     ///
     /// # Errors
     /// Fails if the user data is too large, the market is unsupported, or the zone has no subnet.
@@ -99,7 +99,7 @@ impl LaunchOptions {
         let fixed = template.placement.availability_zone.as_str();
         let is_placed = template.sets_subnet() || !fixed.is_empty();
         let mut zone = terms.spec.zone.as_str();
-        // A zone that the configuration names is sent, so EC2 rejects a subnet in another zone.
+        // A configured zone is always sent, so EC2 rejects a template's subnet in another zone.
         if is_placed && !terms.option(OPTIONAL_ZONE).is_empty() {
             zone = "";
         }
@@ -112,7 +112,7 @@ impl LaunchOptions {
         let public = terms.option("external_ip");
         let cards = match (own.is_empty(), efa.is_empty()) {
             (false, _) if subnet.is_empty() => return Ok(()),
-            // EC2 takes the subnet of several interfaces only from each of them.
+            // With several network interfaces, EC2 requires the subnet to be set on each one.
             (false, _) => own.clone(),
             (true, false) => efa,
             (true, true) if !public.is_empty() => vec![Card::default()],

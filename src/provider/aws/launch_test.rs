@@ -111,7 +111,7 @@ fn with_template(xml: &str, keys: &[(&str, &str)]) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn launch_request_leaves_out_what_its_template_sets() {
+fn ec2_launch_request_omits_settings_that_the_launch_template_provides() {
     let xml = "<imageId>ami-2</imageId><iamInstanceProfile><name>p</name></iamInstanceProfile>\
                <networkInterfaceSet><item><subnetId>subnet-b</subnetId></item></networkInterfaceSet>";
     let sent = with_template(xml, &[("launch_template", "lt-0abc:3"), (OPTIONAL_ZONE, "true")]);
@@ -128,7 +128,7 @@ fn launch_request_leaves_out_what_its_template_sets() {
 }
 
 #[test]
-fn cards_of_a_template_without_a_subnet_get_the_subnet_of_the_zone() {
+fn launch_template_interfaces_without_a_subnet_get_the_subnet_configured_for_the_zone() {
     let xml = "<networkInterfaceSet><item><deviceIndex>0</deviceIndex>\
                <ipv6AddressCount>1</ipv6AddressCount><primaryIpv6>true</primaryIpv6></item><item>\
                <networkCardIndex>1</networkCardIndex><interfaceType>efa-only</interfaceType>\
@@ -148,7 +148,7 @@ fn cards_of_a_template_without_a_subnet_get_the_subnet_of_the_zone() {
 }
 
 #[test]
-fn private_instance_names_its_subnet_and_groups_on_the_interface() {
+fn launch_without_public_ip_sets_subnet_and_security_groups_on_the_network_interface() {
     let sent = with_template("", &[("external_ip", "false")]);
     assert_eq!(sent["NetworkInterface.1.AssociatePublicIpAddress"], "false");
     assert_eq!(sent["NetworkInterface.1.SubnetId"], "subnet-a");

@@ -294,7 +294,9 @@ impl Provider for AwsProvider {
                 return Ok(vec![found]);
             }
         }
-        Err(ProviderError::Invalid(format!("the provider's regions have no reservation {id}")))
+        Err(ProviderError::Invalid(format!(
+            "reservation {id} was not found in the provider's regions"
+        )))
     }
 
     async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {

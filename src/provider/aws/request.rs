@@ -1,5 +1,5 @@
-//! Completes a launch request with what EC2 knows about its template, image and instance type, and
-//! tests it.
+//! Builds an EC2 launch request using the details of its template, image and instance type, and
+//! validates it with a dry run.
 
 use serde::Deserialize;
 
@@ -17,7 +17,7 @@ use crate::{
     cloud::{CloudOptions, Recent},
 };
 
-/// The provider's launch settings, and what was recently read for launch requests.
+/// The provider's launch settings, with caches of templates, network details and root device names.
 pub(super) struct Requests {
     launch: LaunchOptions,
     templates: Recent<Template>,
@@ -149,7 +149,7 @@ impl AwsProvider {
             Err(error) if has_code(&error, &["DryRunOperation"]) => {
                 Ok(OrderCheck { shown: shown.to_owned(), warnings })
             }
-            // A dry run has no effect, whatever became of it.
+            // A dry run launches nothing, so a lost response is not an ambiguous launch.
             Err(ProviderError::Ambiguous(message)) => Err(ProviderError::Unanswered(message)),
             Err(error) => Err(error),
             Ok(_) => Err(ProviderError::Unanswered("EC2 ignored DryRun".to_owned())),
@@ -169,5 +169,5 @@ impl AwsProvider {
 
 const UNREAD_TEMPLATE: &str = "the launch template cannot be read, so the provider's image, key, \
     network and disk are left out; allow ec2:DescribeLaunchTemplateVersions";
-const OWN_USER_DATA: &str = "the pool's user data replaces that of the launch template; move its \
-    commands to `user_data_file`, or set `user_data: none`";
+const OWN_USER_DATA: &str = "the pool's user data overrides the launch template's user data; move \
+    the template's commands to `user_data_file`, or set `user_data: none`";

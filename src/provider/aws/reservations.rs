@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{MachineEnd, ProviderError, Reservation, timestamp};
 
-/// How long before the end of a Capacity Block EC2 terminates its instances, and those of an
-/// UltraServer. Source: "How Amazon EC2 Capacity Blocks work", EC2 user guide.
+/// How long before a Capacity Block ends EC2 terminates its instances. UltraServers use the second
+/// value. Source: "How Amazon EC2 Capacity Blocks work", EC2 user guide.
 const CLEAN_UP_MS: u64 = 1_800_000;
 const ULTRA_SERVER_CLEAN_UP_MS: u64 = 3_600_000;
 
@@ -56,7 +56,7 @@ pub(super) async fn read(
     }
 }
 
-/// Returns the ends of the instances that run in a reservation.
+/// Returns when EC2 will terminate each of the instances that run in a reservation.
 pub(super) async fn ends(
     ec2: &Ec2,
     region: &str,
@@ -82,7 +82,7 @@ impl ReservationResource {
         let is_ultra_server =
             ["p6e-", "u-p6e"].iter().any(|one| self.instance_type.starts_with(one));
         let clean_up_ms = if is_ultra_server { ULTRA_SERVER_CLEAN_UP_MS } else { CLEAN_UP_MS };
-        // The instances of any other reservation keep running after its end.
+        // Only a Capacity Block terminates its instances. Other reservations leave them running.
         let reclaimed = ends_at_ms.filter(|_| self.reservation_type == "capacity-block");
         Reservation {
             zone: self.availability_zone,
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_capacity_block_takes_its_instances_before_its_end() {
+    fn only_a_capacity_block_terminates_its_instances_before_the_reservation_ends() {
         for (kind, instance_type, minutes) in [
             ("capacity-block", "p5.48xlarge", Some(30)),
             ("capacity-block", "p6e-gb200.36xlarge", Some(60)),
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_reservations_templates_and_cards_of_ec2_are_read_without_panic() {
+    fn fuzz_ec2_reservations_templates_and_network_cards_are_parsed_without_panic() {
         const WORDS: [&str; 4] = ["1970-01-01T00:00:00Z", "9999-12-30T00:00:00Z", "p6e-", "&#0;"];
         let seed = "<R><reservationType>capacity-block</reservationType><instanceType>p</instanceType>\
             <endDate>2027-01-01T11:30:00Z</endDate><maximumNetworkCards>4</maximumNetworkCards>\

@@ -1,5 +1,5 @@
-//! What a launch template sets. Parameters of a launch request override the template, so Navarch
-//! leaves these out. Source: "Launch EC2 instances using a launch template", EC2 user guide.
+//! Reads EC2 launch templates. Launch parameters override the template, so Navarch omits those that
+//! the template sets. Source: "Launch EC2 instances using a launch template", EC2 user guide.
 
 use serde::Deserialize;
 
@@ -14,7 +14,7 @@ use crate::ProviderError;
 #[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Template {
-    /// Whether the template could not be read. It is then taken to set everything.
+    /// Whether the template could not be read. If so, it is assumed to set every launch parameter.
     #[serde(skip)]
     pub(super) is_unread: bool,
     pub(super) image_id: String,
@@ -130,7 +130,7 @@ impl Template {
         self.block_device_mapping_set.items.iter().any(|one| one.device_name == name)
     }
 
-    /// Returns whether the template's cards name their subnet, or may do so.
+    /// Returns whether the template's network interfaces set a subnet. True if it is unreadable.
     pub(super) fn sets_subnet(&self) -> bool {
         let is_placed =
             |card: &Card| !card.subnet_id.is_empty() || !card.network_interface_id.is_empty();

@@ -24,7 +24,7 @@ pub(super) struct Terminations {
 }
 
 struct Waiting {
-    /// The region and the leader session. Only equal ones share a call.
+    /// The region and the leader session. Terminations share a call only if both match.
     group: (String, u64),
     id: String,
     outcome: oneshot::Sender<Outcome>,
@@ -49,7 +49,7 @@ impl Terminations {
         }
         match shared.try_recv() {
             Ok(outcome) => outcome,
-            // One unknown or protected instance fails the whole call, so each is sent by itself.
+            // One unknown or protected instance fails the whole batch, so each is retried alone.
             Err(_) => {
                 drop(shared);
                 Ok(outcome_of(&send(ec2, &group, &[id]).await?, id))
@@ -64,7 +64,7 @@ impl Terminations {
     async fn send_batch(&self, ec2: &Ec2, group: &(String, u64)) {
         let batch: Vec<Waiting> = {
             let mut waiting = self.waiting();
-            // A caller that has gone may have lost its leadership.
+            // Abandoned requests are dropped, because their caller may have lost leadership.
             waiting.retain(|one| !one.outcome.is_closed());
             waiting.extract_if(.., |one| one.group == *group).take(BATCH).collect()
         };

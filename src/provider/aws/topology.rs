@@ -25,13 +25,13 @@ struct Page {
 #[serde(default, rename_all = "camelCase")]
 struct Topology {
     instance_id: String,
-    /// The top level comes first.
+    /// The network nodes above the instance, starting with the top level.
     network_node_set: Items<String>,
     /// Set only for the instances of an UltraServer, whose GPUs are connected by NVLink.
     capacity_block_id: String,
 }
 
-/// Returns the locations of those of the instances that are in `region`, and possibly of others.
+/// Returns the locations of the given instances in `region`, and possibly of other instances.
 pub(super) async fn locations(
     ec2: &Ec2,
     region: &str,
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn topology_is_read_in_batches_and_pages_despite_an_unknown_id() {
+    async fn ec2_topology_lookup_batches_ids_follows_pages_and_tolerates_an_unknown_instance_id() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let sizes = Arc::new(Mutex::new(Vec::new()));

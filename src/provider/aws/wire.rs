@@ -105,7 +105,7 @@ pub(super) struct Instance {
     client_token: String,
     #[serde(default)]
     tag_set: Items<Tag>,
-    /// `spot` or `capacity-block`. Other instances have none.
+    /// The purchasing option: `spot` or `capacity-block`. Empty for other instances.
     #[serde(default)]
     instance_lifecycle: String,
     #[serde(default)]
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn instance_has_the_price_of_its_market_and_the_configured_kind_of_address() {
+    fn ec2_machine_has_the_price_of_its_purchasing_option_and_the_configured_ip_address_type() {
         for (market, price) in [("", 55.0), ("spot", 20.0), ("capacity-block", 0.0)] {
             let text = format!(
                 "<item><instanceId>i</instanceId><instanceState><name>running</name></instanceState>\

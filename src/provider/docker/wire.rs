@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn ca_archive_can_be_extracted_by_tar() {
+    fn archive_with_the_ca_certificate_for_containers_can_be_extracted_by_tar() {
         let mut tar = Command::new("tar")
             .args(["-xO", "run/navarch/ca.pem"])
             .stdin(Stdio::piped())

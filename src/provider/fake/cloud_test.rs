@@ -77,7 +77,7 @@ fn vanished_machine_is_not_listed_but_its_idempotency_key_stays_reserved() {
 }
 
 #[test]
-fn launch_is_rejected_over_capacity_over_quota_or_if_invalid() {
+fn simulated_cloud_rejects_launches_that_are_invalid_or_exceed_capacity_or_quota() {
     let mut cloud = SimulatedCloud::new(CloudOptions {
         capacity: BTreeMap::from([("l4-1x".into(), 1)]),
         quota: 2,

@@ -1,10 +1,10 @@
-//! Zones and reservations that fill up.
+//! Simulates the capacity limits of zones and reservations.
 
 use serde_json::Value;
 
 use super::{machine_record::MachineRecord, options::CloudOptions, refusal::Refusal};
 
-/// Returns the key in [`CloudOptions::capacity`] of the place that a launch request asks for.
+/// Returns the key in [`CloudOptions::capacity`] for a launch request's reservation or zone.
 fn place(body: &Value) -> String {
     match body["reservation"].as_str() {
         Some(id) => format!("reservation:{id}"),
@@ -12,7 +12,7 @@ fn place(body: &Value) -> String {
     }
 }
 
-/// Refuses a launch request whose reservation, or else whose zone, is full.
+/// Rejects a launch request if its reservation is full or, without a reservation, its zone is.
 pub(super) fn admit<'a>(
     options: &CloudOptions,
     machines: impl Iterator<Item = &'a MachineRecord>,
@@ -36,7 +36,7 @@ mod tests {
     use crate::fake::{CloudOptions, SimulatedCloud};
 
     #[test]
-    fn zones_and_reservations_fill_up_separately() {
+    fn simulated_zones_and_reservations_have_independent_capacity_limits() {
         let capacity = [("zone:a".to_owned(), 1), ("reservation:r".to_owned(), 1)].into();
         let mut cloud = SimulatedCloud::new(CloudOptions { capacity, ..CloudOptions::default() });
         let requests = [("a", Some("r")), ("a", Some("r")), ("a", None), ("a", None), ("b", None)];

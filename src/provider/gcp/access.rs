@@ -20,7 +20,7 @@ use crate::{
     registry::Environment,
 };
 
-/// The scope of tokens. The test of permissions is not part of Compute Engine's own scope.
+/// The OAuth scope of access tokens. Compute Engine's scope does not cover `testIamPermissions`.
 pub(super) const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// URL of Google's metadata service. Source: "About VM metadata", Compute Engine.
 const METADATA: &str = "http://metadata.google.internal";

@@ -1,5 +1,5 @@
-//! Tests a launch request. Compute Engine has no dry run, so the test is of the request's template
-//! and of the caller's permissions.
+//! Validates a launch request. Compute Engine has no dry run, so this module checks the request's
+//! template and the caller's permissions.
 
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
@@ -10,9 +10,9 @@ use crate::{Order, OrderCheck, OrderTerms, ProviderError, call_kind::Kind};
 
 const RESOURCE_MANAGER: &str = "https://cloudresourcemanager.googleapis.com";
 
-/// What every launch and termination needs in the project. Source: "IAM Permissions" of
+/// The project permissions that every launch and termination needs. Source: "IAM Permissions" of
 /// `instances.insert`, Compute Engine API reference. Networks, images and templates are left out,
-/// because a permission on such a resource does not show in its project.
+/// because a permission granted on such a resource is not visible at the project level.
 const PERMISSIONS: [&str; 8] = [
     "compute.instances.create",
     "compute.instances.delete",
@@ -24,7 +24,7 @@ const PERMISSIONS: [&str; 8] = [
     "compute.zoneOperations.get",
 ];
 
-/// Without this, only the restart of an unresponsive machine fails.
+/// An optional permission, which is needed only to restart an unresponsive machine.
 const RESET: &str = "compute.instances.reset";
 
 #[derive(Deserialize)]
@@ -52,8 +52,8 @@ impl GcpProvider {
         let needed: Vec<_> = PERMISSIONS.into_iter().chain(by_field.map(|(_, one)| one)).collect();
         let mut check = OrderCheck::default();
         if template.has_user_data() && !terms.spec.user_data.is_empty() {
-            let text = "the pool's user data replaces that of the instance template; move its \
-                        commands to `user_data_file`, or set `user_data: none`";
+            let text = "the pool's user data overrides the instance template's user data; move the \
+                template's commands to `user_data_file`, or set `user_data: none`";
             check.warnings.push(text.to_owned());
         }
         match self.granted(&[&needed[..], &[RESET]].concat()).await {

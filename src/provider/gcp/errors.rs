@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn shortage_is_not_an_invalid_request() {
+    fn gcp_capacity_and_quota_errors_are_not_classified_as_invalid_requests() {
         let full = "Specified reservation 'r' does not have available resources for the request.";
         for (code, message, expected) in [
             ("CONDITION_NOT_MET", full, "no capacity"),

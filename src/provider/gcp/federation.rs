@@ -22,15 +22,16 @@ use crate::{
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A credentials file whose token comes from an exchange.
+/// A Google credentials file whose access token is obtained by a token exchange.
 pub(super) struct Federation {
     file: Value,
-    /// The library's cache. It is dropped after an error, which the library would keep for good.
+    /// The auth library's token cache. It is discarded after an error, which the library would
+    /// otherwise cache forever.
     credentials: Mutex<Option<AccessTokenCredentials>>,
 }
 
 impl Federation {
-    /// Returns `None` for a file of another type.
+    /// Returns `None` unless the credentials file is for federation or impersonation.
     pub(super) fn of(file: &Value) -> Option<Self> {
         let types = [
             "external_account",
@@ -86,7 +87,7 @@ impl Federation {
     }
 
     fn build(&self) -> Result<AccessTokenCredentials, String> {
-        // The library's HTTP client needs the process-wide provider. One that is installed is kept.
+        // The auth library needs a process-wide crypto provider. If one is installed, it is kept.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let file = self.file.clone();
         let built = match self.file["type"].as_str() {

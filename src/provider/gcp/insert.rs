@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::{template::Template, wire::region};
 use crate::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
 
-/// The size of a boot disk with the default image, which leaves no room for a job's container image.
-/// Another image could be larger than this, so it keeps its own size.
+/// Boot disk size for the default image, whose own size leaves no room for a job's container image.
+/// Other images keep their own size, because they could be larger than this value.
 const DEFAULT_DISK_GB: &str = "200";
 
 /// Maximum length of a label's key and of its value. Source: "Organize resources using labels",
@@ -48,7 +48,7 @@ impl InsertOptions {
         }
     }
 
-    /// Builds the instance resource for a launch request in `zone`, without what `template` sets.
+    /// Builds the instance resource for a launch in `zone`, omitting fields set by `template`.
     ///
     /// # Errors
     /// Fails if the user data is too large or the market is unsupported.

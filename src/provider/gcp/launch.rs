@@ -1,4 +1,4 @@
-//! Sends an insert request and follows it to its end.
+//! Sends a Compute Engine insert request and tracks its operation until it finishes.
 
 use std::{sync::PoisonError, time::Duration};
 
@@ -103,8 +103,9 @@ impl GcpProvider {
                 const WHY: &str = "the Compute Engine insert operation is still running";
                 self.remember(name, unfinished);
                 let machine = self.find_launched(zone, name, WHY).await?;
-                // The operation can still fail for lack of capacity, so the request stays open. A
-                // flex-start request waits for hours, and is followed as a machine that boots.
+                // The operation can still fail for lack of capacity, so the launch stays
+                // unconfirmed. A flex-start request can wait for hours, so it is treated as a
+                // booting machine instead.
                 let is_settled = machine.state == MachineState::Running || terms.market == "flex";
                 if is_settled { Ok(machine) } else { Err(ProviderError::Ambiguous(WHY.to_owned())) }
             }
@@ -119,7 +120,7 @@ impl GcpProvider {
     fn remember(&self, machine: &str, operation: (String, String)) {
         let mut unfinished = self.unfinished.lock().unwrap_or_else(PoisonError::into_inner);
         unfinished.insert(machine.to_owned(), operation);
-        // Names sort by age.
+        // Machine names sort by creation time, so the oldest entry is evicted.
         if unfinished.len() > MAX_UNFINISHED {
             unfinished.pop_first();
         }

@@ -21,7 +21,7 @@ struct ReservationResource {
     specific_reservation: Machines,
 }
 
-/// Google sends these numbers as strings.
+/// The machine counts of a reservation, which Google encodes as strings.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Machines {

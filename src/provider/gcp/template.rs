@@ -16,7 +16,7 @@ use crate::{OrderTerms, ProviderError, call_kind::Kind};
 pub(super) enum Template {
     #[default]
     Absent,
-    /// Google has no template of this name, and will say so when it gets the request.
+    /// The named template does not exist. Google reports that error when it receives the launch.
     Missing,
     /// The template's `properties`.
     Read(Value),
@@ -76,7 +76,7 @@ impl Template {
         self.list("/metadata/items").iter().any(|item| item["key"] == "user-data")
     }
 
-    /// Returns the template's metadata items together with `own`. SSH keys of both are kept.
+    /// Merges the template's metadata items into `own`. The SSH keys of both are kept.
     pub(super) fn with_metadata(&self, mut own: Vec<Value>) -> Vec<Value> {
         let count = own.len();
         for item in self.list("/metadata/items") {
@@ -93,7 +93,8 @@ impl Template {
         own
     }
 
-    /// Returns the template's disks with the pool's settings for the boot disk, if it has any.
+    /// Returns the template's disks with the pool's boot disk settings applied, or `None` if the
+    /// template has no disks or the pool has no such settings.
     pub(super) fn disks_for(&self, terms: &OrderTerms, zone: &str) -> Option<Value> {
         let size = terms.disk_gb_or("");
         let own =
@@ -126,7 +127,7 @@ mod tests {
     use crate::{OrderSpec, cloud::CloudOptions, gcp::insert::InsertOptions};
 
     #[test]
-    fn insert_request_leaves_out_what_the_template_sets_and_keeps_its_metadata() {
+    fn gcp_insert_request_omits_settings_from_the_instance_template_but_merges_its_metadata() {
         let template = Template::Read(json!({
             "disks": [
                 {"boot": true, "initializeParams": {"sourceImage": "old", "diskType": "pd-ssd"}},

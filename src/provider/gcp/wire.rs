@@ -128,7 +128,7 @@ struct ReservationAffinity {
 }
 
 impl Instance {
-    /// Returns when Google will end the machine, unless it names a time that cannot be read.
+    /// Returns when Google will terminate the machine, or `None` if the timestamp cannot be parsed.
     pub(super) fn end(&self) -> Option<MachineEnd> {
         let times = [&self.resource_status.scheduling, &self.scheduling];
         let time = times.iter().map(|one| &one.termination_timestamp).find(|time| !time.is_empty());
@@ -290,7 +290,7 @@ mod tests {
     use crate::call_kind::Kind;
 
     #[test]
-    fn null_field_is_unset_and_does_not_fail_the_listing() {
+    fn null_optional_field_in_a_gcp_instance_list_is_treated_as_unset() {
         let decode = |body: &str| {
             let (status, body) = (reqwest::StatusCode::OK, body.into());
             let reply = Reply { status, retry_after: None, location: None, date_ms: None, body };
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn sub_block_is_an_nvlink_domain_only_for_a4x() {
+    fn gcp_topology_sub_block_is_used_as_the_nvlink_domain_only_for_a4x_machine_types() {
         for (kind, nvlink_domain) in [("a4x-highgpu-4g", "s3"), ("a4-highgpu-8g", "")] {
             let topology = serde_json::json!({ "cluster": "c1", "block": "b2", "subblock": "s3", "host": "h4" });
             let instance = serde_json::json!({

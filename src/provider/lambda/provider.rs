@@ -74,7 +74,8 @@ impl LambdaProvider {
         let name = |one: &Instance| {
             one.launch_name().or(one.name.as_deref()).unwrap_or_default().to_owned()
         };
-        // Of several machines with one name, the one in the cache keeps it, or else one with the tag.
+        // If machines share a name, the cached one keeps it as its ID, or else one that Navarch
+        // tagged.
         listed.sort_by_cached_key(|one| {
             (ids.get(&name(one)) != Some(&one.id), one.launch_name().is_none(), one.id.clone())
         });
@@ -92,7 +93,7 @@ impl LambdaProvider {
         Ok(machines)
     }
 
-    /// Returns Lambda's ID for a machine, or `None` if no listing has had the machine.
+    /// Returns Lambda's ID for a machine, or `None` if the machine has not appeared in any listing.
     async fn id_of(&self, provider_ref: &str) -> Result<Option<String>, ProviderError> {
         let known = |ids: &Mutex<HashMap<String, String>>| {
             ids.lock().unwrap_or_else(PoisonError::into_inner).get(provider_ref).cloned()

@@ -26,7 +26,7 @@ async fn lambda(responses: Vec<Response>) -> LambdaProvider {
 }
 
 #[tokio::test]
-async fn renamed_lambda_machine_keeps_its_id_even_if_another_takes_its_name() {
+async fn renamed_lambda_machine_is_still_found_even_if_another_machine_takes_its_old_name() {
     let mut foreign = instance("m");
     (foreign["id"], foreign["tags"]) = (json!("a"), json!([]));
     let provider = lambda(vec![ok(&json!([foreign, instance("do-not-delete")]))]).await;

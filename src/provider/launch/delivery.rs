@@ -51,7 +51,7 @@ impl AgentDelivery {
         if delivery.has_join_credential(pool) && !self.has_shared_key() {
             return Err(DeliveryFault::NoJoinKey);
         }
-        // Custom user data may open a tunnel first.
+        // Only generated user data is rejected, because custom user data may open a tunnel.
         if let Some((Reach::Loopback, why)) = self.doubt(pool, provider)
             && delivery == Delivery::Agent
         {
@@ -61,8 +61,8 @@ impl AgentDelivery {
         Ok(group.map(|group| compose(pool, provider, instance_id, group)).unwrap_or_default())
     }
 
-    /// Returns the reach of the replicas' addresses and an explanation, if a pool's machines are
-    /// given addresses that they probably cannot reach.
+    /// Returns the scope of the replicas' addresses (loopback or private) and an explanation, if a
+    /// pool's machines probably cannot connect to those addresses.
     pub fn doubt(&self, pool: &PoolSpec, provider: &ProviderSpec) -> Option<(Reach, String)> {
         // A cloud's API on loopback is an emulator, whose machines are on this host, too.
         let kind = ProviderType::of(provider)
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_launched_at_a_real_cloud_that_cannot_reach_the_replicas() {
+    fn launch_at_a_real_cloud_is_blocked_if_the_control_plane_has_only_a_loopback_address() {
         for (kind, url, server, is_doubted, is_launched) in [
             ("aws", "", "127.0.0.1:1", true, false),
             ("aws", "http://127.0.0.1:5000", "127.0.0.1:1", false, true),

@@ -1,4 +1,4 @@
-//! What the provisioner and `provider check` both need to know about a pool's launch requests.
+//! Launch planning for a pool, shared by the provisioner and the `provider check` command.
 //!
 //! | File | Contents |
 //! |---|---|

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn instance_type_has_unknown_price_if_zero_and_is_unavailable_outside_its_regions() {
+    async fn instance_type_price_of_zero_means_unknown_and_availability_depends_on_the_region() {
         let clock = Clock::fake(FakeClock::new(0));
         let table = [
             (h100(2.5, &[], true), Some(2.5), true),

@@ -13,10 +13,11 @@ use crate::{
     labels,
 };
 
-/// The option of a launch request whose zone Navarch chose freely, so that a template may override it.
+/// The launch option that marks a zone as chosen by Navarch instead of configured, so that a launch
+/// template may override it.
 pub(crate) const OPTIONAL_ZONE: &str = "optional_zone";
 
-/// One place where a pool's next machine can be launched.
+/// One location where a pool's next machine can be launched.
 #[derive(Clone)]
 pub struct Place<'a> {
     /// The pool.
@@ -33,11 +34,11 @@ pub struct Place<'a> {
     pub instance_type: String,
     /// The provider's name for the instance type.
     pub native_type: &'a str,
-    /// Whether the entry's reservation has no free slot, as far as is known.
+    /// Whether the capacity reservation of the pool's provider entry is known to be full.
     pub is_full: bool,
 }
 
-/// Why an entry of a pool has no place.
+/// Why a pool's provider entry has no launch location.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NoPlace {
     /// The provider needs a zone, but has listed none that offers the instance type.
@@ -48,7 +49,7 @@ pub enum NoPlace {
     Excluded(String),
 }
 
-/// What decides the places of one entry of a pool.
+/// The inputs that determine the launch locations of one of a pool's provider entries.
 pub struct Places<'a> {
     /// The pool.
     pub pool: &'a PoolSpec,
@@ -63,8 +64,8 @@ pub struct Places<'a> {
 }
 
 impl<'a> Places<'a> {
-    /// Returns the places in the order in which to try them. `offered` lists the zones of a region
-    /// that have the instance type.
+    /// Returns the launch locations in the order in which to try them. `offered` lists the zones of
+    /// a region that have the instance type.
     ///
     /// # Errors
     /// Fails if there is none.
@@ -120,7 +121,7 @@ impl<'a> Places<'a> {
         }
     }
 
-    /// Returns the zones to try in a region, and whether the pool or its reservation names them.
+    /// Returns the zones to try in a region, and whether they are configured or reserved zones.
     fn zones_in(
         &self,
         region: &str,
@@ -146,7 +147,7 @@ impl<'a> Places<'a> {
         zones.sort_by_key(|zone| placement.avoids(zone));
         if lacks_zone(pool, provider) {
             zones = offered(region);
-            // Below feature level 2, only this rotation leads away from a zone without capacity.
+            // Below feature level 2, only this rotation moves launches out of a full zone.
             let turn = placement.count.checked_rem(zones.len() as u64).unwrap_or(0);
             zones.rotate_left(usize::try_from(turn).unwrap_or(0));
         } else if zones.is_empty() {
@@ -157,8 +158,8 @@ impl<'a> Places<'a> {
 }
 
 impl Place<'_> {
-    /// Returns the market that the request names. An entry for the spot market can also launch on
-    /// demand.
+    /// Returns the launch request's purchasing option, which is empty for on-demand. A provider
+    /// entry for spot instances can also launch on-demand instances.
     pub fn market(&self) -> &str {
         match self.entry.market.as_str() {
             "spot" if !is_spot(&self.instance_type) => "",
@@ -166,7 +167,8 @@ impl Place<'_> {
         }
     }
 
-    /// Returns this place's key for launch failures, or `None` if the provider name is invalid.
+    /// Returns the key under which launch failures at this location are tracked, or `None` if the
+    /// provider name is invalid.
     pub fn launch(&self) -> Option<LaunchPlace> {
         Some(LaunchPlace {
             provider: ProviderName::new(&self.entry.name).ok()?,
@@ -176,7 +178,8 @@ impl Place<'_> {
         })
     }
 
-    /// Returns this place's key for refusals, or `None` if the provider name is invalid.
+    /// Returns the key under which rejected launch requests at this location are tracked, or `None`
+    /// if the provider name is invalid.
     pub fn offering(&self) -> Option<Offering> {
         let LaunchPlace { provider, region, zone, instance_type } = self.launch()?;
         let key = BackoffKey { provider, region, instance_type };
@@ -184,7 +187,7 @@ impl Place<'_> {
         Some(Offering { key, zone, market, reservation, pool: self.pool.name.as_str().into() })
     }
 
-    /// Returns the launch request for a machine in this place.
+    /// Returns the launch request for a machine at this location.
     pub fn terms(
         &self,
         (fleet, cluster_id): (&FleetState, &str),

@@ -34,7 +34,7 @@ fn plan(provider: &str, pool: &str, found: Vec<Reservation>, count: usize) -> Ve
 }
 
 #[test]
-fn every_allowed_zone_of_the_region_is_a_place() {
+fn every_allowed_zone_of_the_region_is_a_launch_candidate() {
     let subnets = "type: aws, subnets: {us-west1-a: s, us-west1-d: t, eu-a: u}";
     for (provider, pool, expected) in [
         ("type: gcp", "", ["a b", "b a"]),
@@ -54,13 +54,13 @@ fn every_allowed_zone_of_the_region_is_a_place() {
 }
 
 #[test]
-fn pool_in_one_zone_launches_one_machine_first_if_the_provider_chooses_the_zone() {
+fn single_zone_pool_without_a_configured_zone_launches_one_machine_before_the_others() {
     let planned = plan("type: aws", "provider: c, single_zone: true", Vec::new(), 2);
     assert!(planned[0].is_empty() && planned[1].contains("first launch"), "{planned:?}");
 }
 
 #[test]
-fn reservation_decides_the_zone_and_whether_a_launch_is_possible() {
+fn capacity_reservation_sets_the_launch_zone_and_blocks_launches_when_it_is_unusable() {
     let open = Reservation { zone: "us-west1-c".into(), free: Some(1), ..Reservation::default() };
     let entry = "providers: [{name: c, reservation: r}]";
     assert_eq!(plan("type: gcp", entry, vec![open.clone()], 2), ["c", "c (full)"]);

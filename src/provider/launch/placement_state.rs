@@ -28,7 +28,7 @@ pub struct PlacementState {
     on_demand: BTreeMap<String, u32>,
     /// The reservation and the launch time of each live instance that has a reservation.
     reserved: Vec<(Arc<str>, LogTime)>,
-    /// When a machine of the pool last ended, which may have freed a slot.
+    /// When a machine of the pool was last terminated, which may have freed a reservation slot.
     last_end: LogTime,
     is_single_zone: bool,
     home: Option<Home>,
@@ -50,7 +50,7 @@ struct Zone {
 /// The zone that a pool with `single_zone` stays in.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Home {
-    /// Whether the provider has confirmed a machine there.
+    /// Whether the provider has confirmed the launch of a machine in this zone.
     is_confirmed: bool,
     provider_type: String,
     region: String,
@@ -78,7 +78,7 @@ impl PlacementState {
                 || !entry.reservation.is_empty()
                 || options.into_iter().flatten().any(|key| key.starts_with("subnets."))
         };
-        // A large pool is read only if its machines matter for the choice.
+        // Scanning a large pool is slow, so it is done only if the instances affect the location.
         if pool.zones.len() > 1 || pool.providers.iter().any(has_choice) {
             fleet.instances_in_pool(&pool.name).for_each(|instance| state.add(instance));
         }
@@ -131,7 +131,7 @@ impl PlacementState {
         self.on_demand.get(provider).copied().unwrap_or_default()
     }
 
-    /// Returns whether the pool's launches since a reading have taken the slots that it had free.
+    /// Returns whether the pool's launches since `reading` have filled the reservation.
     pub(super) fn is_full(&self, entry: &PoolProvider, reading: &Reading) -> bool {
         let free: Option<u32> = reading.found.iter().map(|one| one.free).sum();
         let is_later =
@@ -140,8 +140,8 @@ impl PlacementState {
         self.last_end < reading.at && free.is_some_and(|free| taken >= free as usize)
     }
 
-    /// Narrows regions and zones to the one that the pool stays in, if it does. Each comes with
-    /// whether it is fixed, or may give way to another zone.
+    /// Restricts the candidates to the pool's current zone, if the pool must stay in one zone. Each
+    /// entry of `zones` is a region, a zone, and whether no other zone may replace it.
     pub(super) fn keep_together(
         &self,
         provider: &ProviderSpec,
@@ -151,9 +151,9 @@ impl PlacementState {
             return Ok(zones.into_iter().map(|(region, zone, _)| (region, zone)).collect());
         };
         if home.zone.is_empty() && !home.is_confirmed {
-            return Err(
-                "the pool stays in one zone, and waits for its first launch to choose it".into()
-            );
+            return Err("the pool is limited to one zone, and is waiting for its first launch to \
+                determine which"
+                .into());
         }
         let fits = |(region, zone, is_fixed): &(String, String, bool)| {
             provider.r#type == home.provider_type
@@ -189,8 +189,8 @@ impl PlacementState {
     }
 }
 
-/// Returns the zone with most of the pool's machines. Machines that the configuration would not
-/// launch, or whose capacity is ending, do not hold the pool in their zone.
+/// Returns the zone with the most machines of the pool. Machines are not counted if the
+/// configuration no longer allows them or the provider will soon terminate them.
 fn home(fleet: &FleetState, pool: &PoolSpec, now: LogTime) -> Option<Home> {
     let drift = Drift::current(fleet, &pool.name)?;
     let stays = |instance: &&Arc<Instance>| {

@@ -12,14 +12,15 @@ use crate::{ProviderError, Reservation};
 
 /// Minimum interval between queries for a reservation, whether or not the last one succeeded.
 const REFRESH_MS: u64 = 20_000;
-/// Age after which a reading is ignored.
+/// Age after which cached reservation data is ignored.
 const STALE_MS: u64 = 600_000;
 /// Timeout for a query, during which launches wait.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
-/// The least time that a new machine must have to boot and to work before its drain begins.
+/// Minimum time that a new machine must have for booting and running jobs before it is drained for
+/// the end of its reservation.
 const LEAST_USE_MS: u64 = 1_800_000;
 
-/// What a provider said about the reservations with one ID.
+/// The result of querying a provider for the reservations with one ID.
 #[derive(Debug)]
 pub struct Reading {
     /// When the query began.
@@ -32,12 +33,12 @@ pub struct Reading {
 #[derive(Default)]
 pub struct Reservations(Mutex<BTreeMap<String, Cached>>);
 
-/// The time of the last query, and the last reading.
+/// The time of the last query, and the last successful result.
 type Cached = (LogTime, Option<Arc<Reading>>);
 
 impl Reservations {
-    /// Awaits `query`, unless the reservation was queried recently. A failure keeps the last
-    /// reading.
+    /// Awaits `query`, unless the reservation was queried recently. A failure keeps the cached
+    /// result.
     pub async fn refresh(
         &self,
         id: &str,
@@ -62,7 +63,7 @@ impl Reservations {
         }
     }
 
-    /// Returns the last reading of a reservation, unless it is too old.
+    /// Returns the cached query result for a reservation, unless it is too old.
     pub fn get(&self, id: &str, now: LogTime) -> Option<Arc<Reading>> {
         let cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         cache.get(id)?.1.clone().filter(|reading| now < reading.at.plus_ms(STALE_MS))
@@ -90,7 +91,10 @@ pub fn obstacle(
         (Some(state), Some(start), _) => format!("is {state}, and begins at {}", time(start)),
         (Some(state), None, _) => format!("is {state}"),
         (None, _, Some(at)) if at <= now.as_ms() + NEAR_MS + LEAST_USE_MS => {
-            format!("loses its machines at {}, which is too soon for a new one", time(at))
+            format!(
+                "has its machines reclaimed at {}, which is too soon to launch another",
+                time(at)
+            )
         }
         (None, ..) => return None,
     };
@@ -104,7 +108,7 @@ pub fn describe(reservation: &Reservation) -> String {
         Some(format!("in {zone}")),
         free.map(|free| format!("{free} free")),
         ends_at_ms.map(|at| format!("ends at {}", time(at))),
-        reclaimed_at_ms.map(|at| format!("loses its machines at {}", time(at))),
+        reclaimed_at_ms.map(|at| format!("has its machines reclaimed at {}", time(at))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

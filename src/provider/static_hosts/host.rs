@@ -109,7 +109,7 @@ impl Host {
         abstract_type(&self.spec.instance_type).map_or("", |known| known.gpu_type).to_owned()
     }
 
-    /// Returns the configured location, as that of the machine with this ID.
+    /// Returns the host's configured network location, for the machine with this ID.
     pub(super) fn location(&self, machine: &str) -> MachineLocation {
         MachineLocation::new(machine, self.spec.topology.split('/'), &self.spec.nvlink_domain)
     }

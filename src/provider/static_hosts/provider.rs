@@ -41,7 +41,7 @@ pub(crate) struct StaticProvider {
     wipe_command: String,
     /// Launches whose claim got no response, mapped to the index of the target host.
     lost: Mutex<HashMap<String, usize>>,
-    /// Hosts that were powered on for a launch, with its instance ID and the time.
+    /// Hosts powered on for a launch, with the launch's instance ID and the power-on time.
     woken: Mutex<HashMap<String, (String, Instant)>>,
 }
 

@@ -23,7 +23,7 @@ use crate::{MachineState, ProviderError, Restart, Termination, labels};
 const OURS: (&str, &str) = (labels::CLUSTER, "c-1");
 
 #[tokio::test]
-async fn two_concurrent_leaders_assign_each_static_host_to_one_launch_and_each_launch_one_host() {
+async fn concurrent_launches_by_two_leaders_get_distinct_hosts_and_a_retry_gets_the_same_host() {
     let Some(racks) = Racks::start(2).await else { return };
     let spec = racks.spec("");
     let (first, second) = (provider(&spec), provider(&spec));
@@ -53,7 +53,7 @@ async fn two_concurrent_leaders_assign_each_static_host_to_one_launch_and_each_l
 }
 
 #[tokio::test]
-async fn new_leader_finds_the_configured_location_of_a_claimed_host() {
+async fn new_leader_reads_the_network_topology_of_an_allocated_host_from_the_configuration() {
     let Some(racks) = Racks::start(1).await else { return };
     let mut spec = racks.spec("");
     let first = provider(&spec);
@@ -115,7 +115,7 @@ async fn static_host_is_not_released_for_reuse_until_its_wipe_command_succeeds()
 /// Listing machines must fail while a host is unreachable. A partial list would omit that host's
 /// machine, and the control plane would treat the machine as terminated.
 #[tokio::test]
-async fn listing_fails_while_a_host_is_unreachable() {
+async fn listing_machines_fails_while_any_static_host_is_unreachable() {
     let Some(mut racks) = Racks::start(2).await else { return };
     let mut spec = racks.spec("");
     let leader = provider(&spec);
@@ -203,7 +203,7 @@ impl Controller {
 }
 
 #[tokio::test]
-async fn redfish_powers_on_host_for_launch_and_restarts_it() {
+async fn static_host_provider_uses_redfish_to_power_on_a_host_for_a_launch_and_to_restart_it() {
     let Some(mut racks) = Racks::start(1).await else { return };
     racks.hosts[0].stop();
     let controller = Controller::default();

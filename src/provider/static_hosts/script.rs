@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn agent_script_installs_files_and_leaves_a_working_stop_script() {
+    fn agent_install_script_writes_config_files_and_a_stop_script_that_disables_the_agent() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         let (etc, log) = (path("etc").display().to_string(), path("log"));

@@ -23,18 +23,22 @@ struct Mean {
     sum: u64,
     count: u32,
     oldest_ms: u64,
-    /// The number of nodes that have GPUs but send heartbeats without a utilization.
+    /// The number of nodes outside the mean whose GPUs may be busy: those without a recent
+    /// utilization, and unhealthy ones that are not idle.
     unknown: u32,
 }
 
 /// Returns whether a node is in service: active or cordoned, and not a spare, lost or unhealthy.
 pub fn in_service(node: &Node) -> bool {
-    let wanted = match node.administrative {
+    may_run_work(node) && !node.health.latched && node.health_status() != HealthStatus::Unhealthy
+}
+
+fn may_run_work(node: &Node) -> bool {
+    let is_wanted = match node.administrative {
         SchedulingState::Active | SchedulingState::Cordoned => node.spare_since.is_none(),
         SchedulingState::Draining(_) | SchedulingState::Terminated => false,
     };
-    let unhealthy = node.health.latched || node.health_status() == HealthStatus::Unhealthy;
-    wanted && !node.is_lost() && !unhealthy
+    is_wanted && !node.is_lost()
 }
 
 impl UtilizationMeans {
@@ -91,12 +95,14 @@ impl UtilizationMeans {
 
 impl Mean {
     fn take(&mut self, fleet: &FleetState, node: &Node, heartbeat: LastHeartbeat, now_ms: u64) {
-        if node.instance_id.is_none() || !in_service(node) {
+        if node.instance_id.is_none() || !may_run_work(node) {
             return;
         }
-        let Some((at_ms, percent)) = last_heartbeat(fleet, node, heartbeat, now_ms) else { return };
-        if percent == UTILIZATION_UNKNOWN {
-            self.unknown += u32::from(node.gpu_count > 0);
+        let (at_ms, percent) =
+            last_heartbeat(fleet, node, heartbeat, now_ms).unwrap_or((0, UTILIZATION_UNKNOWN));
+        // An unhealthy node keeps its jobs, and scale-down would remove it first.
+        if percent == UTILIZATION_UNKNOWN || !in_service(node) {
+            self.unknown += u32::from(node.gpu_count > 0 && percent > 0);
             return;
         }
         self.sum += u64::from(percent);

@@ -145,7 +145,7 @@ fn metrics_sources_are_queried_only_for_required_metrics_that_are_still_missing(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn invalid_metric_or_source_timeout_yields_no_data_and_long_error_text_is_truncated() {
+async fn metrics_source_that_returns_an_invalid_value_or_times_out_yields_a_short_error() {
     let fixture = Fixture::new();
     for value in [f64::NAN, f64::INFINITY, -0.1, 100.1] {
         let values = PoolMetricValues {

@@ -9,7 +9,7 @@ fn page(names: &[&str], next: &str) -> (u16, Value) {
 }
 
 #[tokio::test]
-async fn list_restarts_when_continue_token_expires() {
+async fn paginated_list_request_restarts_from_the_first_page_when_its_continue_token_expires() {
     let gone = (410, json!({ "kind": "Status", "code": 410, "reason": "Expired" }));
     let nodes = [page(&["a", "b"], "more"), gone, page(&["a"], "more"), page(&["c"], "")];
     let (scheduler, script, _folder) = client(nodes.to_vec()).await;
@@ -25,7 +25,7 @@ async fn list_restarts_when_continue_token_expires() {
 /// A response from another server must not make a busy cluster look empty, and an empty name must
 /// not delete all nodes.
 #[tokio::test]
-async fn invalid_responses_and_node_names_yield_errors_with_a_remedy() {
+async fn unexpected_api_server_responses_and_invalid_node_names_yield_actionable_errors() {
     for (answer, remedy) in [
         (
             (200, json!({ "status": "ok" })),

@@ -1,7 +1,7 @@
 //! Dynamic resource allocation. Source: "Dynamic Resource Allocation", Kubernetes documentation.
 //!
-//! Devices are counted by driver. Their attributes and the selectors of claims are not evaluated, so
-//! a claim may seem to fit although it does not. The check after a launch finds such a Pod.
+//! Devices are counted by driver. Their attributes and the selectors of claims are not evaluated,
+//! so a claim may seem to fit although it does not. `IdleCheck` detects such a Pod after a launch.
 
 use std::{
     collections::{HashMap, HashSet},

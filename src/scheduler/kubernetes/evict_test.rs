@@ -72,7 +72,7 @@ async fn pod_disruption_budget_blocks_eviction_until_the_deadline() {
 }
 
 #[tokio::test]
-async fn eviction_waits_for_an_overdue_pod_only_while_the_kubelet_reports() {
+async fn eviction_stops_waiting_for_a_pod_stuck_terminating_if_the_kubelet_is_unresponsive() {
     let mut overdue = pods(0, true);
     overdue.1["items"][0]["metadata"]["deletionTimestamp"] = json!("2001-01-01T00:00:00Z");
     for (ready, is_done) in [("True", false), ("False", false), ("Unknown", true)] {

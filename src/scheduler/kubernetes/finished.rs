@@ -14,7 +14,7 @@ const TERMINATED: &str = "status.phase!=Pending,status.phase!=Running,status.pha
 /// one rank's failure ends the others.
 const TOGETHER_MS: u64 = 30_000;
 
-/// A terminated Pod, and the group of a failed one.
+/// A terminated Pod's result and, if the Pod failed, the name of its gang or owner.
 type Ended = (FinishedWork, Option<String>);
 
 /// Lists the terminated Pods, which the watch of running Pods does not show.
@@ -23,8 +23,9 @@ pub(super) async fn list(api: &Api, after_ms: u64) -> Result<Vec<FinishedWork>, 
     Ok(jobs(pods).into_iter().filter(|work| work.ended_ms > after_ms).collect())
 }
 
-/// Returns `None` if the Pod was no work, never ran, or was ended from outside or by its memory
-/// limit. Sources: "Pod Lifecycle" and "Disruptions", Kubernetes documentation.
+/// Returns a Pod's result, or `None` if the Pod did not count as work, never ran, or was stopped
+/// externally or by its memory limit. Sources: "Pod Lifecycle" and "Disruptions", Kubernetes
+/// documentation.
 fn ended(pod: &Pod) -> Option<Ended> {
     let status = &pod.status;
     let containers = status.container_statuses.iter().chain(&status.init_container_statuses);
@@ -94,7 +95,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pods_that_fail_together_are_one_job() {
+    async fn pods_of_one_owner_that_fail_close_together_in_time_count_as_one_failed_job() {
         let pods = [
             pod("old", "a", "Failed", 1),
             pod("old", "b", "Failed", 9),
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn pod_that_was_stopped_or_is_no_work_has_no_result() {
+    fn evicted_deleted_oom_killed_and_daemonset_pods_are_not_counted_as_failed_jobs() {
         let changes: [fn(&mut Value); 7] = [
             |_| {},
             |pod| pod["status"]["reason"] = json!("Evicted"),

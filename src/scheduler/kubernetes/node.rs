@@ -32,7 +32,7 @@ const OTHERS: [(&str, &str); 3] = [
 /// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
 /// of Intel's GPU plugin.
 const GPUS: [&str; 4] = ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
-/// Parts of the names of extended resources that are no accelerators.
+/// Substrings that identify extended resources as network devices rather than accelerators.
 const NETWORK_DEVICES: [&str; 4] = ["rdma", "/efa", "sriov", "/pod-eni"];
 
 /// Parts of the keys of taints that mark a node as starting or unfit. Sources: "Well-Known Labels,
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn kubernetes_node_is_identified_by_its_provider_id_its_label_and_its_name() {
+    fn kubernetes_node_is_matched_to_a_machine_by_provider_id_instance_label_or_node_name() {
         let node = describe(json!({
             "metadata": { "name": "a", "labels": { "navarch.dev/instance": "i-1", "kubernetes.io/hostname": "host" } },
             "spec": { "providerID": "aws:///eu-1a/i-0abc" },

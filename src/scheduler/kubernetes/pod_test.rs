@@ -62,7 +62,7 @@ fn only_gpu_pods_and_non_reschedulable_pods_make_a_node_busy() {
 }
 
 #[test]
-fn any_extended_resource_makes_a_node_busy() {
+fn pod_that_requests_any_extended_resource_makes_its_node_busy() {
     for (resource, amount, is_work) in [
         ("volcano.sh/vgpu-number", "2", true),
         ("habana.ai/gaudi", "8", true),
@@ -78,7 +78,7 @@ fn any_extended_resource_makes_a_node_busy() {
 }
 
 #[test]
-fn annotations_release_daemon_pods_and_pods_without_devices() {
+fn daemonset_pod_and_safe_to_evict_annotations_change_how_a_drain_treats_a_pod() {
     let daemon = json!({ "cluster-autoscaler.kubernetes.io/daemonset-pod": "true" });
     let safe = json!({ "cluster-autoscaler.kubernetes.io/safe-to-evict": "true" });
     let mut contradictory = safe.clone();
@@ -147,7 +147,7 @@ fn pod_gpu_request_is_peak_of_init_and_main_containers() {
 }
 
 #[test]
-fn do_not_disrupt_with_a_duration_protects_a_pod_for_that_long() {
+fn do_not_disrupt_annotation_with_a_duration_protects_a_pod_until_the_duration_elapses() {
     for (owner, value, minutes, expected) in [
         ("ReplicaSet", "1h30m", 89, true),
         ("ReplicaSet", "1.5h", 89, true),

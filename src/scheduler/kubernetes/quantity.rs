@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantities_are_parsed_in_every_notation_and_rounded_up() {
+    fn resource_quantities_in_decimal_binary_or_exponent_notation_are_parsed_and_rounded_up() {
         for (text, scale, expected) in [
             ("500m", 3, Some(500)),
             ("1.5", 3, Some(1_500)),

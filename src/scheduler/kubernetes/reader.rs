@@ -92,7 +92,7 @@ impl Reader {
         Ok(Objects { nodes: objects(&nodes), pods: objects(&pods), claims, slices, classes })
     }
 
-    /// Replaces the cached nodes that may predate a write.
+    /// Rereads from the API server the cached nodes that may predate one of Navarch's writes.
     async fn reread_written(
         &self,
         api: &Api,
@@ -134,7 +134,7 @@ where
     Cache::new(api.transport(), source)
 }
 
-/// Returns `None` instead of an error.
+/// Reads a cache's objects, or returns `None` if the read fails.
 async fn read_optional<T>(cache: &Cache<T>) -> Result<Option<Vec<Arc<T>>>, SchedulerError>
 where
     T: DeserializeOwned + Send + Sync + 'static,
@@ -164,7 +164,7 @@ async fn read_node(api: &Api, name: &str) -> Result<Option<Entry<Node>>, Schedul
     decode::<Object<Node>>(&reply)?.try_into().map(Some)
 }
 
-/// Replaces the cached Pods of each cordoned node that is not yet confirmed.
+/// Lists the Pods of each newly cordoned node from the API server, because the cache may lack some.
 async fn confirm_cordons(
     api: &Api,
     nodes: &Entries<Node>,

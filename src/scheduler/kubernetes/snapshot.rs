@@ -26,7 +26,8 @@ pub(super) fn build(
     for pod in pods {
         if pod.spec.node_name.is_empty() {
             let Some(mut work) = waiting::work(pod, devices) else { continue };
-            // A nomination can outlast its node. Source: kubernetes/autoscaler#3846.
+            // A Pod's nominated node may be gone or unresponsive. Source:
+            // kubernetes/autoscaler#3846.
             let nominated = names.get(&pod.status.nominated_node_name);
             if nominated.is_some_and(|index| nodes[*index].is_responding) {
                 work.not_for_machines = Some("preemption of lower-priority Pods".to_owned());
@@ -43,7 +44,8 @@ pub(super) fn build(
 }
 
 fn add_pod(node: &mut SchedulerNode, pod: &Pod, now_ms: u64) {
-    // Kubernetes has evicted this Pod, and only the kubelet could confirm its end.
+    // An overdue terminating Pod is ignored if the kubelet is down, because only the kubelet can
+    // confirm that the Pod has stopped.
     if !node.is_responding && pod.is_overdue(now_ms) {
         return;
     }

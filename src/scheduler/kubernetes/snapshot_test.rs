@@ -38,7 +38,7 @@ fn pending(owner: &str, reason: &str, message: &str) -> Value {
 }
 
 #[test]
-fn only_device_pods_that_lack_nodes_count_as_demand() {
+fn only_gpu_pods_that_are_pending_for_lack_of_nodes_count_as_autoscaling_demand() {
     let full = || pending("Job", "Unschedulable", "0/3 nodes are available. preemption: none");
     let waiting = snapshot(&[], &[full(), full()]).waiting;
     let [work] = &waiting[..] else { panic!("{waiting:?}") };
@@ -56,7 +56,7 @@ fn only_device_pods_that_lack_nodes_count_as_demand() {
 }
 
 #[test]
-fn node_selector_is_combined_with_every_affinity_term() {
+fn node_selector_of_a_pod_is_added_to_each_of_its_required_node_affinity_terms() {
     let mut pod = pending("Job", "Unschedulable", "");
     pod["spec"]["nodeSelector"] = json!({ "pool": "a" });
     pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] = json!({
@@ -72,7 +72,7 @@ fn node_selector_is_combined_with_every_affinity_term() {
 }
 
 #[test]
-fn gang_is_recognized_by_its_group_and_the_size_in_volcanos_message() {
+fn volcano_pod_group_name_is_read_from_an_annotation_and_its_size_from_the_pod_status() {
     let mut member =
         pending("Job", "Unschedulable", "pod group is not ready, 6 Pending, 6 minAvailable");
     member["metadata"]["annotations"] = json!({ "scheduling.k8s.io/group-name": "llm" });
@@ -81,7 +81,7 @@ fn gang_is_recognized_by_its_group_and_the_size_in_volcanos_message() {
 }
 
 #[test]
-fn shape_excludes_daemons_but_not_services() {
+fn usable_node_capacity_is_reduced_by_daemonset_pods_but_not_by_replicaset_pods() {
     let on_node = |owner: &str| {
         let mut pod = pod(owner, json!({ "cpu": "1500m" }));
         pod["spec"]["nodeName"] = json!("a");
@@ -95,7 +95,7 @@ fn shape_excludes_daemons_but_not_services() {
 }
 
 #[test]
-fn node_reports_its_gpus_unless_they_may_be_partitioned() {
+fn gpu_count_of_a_node_is_unknown_if_it_uses_mig_or_resource_slices_are_unreadable() {
     let gpus = |allocatable: Value| snapshot(&[node("True", allocatable)], &[]).nodes[0].gpus;
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "7", "rdma/hca": "1k" })), Some(7));
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "0" })), Some(0));
@@ -105,7 +105,7 @@ fn node_reports_its_gpus_unless_they_may_be_partitioned() {
 }
 
 #[test]
-fn overdue_pod_is_no_work_once_the_kubelet_is_dead() {
+fn pod_stuck_terminating_does_not_keep_its_node_busy_if_the_kubelet_is_unresponsive() {
     let mut pod = pod("Job", json!({ "nvidia.com/gpu": "8" }));
     pod["spec"]["nodeName"] = json!("a");
     let work = |ready: &str, pod: &Value| {
@@ -117,7 +117,7 @@ fn overdue_pod_is_no_work_once_the_kubelet_is_dead() {
 }
 
 #[test]
-fn claims_and_slices_count_devices_by_driver() {
+fn devices_in_resource_claims_and_resource_slices_are_counted_per_dra_driver() {
     let selector = json!({ "cel": { "expression": "device.driver == 'gpu.example.com' && true" } });
     let classes =
         read(&[json!({ "metadata": { "name": "gpu" }, "spec": { "selectors": [selector] } })]);
@@ -146,7 +146,7 @@ fn claims_and_slices_count_devices_by_driver() {
 }
 
 #[test]
-fn nominated_pod_counts_as_demand_once_its_node_is_gone_or_dead() {
+fn pending_pod_adds_demand_if_its_nominated_node_is_deleted_or_unresponsive() {
     let mut pod = pending("Job", "Unschedulable", "");
     pod["status"]["nominatedNodeName"] = json!("a");
     let pods = [pod];

@@ -50,12 +50,13 @@ pub fn needs_labels(node: &SchedulerNode, wanted: &Labels) -> bool {
     patch(&node.labels, &node.own_labels, wanted).is_some()
 }
 
-/// Dots replace slashes, so a path that has dots of its own needs a hash.
+/// Converts a switch path to a label value. Dots replace slashes, so a path that already contains
+/// dots needs a hash.
 fn switch_value(path: &str) -> String {
     value(path, path.contains('.'))
 }
 
-/// Converts a path to a label value. A hash is added if the path is ambiguous or no valid value.
+/// Converts a path to a label value. A hash is added if the path is ambiguous or not a valid value.
 fn value(path: &str, is_ambiguous: bool) -> String {
     let is_edge = |letter: char| letter.is_ascii_alphanumeric();
     let is_valid =
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn location_is_read_from_the_labels_of_other_tools_only() {
+    fn switch_path_of_a_node_is_read_from_topology_labels_except_those_set_by_navarch() {
         let labels = labels(&[
             ("fabric.topograph.run/tier-0", "leaf"),
             ("fabric.topograph.run/tier-1", "spine"),
@@ -156,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn tier_0_is_the_nearest_switch() {
+    fn tier_0_topology_label_names_the_switch_closest_to_the_node() {
         let expected =
             [("n/tier-0", "spine.leaf"), ("n/tier-1", "spine"), ("n/nvlink-domain", "4f1d.7")];
         assert_eq!(topology_labels("n/", "spine/leaf", Some("4f1d.7")), labels(&expected));
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn label_values_are_valid_and_distinct() {
+    fn distinct_switch_paths_map_to_distinct_valid_kubernetes_label_values() {
         let long = ["a", "b"].map(|top| format!("{top}/{}", "x".repeat(80)));
         let paths = [
             "a/leaf", "b/leaf", "a.b/c", "a/b.c", "a/b/c", "a.b.c", "_a", "a_", "-", "_", &long[0],
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn label_patch_removes_stale_own_labels_and_keeps_those_of_others() {
+    fn node_label_patch_removes_stale_navarch_labels_and_keeps_labels_set_by_other_tools() {
         let wanted = labels(&[("n/tier-0", "new"), ("n/tier-1", "new"), ("n/tier-2", "new")]);
         let before = labels(&[("n/tier-0", "old"), ("n/tier-1", "theirs"), ("o/tier-0", "old")]);
         let expected = json!({

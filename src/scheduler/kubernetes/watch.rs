@@ -94,7 +94,7 @@ impl<T> Resource for Object<T> {
     type DynamicType = Collection;
     type Scope = DynamicResourceScope;
 
-    // Requests do not contain the kind.
+    // The plural name serves as the kind, because requests never contain the kind.
     fn kind(collection: &Collection) -> Cow<'_, str> {
         collection.plural.into()
     }
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn size_limit_applies_to_each_watch_event_across_frames() {
+    fn watch_event_size_limit_is_enforced_even_if_the_event_spans_several_http_chunks() {
         let after = |data: &str| unfinished_after(ANSWER_LIMIT - 1, data.as_bytes());
         assert_eq!(
             ["a", "a\nbc", "ab", "ab\n"].map(after),

@@ -157,7 +157,7 @@ impl Api {
         Ok(reply)
     }
 
-    /// Returns the API version as paths have it, and negotiates it if needed.
+    /// Returns the API version in the form used in URL paths, negotiating it first if needed.
     async fn version(&self) -> Result<String, SchedulerError> {
         let version = match self.version.load(Ordering::Relaxed) {
             0 => self.negotiate_version().await?,
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn api_version_that_shows_exclusive_jobs_is_preferred() {
+    fn client_prefers_a_slurm_api_version_that_reports_whether_jobs_are_exclusive() {
         assert_eq!(preferred(&[42, 43, 44, 45]), Some(44));
         assert_eq!(preferred(&[45, 46]), Some(45));
         assert_eq!(preferred(&[39, 46]), None);

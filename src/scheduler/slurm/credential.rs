@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn token_variable_accepts_scontrol_output_and_rejects_blank_value() {
+    fn slurm_token_environment_variable_may_contain_scontrol_output_but_must_not_be_blank() {
         let of = |text: &'static str| {
             let environment: Environment = Arc::new(move |_| Some(text.to_owned()));
             let token = SlurmCredential::TokenVariable("JWT".into()).token("root", 0, &environment);

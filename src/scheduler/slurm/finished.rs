@@ -7,7 +7,7 @@ use crate::{FinishedWork, WorkResult};
 
 /// A job that loses its node within this time of Navarch setting the node down was ended by Navarch.
 const EVICTION_MS: u64 = 60_000;
-/// How long it is remembered that Navarch set a node down.
+/// How long Navarch remembers that it set a node down, in milliseconds.
 const REMEMBERED_MS: u64 = 7_200_000;
 
 /// The jobs of the last snapshot that succeeded or failed.
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn only_jobs_that_succeeded_or_failed_have_a_result() {
+    fn only_completed_failed_and_node_fail_slurm_jobs_count_in_job_failure_statistics() {
         for (state, failed_node, result) in [
             ("COMPLETED", "n2", Some(WorkResult::Succeeded)),
             ("FAILED", "", Some(WorkResult::Failed)),
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn job_that_navarch_ended_has_no_result() {
+    fn slurm_job_killed_because_navarch_set_its_node_down_is_not_counted_as_a_failure() {
         for (node, at_ms, count) in [("n2", 500_400, 0), ("n1", 500_400, 1), ("n2", 100_000, 1)] {
             let mut finished = listed("NODE_FAIL", "n2");
             finished.record_set_down(node, at_ms);

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn array_task_count_handles_ranges_steps_and_truncation() {
+    fn job_array_tasks_are_counted_from_index_lists_with_ranges_steps_or_a_truncated_end() {
         for (list, count) in
             [("7", 1), ("1-20%4", 20), ("1-49:2", 25), ("0-2,5,9-10", 6), ("1-3,5,...", 4), ("", 0)]
         {

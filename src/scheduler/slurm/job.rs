@@ -82,7 +82,7 @@ pub(super) struct Job {
     /// The trackable resources that the job requests, such as `cpu=1,gres/gpu=8`.
     #[serde(default)]
     tres_req_str: String,
-    /// Those that it has, once it runs.
+    /// The trackable resources that are allocated to the job once it runs.
     #[serde(default)]
     tres_alloc_str: String,
     #[serde(default)]
@@ -299,13 +299,14 @@ impl Job {
         all.split(',').find_map(|entry| count(entry.strip_prefix(resource)?.strip_prefix('=')?))
     }
 
-    /// Returns the least time limit with which the job may start, in minutes.
+    /// Returns the shortest time limit with which the job may start, in minutes.
     pub(super) fn least_minutes(&self) -> Option<u64> {
         self.time_minimum.0.filter(|minutes| *minutes > 0).or(self.time_limit.0)
     }
 
-    /// Returns what the job needs on each node, and in all. Slurm gives memory in MiB. It enforces
-    /// `--mem-per-gpu` only where memory is consumable, so that is left to the check after a launch.
+    /// Returns the job's resource needs per node and in total. Slurm gives memory in MiB. It
+    /// enforces `--mem-per-gpu` only where memory is consumable, so `IdleCheck` handles that case
+    /// after a launch.
     fn resources(&self) -> (Resources, Resources) {
         let times = |resources: Resources, factor: Number| -> Resources {
             let factor = factor.0.unwrap_or(1).max(1);

@@ -74,7 +74,7 @@ fn slurm_job_is_identified_by_its_squeue_id_and_has_no_end_time_without_a_time_l
 }
 
 #[test]
-fn job_requests_are_read_per_node_and_in_total() {
+fn slurm_job_resource_requests_are_parsed_into_per_node_and_total_amounts() {
     let gpus = |fields: Value| {
         let work = waits(fields);
         (work.per_node.get("gres/gpu").copied(), work.total.get("gres/gpu").copied())
@@ -97,7 +97,7 @@ fn exclusive_job_is_recognized_in_every_api_version() {
 }
 
 #[test]
-fn partition_limits_reservations_and_licenses_restrict_demand() {
+fn jobs_blocked_by_partition_limits_reservations_or_licenses_add_no_autoscaling_demand() {
     fn list<T: serde::de::DeserializeOwned>(items: Value) -> std::sync::Arc<[T]> {
         serde_json::from_value::<Vec<T>>(items).unwrap().into()
     }
@@ -112,7 +112,7 @@ fn partition_limits_reservations_and_licenses_restrict_demand() {
         ])),
         ..Limits::default()
     };
-    // Jobs with three more licenses have started since the jobs were listed.
+    // Slurm's license count includes three licenses of jobs that started after the job listing.
     limits.count_running(
         &[],
         &[job(json!({ "job_state": ["RUNNING"], "nodes": "n1", "licenses": "x" }))],
@@ -139,7 +139,7 @@ fn partition_limits_reservations_and_licenses_restrict_demand() {
 }
 
 #[test]
-fn partition_is_exclusive_by_the_field_of_its_api_version() {
+fn exclusive_partition_is_recognized_in_every_api_version() {
     for (jobs, mode, expected) in [
         (0, None, true),
         (1, None, false),

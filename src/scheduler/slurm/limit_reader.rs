@@ -1,5 +1,5 @@
 //! Reads the limits that pending jobs are subject to. A failure only makes the demand less exact,
-//! which the check after a launch corrects.
+//! which `IdleCheck` corrects after a launch.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -18,7 +18,7 @@ use crate::SchedulerError;
 
 /// How often the QOS are read. They change rarely, and each read is a query of slurmdbd's database.
 const QOS_INTERVAL: Duration = Duration::from_secs(30);
-/// How long a failed read is not repeated. While slurmdbd hangs, slurmrestd lists no partitions
+/// The delay before a failed read is retried. While slurmdbd hangs, slurmrestd lists no partitions
 /// either, and each attempt delays the snapshot by the whole timeout.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_read_keeps_the_last_list_and_is_not_repeated_for_a_minute() {
+    fn failed_query_for_slurm_limits_returns_the_cached_limits_and_is_retried_after_a_minute() {
         let (fake, cache) = (FakeClock::new(0), Cache::default());
         let get = |seconds: u64, result: Result<Vec<u8>, SchedulerError>| {
             fake.skip(Duration::from_secs(seconds));

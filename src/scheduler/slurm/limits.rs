@@ -45,7 +45,8 @@ struct Minimums {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Oversubscribe {
-    /// 0 with `OverSubscribe=EXCLUSIVE`. From API v0.0.45 on, it is always 0.
+    /// The maximum number of jobs that share a resource, which is 0 with `OverSubscribe=EXCLUSIVE`.
+    /// From API v0.0.45 on, it is always 0.
     jobs: Number,
 }
 
@@ -53,7 +54,8 @@ struct Oversubscribe {
 #[serde(default)]
 struct State {
     state: Vec<String>,
-    /// Present from API v0.0.45 on. Source: `PARTITION_INFO` in that version's `parsers.c`.
+    /// The partition's exclusivity mode, present from API v0.0.45 on. Source: `PARTITION_INFO` in
+    /// that version's `parsers.c`.
     exclusive: Option<String>,
 }
 
@@ -96,8 +98,8 @@ impl Partition {
         }
     }
 
-    /// Returns which of the partition's limits the job exceeds, if any. A QOS can lift them, in which
-    /// case Slurm gives another reason than the partition.
+    /// Returns which of the partition's limits the job exceeds, if any. A QOS can override the
+    /// limits, in which case Slurm's pending reason does not refer to the partition.
     fn obstacle(&self, job: &Job, work: &WaitingWork) -> Option<String> {
         let (name, nodes) = (&self.name, u64::from(work.nodes));
         let is_blamed = work.reason.starts_with("Partition") || work.partitions.len() > 1;
@@ -127,7 +129,7 @@ impl Limits {
                 let used = self.used_licenses.entry(name.to_owned()).or_default();
                 *used = used.saturating_add(count);
             }
-            // A running job lists the partition in which it runs first.
+            // A running job's first listed partition is the one in which it runs.
             usage.add_running(job, self.qos_of(job.partition.split(',').take(1)).unwrap_or(""));
         }
         self.qos = usage;

@@ -180,7 +180,8 @@ impl Scheduler for Slurm {
         let mut snapshot = Snapshot { nodes, waiting: Vec::new(), warning };
         self.finished().update(&jobs);
         self.add_jobs(jobs, &limits, &mut snapshot)?;
-        // A cluster may allocate whole nodes without knowing their GPUs.
+        // Slurm may be configured without GPU resources, so a missing GPU count means 0 only if
+        // some node or pending job has one.
         let counts_gpus = snapshot.nodes.iter().any(|node| node.gpus.is_some())
             || snapshot
                 .waiting

@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn slurm_cordon_is_automatic_only_if_slurm_set_every_part_of_the_reason() {
+    fn cordon_is_attributed_to_slurm_only_if_its_reason_has_no_text_from_an_operator() {
         for (reason, is_automatic) in [
             ("Not responding", true),
             ("released by navarch : Not responding", true),

@@ -1,5 +1,5 @@
-//! The limits of Slurm's QOS on jobs, CPUs and generic resources. Slurm names such a limit as a
-//! job's reason only once there are enough nodes for the job.
+//! Slurm's quality of service (QOS) limits on jobs, CPUs and generic resources. Slurm reports such
+//! a limit as a job's pending reason only once there are enough nodes for the job.
 //!
 //! Sources: `qos` in Slurm's OpenAPI specification, and "Resource Limits", Slurm documentation.
 
@@ -11,10 +11,10 @@ use serde_json::Value;
 use super::job::{Job, Number};
 use crate::Quota;
 
-/// The resource of which every job uses one.
+/// The pseudo-resource for limits on the number of jobs. Each job uses one unit.
 const JOBS: &str = "jobs";
 
-/// Whose use of a resource a limit applies to.
+/// The scope of a limit: one job, one user, one account or the whole QOS.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Scope {
     Job,
@@ -36,7 +36,7 @@ impl Scope {
         if resource == JOBS { name } else { format!("{name}={resource}") }
     }
 
-    /// Returns the end of the quota's name, which says whose share of the limit the job uses.
+    /// Returns the suffix of the quota's name, which identifies the job's user or account.
     fn owner(self, job: &Job) -> String {
         match self {
             Self::Job | Self::Group => String::new(),
@@ -96,7 +96,8 @@ impl From<Listed> for Qos {
                 let resource = match tres.r#type.as_str() {
                     "gres" => format!("gres/{}", tres.name),
                     "cpu" => tres.r#type,
-                    // Jobs can share a node, so their nodes do not add up.
+                    // Only per-job node limits are used, because jobs that share a node cannot be
+                    // summed.
                     "node" if scope == Scope::Job => tres.r#type,
                     _ => continue,
                 };
@@ -112,7 +113,7 @@ impl From<Listed> for Qos {
 #[derive(Default)]
 pub(super) struct QosUsage {
     all: HashMap<String, Qos>,
-    /// By the name of the quota.
+    /// The amount that running jobs use, by quota name.
     used: HashMap<String, u64>,
 }
 
@@ -166,7 +167,7 @@ impl QosUsage {
         shares.into_values().flatten().filter_map(quota).collect()
     }
 
-    /// Returns the job's QOS and its partition's. Of two limits of one kind, the first applies.
+    /// Returns the QOS of the job and of its partition, in order of precedence.
     fn applied(&self, job: &Job, partition_qos: &str) -> Vec<&Qos> {
         let own = self.all.get(&job.qos);
         let partition = self.all.get(partition_qos).filter(|qos| qos.name != job.qos);

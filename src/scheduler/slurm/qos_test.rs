@@ -48,7 +48,7 @@ fn free(work: &WaitingWork) -> Vec<u64> {
 }
 
 #[test]
-fn running_jobs_of_the_same_user_reduce_the_quota() {
+fn running_jobs_of_a_user_reduce_the_qos_gpu_quota_left_for_that_users_pending_jobs() {
     let all = [per_user("normal", &[], 24)];
     let work = limited(&all, &[running("a", 8), running("b", 16)], "train", "normal");
     assert_eq!((free(&work), work.not_for_machines), (vec![16], None));
@@ -58,7 +58,7 @@ fn running_jobs_of_the_same_user_reduce_the_quota() {
 }
 
 #[test]
-fn job_counts_are_limited_per_account_and_for_the_whole_qos() {
+fn running_jobs_count_against_both_the_per_account_and_the_total_job_limit_of_a_qos() {
     let unlimited = json!({ "set": false, "infinite": true, "number": 0 });
     let per =
         json!({ "user": unlimited, "account": { "set": true, "infinite": false, "number": 5 } });
@@ -70,7 +70,7 @@ fn job_counts_are_limited_per_account_and_for_the_whole_qos() {
 }
 
 #[test]
-fn limit_per_job_is_not_shared_between_jobs() {
+fn per_job_qos_gpu_limit_applies_to_each_job_regardless_of_other_running_jobs() {
     let per_job = |count| {
         let all = [qos("normal", &[], json!({ "tres": { "per": { "job": gpus(count) } } }))];
         limited(&all, &[running("a", 8)], "train", "normal")
@@ -90,7 +90,7 @@ fn partition_qos_takes_precedence_unless_the_job_qos_overrides_it() {
 }
 
 #[test]
-fn limit_that_may_not_apply_does_not_hold_a_job_back() {
+fn qos_limit_is_ignored_if_it_is_uncertain_whether_slurm_applies_it_to_the_pending_job() {
     let all =
         [per_user("normal", &[], 4), per_user("part", &[], 4), per_user("share", &["RELATIVE"], 4)];
     assert_eq!(free(&limited(&all, &[], "train", "normal")), [4]);

@@ -3,7 +3,7 @@
 use crate::{Operator, Requirement, Resources};
 
 pub(super) const GPU: &str = "gres/gpu";
-/// The most alternatives of a constraint that are compared with a pool.
+/// The maximum number of features in a job's constraint. A longer constraint matches any node.
 const MAX_TERMS: usize = 64;
 
 /// Parses a job's request, such as `gres/gpu:h100:8,gres/shard=2`, or a node's, such as
@@ -44,7 +44,7 @@ pub(super) fn count(text: &str) -> Option<u64> {
 }
 
 /// Parses a constraint such as `h100&ib|a100`, which Slurm evaluates from left to right. One with
-/// brackets or counts allows any node, and is left to the check after a launch.
+/// brackets or counts matches any node. Whether the job then starts is checked after a launch.
 pub(super) fn constraint(text: &str) -> Vec<Vec<Requirement>> {
     if text.is_empty() || text.contains(['(', '[', '*']) {
         return Vec::new();
@@ -65,7 +65,7 @@ pub(super) fn constraint(text: &str) -> Vec<Vec<Requirement>> {
     terms
 }
 
-/// Parses a request for licenses, such as `solver:2,viewer`. Alternatives yield nothing.
+/// Parses a license request, such as `solver:2,viewer`. A request that contains `|` yields nothing.
 pub(super) fn licenses(text: &str) -> impl Iterator<Item = (&str, u64)> {
     let entries = text.split([',', ';']).filter(move |one| !one.is_empty() && !text.contains('|'));
     entries.map(|entry| {
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generic_resources_are_parsed_as_jobs_and_nodes_write_them() {
+    fn generic_resources_are_parsed_in_both_job_and_node_notation() {
         for (text, expected) in [
             ("gres/gpu:8", &[("gres/gpu", 8)][..]),
             ("cpu=2,gres/gpu=1,license/x=9", &[("gres/gpu", 1)]),
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn constraint_is_evaluated_from_left_to_right() {
+    fn boolean_operators_in_a_slurm_job_constraint_are_evaluated_from_left_to_right() {
         let terms = |text: &str| {
             let keys =
                 |term: &Vec<Requirement>| term.iter().map(|one| &*one.key).collect::<String>();

@@ -298,7 +298,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn live_simulation_cleanup_accepts_only_pools_left_by_the_scenario_being_cleaned_up() {
+    fn live_simulation_cleanup_refuses_to_remove_machines_of_another_scenario() {
         let scenario = parse(SCENARIO, "s.yaml").unwrap();
         let retiring = |name| PoolInfo { retiring: true, ..pool(name, 1) };
         let table = [

@@ -151,7 +151,7 @@ assertions:
 }
 
 #[test]
-fn real_fleet_file_is_simulated_without_its_connections() {
+fn simulating_a_production_config_uses_fake_providers_and_removes_external_endpoints() {
     let path = navarch_testing::workspace_path("deploy/examples/reference.yaml");
     let text = format!("name: t\nduration: 1m\nconfig: {}\n{ASSERTIONS}", path.display());
     let yaml = parse(&text, "t.yaml").unwrap().config.yaml.write();

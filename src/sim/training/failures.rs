@@ -45,8 +45,8 @@ pub(super) fn replay(
 
 /// Generates the failures of `slots` machines, sorted by time. Each slot is a Poisson process, and
 /// slots are generated in order. Jobs therefore get the same failures regardless of which machines
-/// they use and how many spares there are. Repair times and visibility come from `details`, so that
-/// changing them moves no failure.
+/// they use and how many spares there are. Repair times and fault visibility are drawn from the
+/// separate `details` generator, so that changing them does not change when failures occur.
 pub(super) fn draw(
     plan: &TrainingPlan,
     slots: usize,
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_month_has_the_repair_times_and_invisible_share_of_the_public_trace() {
+    fn simulated_failures_match_the_public_fault_trace_in_repair_time_and_undetected_share() {
         let mut failures = Vec::from(a_month(10_000, 1_000));
         failures.retain(|one| one.kind.symptom != Symptom::JobCrash);
         failures.sort_by_key(|one| one.host_repair_ms);

@@ -22,7 +22,7 @@ pub(crate) struct SharedHardware(Arc<Mutex<Hardware>>);
 #[derive(Default)]
 pub(crate) struct Hardware {
     reservation: Option<u32>,
-    /// The repair time of a host that is reported without a fault.
+    /// The repair time of a host that is reported to the provider although it has no fault.
     host_repair_ms: u64,
     /// Boot duration of each allocated machine.
     machines: BTreeMap<String, u64>,
@@ -104,8 +104,8 @@ impl Hardware {
         self.repairs.insert(machine.to_owned(), (action, now_ms + takes_ms));
     }
 
-    /// Ends an operator's work on a machine. Returns `false` if the machine needs another host, in
-    /// which case [`Self::finish`] returns it once it has one.
+    /// Completes a manual repair. Returns `false` if the machine needs another host, in which case
+    /// [`Self::finish`] returns the machine once it has one.
     pub(super) fn fix_by_hand(&mut self, machine: &str, now_ms: u64) -> bool {
         let needs_host = self.machines.contains_key(machine)
             && !self.repairs.contains_key(machine)
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn terminating_a_reported_machine_does_not_restart_the_repair_of_its_host() {
+    fn terminating_a_machine_whose_host_is_under_repair_does_not_restart_the_repair() {
         let mut hardware = reported([100, 100]);
         hardware.release("a", 72 * HOUR_MS);
         hardware.finish(99 * HOUR_MS);

@@ -109,7 +109,8 @@ impl Jobs {
         Some(node)
     }
 
-    /// Restarts the wait for a spare, because the node's fault has only now become visible.
+    /// Resets the start time of the wait for a spare, because the node's fault was only now
+    /// detected.
     pub(super) fn reveal(&mut self, node: &str) {
         for vacancy in self.vacancies.iter_mut().filter(|one| one.node == node) {
             vacancy.since_ms = self.counted_ms;

@@ -56,17 +56,17 @@ pub struct SpareVariant {
 }
 
 impl SpareVariant {
-    /// Returns the GPU-hours that the spares were paid for. A spare costs the same while it is
-    /// idle, in a job or in repair.
+    /// Returns the cost of the spares in GPU-hours. A spare costs the same whether it is idle, in a
+    /// job or in repair.
     pub fn gpu_hours_paid(&self, losses: &Losses) -> f64 {
         losses.gpu_hours_of_jobs * f64::from(self.spares) / f64::from(self.job_machines)
     }
 }
 
-/// Returns a variant for each of `counts` in ascending order, or none if the scenario has no jobs
-/// or failures. Without `counts`, the numbers are 0 and the powers of two up to an eighth of the
-/// jobs' machines, but at least up to 4. The pool's maximum and its reservation change by as much
-/// as its spares.
+/// Returns a variant for each spare count in `counts`, in ascending order, or none if the scenario
+/// has no jobs or failures. The default counts are 0 and the powers of two up to 4 or an eighth of
+/// the jobs' machines, whichever is larger. The pool's maximum size and its reservation change by
+/// the same amount as its spare count.
 pub fn spare_variants(scenario: &Scenario, counts: &[u32]) -> Vec<SpareVariant> {
     let vary = |spares: u32| {
         let mut scenario = Scenario { assertions: Vec::new(), ..scenario.clone() };

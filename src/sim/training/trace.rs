@@ -23,7 +23,7 @@ const TRANSIENT_MS: u64 = 3_600_000;
 const DOUBLE_BIT_ERROR: Symptom = Symptom::Xid(48);
 const FELL_OFF_THE_BUS: Symptom = Symptom::Xid(79);
 
-/// The symptom of each fault description, as the trace spells it. All other faults are invisible.
+/// The symptom for each fault description in a trace. Faults that are not listed have no symptom.
 const SYMPTOMS: [(&str, Symptom); 17] = [
     ("GPU DBE(Double Bit ECC) > Threshold", DOUBLE_BIT_ERROR),
     ("GPU Lost", FELL_OFF_THE_BUS),
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_faults_become_one_outage_whose_duration_selects_the_repair() {
+    fn overlapping_faults_merge_into_one_outage_whose_duration_determines_the_repair_action() {
         let text = text(&[
             ("a", 1.0, "start", "Link Down"),
             ("a", 2.0, "start", "GPU Lost"),
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_trace_is_rejected_or_has_ordered_outages_that_do_not_overlap() {
+    fn fuzz_fault_trace_is_rejected_or_yields_sorted_outages_that_do_not_overlap_per_machine() {
         const WORDS: [&str; 5] = ["a", "b", "fault_start", "fault_end", "GPU Lost"];
         let seed = text(&[
             ("a", 1.0, "start", "x"),

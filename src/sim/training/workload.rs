@@ -28,8 +28,8 @@ const SETTLE_MS: u64 = 7_000;
 const PENDING_STEP_MS: u64 = 30_000;
 /// Maximum time step while the control plane is idle.
 const IDLE_STEP_MS: u64 = 1_800_000;
-/// A pool without a free host counts as idle from this long after the last change of its hardware.
-/// By then its controllers can only retry launches, which fail until a host returns.
+/// A pool without a free host counts as idle once its hardware has not changed for this long. By
+/// then its controllers can only retry launches, which fail until a host returns.
 const EXHAUSTED_MS: u64 = 1_800_000;
 /// The name of the health check that a [`Symptom::Check`] fails.
 const MACHINE_CHECK: &str = "machine";

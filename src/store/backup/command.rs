@@ -21,7 +21,7 @@ const WITHHELD: [&str; 2] = ["NAVARCH_AUTH_TOKEN", "NAVARCH_AGENT_TOKEN"];
 
 /// Runs `command` in the root directory, with the path of a finished backup as its last argument.
 /// The command and its child processes are killed on timeout or when the future is dropped.
-pub async fn run_command(
+pub(super) async fn run_command(
     clock: &Clock,
     command: &[String],
     path: &Path,

@@ -112,7 +112,7 @@ fn only_abandoned_temporary_files_are_removed() {
 }
 
 #[test]
-fn file_system_errors_suggest_a_fix() {
+fn backup_directory_errors_name_the_path_and_suggest_a_fix() {
     let fixture = Fixture::new(1);
     let file = fixture.path().join("file");
     fs::write(&file, "").unwrap();

@@ -10,10 +10,10 @@
 //! | `command` | runs the configured command on a finished file |
 //! | `outcomes` | [`Outcomes`]: this replica's backup results, for status and metrics |
 //! | `error` | [`BackupError`]: errors with suggested fixes |
-//!
-//! The controller that takes the backups is `controllers::backup`.
+//! | `controller` | [`Backups`]: the leader's loop that takes the backups |
 
 mod command;
+mod controller;
 mod directory;
 mod error;
 mod name;
@@ -21,18 +21,17 @@ mod outcomes;
 mod partial_file;
 mod schedule;
 mod source;
-#[cfg(any(test, feature = "testing"))]
-#[allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
-pub mod testing;
+#[cfg(test)]
+mod testing;
 
 #[doc(hidden)]
 pub use self::{
-    command::{find_program, run_command},
+    command::find_program,
+    controller::{BackupParts, Backups},
     directory::BackupDirectory,
     error::BackupError,
     name::{BackupName, Owner},
     outcomes::Outcomes,
     partial_file::{FileError, PartialFile},
-    schedule::{pause_after, slot_ms},
     source::{Chunks, SnapshotSource},
 };

@@ -6,14 +6,14 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 
 /// Returns the start of the backup slot that contains `time_ms`. Slots are aligned to the Unix
 /// epoch, so that all replicas agree on them.
-pub fn slot_ms(time_ms: u64, every: Duration) -> u64 {
+pub(super) fn slot_ms(time_ms: u64, every: Duration) -> u64 {
     let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX).max(1);
     time_ms - time_ms % every_ms
 }
 
 /// Returns the retry delay after `failures` consecutive failures. The delay doubles each time, up
 /// to 10 minutes or the backup interval.
-pub fn pause_after(failures: u32, every: Duration) -> Duration {
+pub(super) fn pause_after(failures: u32, every: Duration) -> Duration {
     let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
     doubled.min(LONGEST_PAUSE).min(every)
 }

@@ -18,7 +18,7 @@ impl StateSnapshot for State {
 }
 
 /// Returns the snapshot file that a replica would export for state `fleet` at log index `index`.
-pub fn snapshot_of(fleet: &FleetState, index: u64) -> Bytes {
+pub(super) fn snapshot_of(fleet: &FleetState, index: u64) -> Bytes {
     let directory = tempfile::tempdir().unwrap();
     let data_dir = directory.path().join("data");
     let config = ReplicaConfig::new("r1", &data_dir, "127.0.0.1:1");
@@ -30,13 +30,13 @@ pub fn snapshot_of(fleet: &FleetState, index: u64) -> Bytes {
 }
 
 /// Splits `bytes` into a stream of small chunks.
-pub fn chunks_of(bytes: &Bytes) -> Chunks {
+pub(super) fn chunks_of(bytes: &Bytes) -> Chunks {
     let pieces: Vec<_> = bytes.chunks(100).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();
     stream::iter(pieces).boxed()
 }
 
 /// Returns the sorted names of the files in `directory`.
-pub fn files(directory: &Path) -> Vec<String> {
+pub(super) fn files(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).unwrap();
     let name = |entry: io::Result<fs::DirEntry>| entry.unwrap().file_name().into_string().unwrap();
     let mut names: Vec<_> = entries.map(name).collect();

@@ -167,8 +167,8 @@ impl LeaderSession {
     }
 }
 
-/// Returns the proposal's variant name, for use in crash point names. A change of an operation also
-/// names the cause, the step and the change: `AdvanceOperation.fault.drain.start`.
+/// Returns the proposal's variant name, for use in crash point names. For `AdvanceOperation`, the
+/// name also has the cause, the step and the change: `AdvanceOperation.fault.drain.start`.
 fn verb(kind: &Kind, view: &View) -> String {
     if let Kind::AdvanceOperation(advance) = kind
         && let Some(operation) = view.fleet.node(&advance.node_id).and_then(|node| node.operation())

@@ -155,7 +155,7 @@ async fn controller_panic_is_reported_as_a_failed_reconcile() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn controllers_pause_during_post_restore_instance_adoption_and_resume_afterward() {
+async fn controllers_pause_while_a_restored_cluster_adopts_machines_and_resume_afterward() {
     let fixture = Fixture::new();
     let operator = Author::caller("operator");
     let begin = BeginAdoption { machine_tag: "c".to_owned(), ..BeginAdoption::default() };

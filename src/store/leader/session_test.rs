@@ -152,7 +152,7 @@ async fn leader_becomes_active_only_after_a_quorum_confirms_its_leadership() {
 /// A leader that did not notice that it briefly lost leadership would keep proposing under its old
 /// session, and every proposal would be rejected.
 #[tokio::test(flavor = "current_thread")]
-async fn leader_starts_a_new_leader_session_after_losing_and_quickly_regaining_leadership() {
+async fn replica_that_briefly_loses_and_regains_leadership_starts_a_new_leadership_period() {
     let fixture = Fixture::start();
     fixture.group.group.elect(Some(ReplicaId(1)));
     fixture.group.advance(1).await;
@@ -169,7 +169,7 @@ async fn leader_starts_a_new_leader_session_after_losing_and_quickly_regaining_l
 
 /// One term can have two consecutive leaders, so the term alone does not reveal the newer session.
 #[tokio::test(flavor = "current_thread")]
-async fn leader_starts_a_new_leader_session_when_another_replica_supersedes_the_current_session() {
+async fn leader_starts_a_new_leadership_period_if_another_replica_started_one_in_the_same_term() {
     let fixture = Fixture::start();
     fixture.group.group.elect(Some(ReplicaId(1)));
     fixture.group.advance(1).await;
@@ -185,7 +185,7 @@ async fn leader_starts_a_new_leader_session_when_another_replica_supersedes_the_
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn leader_transfers_leadership_if_it_cannot_commit_the_start_of_its_leader_session() {
+async fn leader_transfers_leadership_if_it_cannot_commit_its_initial_log_entry() {
     let fixture = Fixture::start();
     fixture.group.group.fault([LocalFault::Refuse, LocalFault::Lose, LocalFault::Lose]);
     fixture.group.group.elect(Some(ReplicaId(1)));
@@ -199,7 +199,7 @@ async fn leader_transfers_leadership_if_it_cannot_commit_the_start_of_its_leader
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn leader_retries_with_a_new_session_if_the_response_to_its_session_proposal_is_lost() {
+async fn new_leader_proposes_its_initial_log_entry_again_if_the_response_is_lost() {
     let fixture = Fixture::start();
     fixture.group.group.fault([LocalFault::DropAnswer]);
     fixture.group.group.elect(Some(ReplicaId(1)));

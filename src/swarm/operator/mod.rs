@@ -1,4 +1,4 @@
-//! The operator. Commands become the proposals that the API's handlers make of them.
+//! The simulated operator. Its commands become the same proposals as in the API's handlers.
 
 mod rollouts;
 
@@ -38,12 +38,13 @@ enum Plan {
     Resume(usize),
     ResumeRollout(usize),
     StopObserving,
-    /// Restores the snapshot. The list has the machines that Navarch was acting on at that time.
+    /// Restores the snapshot. The list has the machines that Navarch was acting on when it was
+    /// saved.
     Restore(View, Vec<usize>),
     EndAdoption,
 }
 
-/// What a command works on.
+/// The state that an operator's command reads and changes.
 struct Context<'a> {
     world: &'a mut World,
     plane: &'a mut ControlPlane,
@@ -146,15 +147,14 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Raises the feature level. The new level is not blamed for the faults that the old one has
-    /// forgotten, or for the steps that it has counted as failed.
+    /// Raises the feature level. The oracle then ignores the faults that the previous level did not
+    /// retain, and the steps that it counted as failed.
     fn raise_level(&mut self) -> Result<(), SwarmError> {
         let (fleet, now) = (self.plane.fleet(), self.world.now);
         for machine in &mut self.world.machines {
-            // Level 1 takes every notice as final, and only the agent can correct that.
-            machine.has_stale_record |= !machine.notices.is_empty() && !machine.has_live_agent(now);
+            machine.has_final_notice = !machine.notices.is_empty() && !machine.has_live_agent(now);
             machine.attempts_not_run = 0;
-            // Level 1 keeps only the first finding of each rule.
+            // Feature level 1 keeps only the first fault that each health rule matches.
             let kept = fleet.node(&machine.id).is_some_and(|node| node.health.latched);
             machine.override_findings_from(usize::from(kept));
         }
@@ -213,7 +213,8 @@ impl Context<'_> {
         is_done.then_some(number)
     }
 
-    /// Records a hold and starts the work under it. The work ends two minutes before the hold.
+    /// Records an operator's cordon or drain and starts the maintenance `work`, which ends two
+    /// minutes before the node is released.
     fn hold(&mut self, number: usize, hold: Hold, lasts: u32, work: Option<Maintenance>) -> bool {
         let (until, machine) = (after(hold.since, lasts), &mut self.world.machines[number]);
         machine.hold = Some(hold);
@@ -360,7 +361,7 @@ impl Context<'_> {
 }
 
 impl Machine {
-    /// Records that Navarch is no longer expected to act on what has been reported so far.
+    /// Records that Navarch need no longer act on the faults and notices reported so far.
     fn override_findings(&mut self) {
         self.override_findings_from(0);
     }

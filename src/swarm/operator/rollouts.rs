@@ -66,7 +66,7 @@ impl Context<'_> {
     fn change_rollout(&self, pool: usize, change: Change) -> bool {
         self.world.pools[pool].rollout.as_ref().is_some_and(|rollout| {
             let (rollout_id, change) = (rollout.id.0, change.into());
-            // In every other pool, the operator gives up on the failed nodes.
+            // In odd-numbered pools, the operator skips the nodes on which the rollout failed.
             let skip_failed = pool % 2 == 1;
             self.propose(Kind::ChangeRollout(ChangeRollout {
                 rollout_id,

@@ -11,12 +11,12 @@ use crate::{
     world::{Act, Disruption, Machine, Notice, World},
 };
 
-/// How long an act may follow the end of its reason.
+/// How long Navarch may still act on a machine after the reason for the action has ended.
 const LAG: u64 = 5 * MINUTE;
 /// The number of attempts after which a step that cannot run is blocked (docs/repairs.md).
 const ATTEMPTS: u32 = 5;
 
-/// One act of Navarch, with what is needed to judge it.
+/// One action of Navarch on a machine, with the context that is needed to check it.
 struct Case<'a> {
     act: Act,
     machine: &'a Machine,
@@ -29,9 +29,9 @@ struct Case<'a> {
     /// When the node went out of service.
     out_since: u64,
     is_surplus: bool,
-    /// Whether the pool has a surplus only because of machines that the cloud is about to take.
+    /// Whether the pool's only surplus is machines that the cloud is about to reclaim.
     is_needed_soon: bool,
-    /// Whether the act was decided in adopt mode.
+    /// Whether Navarch decided on the action in adopt mode.
     is_suspended: bool,
     /// Whether Navarch gave a rollout as its reason.
     is_for_rollout: bool,
@@ -111,7 +111,8 @@ impl Case<'_> {
         if self.is_suspended && self.act != Act::Evict {
             return Some((Invariant::SafeguardsApply, "in adopt mode"));
         }
-        if self.act == Act::Launch || self.machine.has_stale_record {
+        if self.act == Act::Launch || self.machine.has_stale_record || self.machine.has_final_notice
+        {
             return None;
         }
         if self.is_in_maintenance() {
@@ -124,7 +125,7 @@ impl Case<'_> {
         safeguard.or(self.missing_reason().map(|one| (Invariant::DisruptionsHaveReasons, one)))
     }
 
-    /// Returns whether the configuration was already in effect when Navarch decided.
+    /// Returns whether the current configuration was in effect when Navarch decided on the action.
     fn is_configured(&self) -> bool {
         self.world.applied_at + REACTION <= self.sent_at
     }
@@ -136,7 +137,7 @@ impl Case<'_> {
         })
     }
 
-    /// Returns the operator's order if the act is what a rollout was asked to do to this machine.
+    /// Returns the rollout's options if a rollout requested this action on this machine.
     fn rollout_order(&self) -> Option<RolloutOrder> {
         let rollout = self.world.pools[self.machine.pool].rollout.as_ref()?;
         let is_upgrade =
@@ -159,7 +160,7 @@ impl Case<'_> {
         self.machine.notices.iter().filter(|notice| notice.is_expected(self.now))
     }
 
-    /// Returns whether the cloud has announced that it takes the machine within `lead`.
+    /// Returns whether the cloud has announced that it will reclaim the machine within `lead`.
     fn is_leaving(&self, lead: u64) -> bool {
         let is_final = |kind| kind != NoticeKind::Reboot || self.machine.has_old_agent;
         self.notices().any(|notice| is_final(notice.kind) && notice.at <= self.now + lead)
@@ -172,7 +173,7 @@ impl Case<'_> {
             && self.world.pools[self.machine.pool].scaled_at >= hold.since;
         // Navarch learns of a cordon in the scheduler only while the scheduler responds.
         let is_known = !hold.is_in_scheduler || self.world.scheduler_down_until < hold.since;
-        // Resuming a rollout tries the machines again on which its program has failed.
+        // Resuming a rollout retries the machines on which its program failed.
         let rollout = self.world.pools[self.machine.pool].rollout.as_ref();
         let is_retried = self.machine.awaits_reboot
             && self.rollout_order().is_some()
@@ -190,7 +191,7 @@ impl Case<'_> {
         let has_passed = |deadline: u64| deadline <= now + REACTION;
         let pool_deadline = self.pool.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
         let repair_deadline = pool_deadline.unwrap_or(HOUR).min(HOUR);
-        // A new agent sees the job even without a workload system.
+        // An agent newer than release 0.2.0 detects the job even without a workload system.
         if let Some(order) = self.rollout_order().filter(|_| !machine.has_old_agent) {
             let deadline =
                 order.deadline.map(|seconds| self.out_since + u64::from(seconds) * SECOND);
@@ -252,8 +253,8 @@ impl Case<'_> {
         (!is_allowed).then_some("although its pool does not allow that")
     }
 
-    /// Returns whether the machine is one of at least four that went dark together, and whose outage
-    /// nothing else explains.
+    /// Returns whether the machine is in a rack of at least four machines that all became
+    /// unreachable together, with no other explanation for the outage.
     fn is_in_dark_rack(&self) -> bool {
         let is_dark = |one: &Machine| {
             one.dark_since.is_some_and(|at| at + REACTION <= self.sent_at && one.held_at < at)
@@ -306,8 +307,8 @@ impl Case<'_> {
         }
     }
 
-    /// Returns whether the machine is given up although the step that could not run would have
-    /// helped.
+    /// Returns whether the machine is terminated although a repair step that could not run would
+    /// have fixed it.
     fn is_escalated_early(&self) -> bool {
         let machine = self.machine;
         let needs = machine.faults.iter().map(|fault| fault.fixed_by).chain(machine.crash).max();

@@ -1,4 +1,4 @@
-//! Judges a run by the truth in the world and by the promises of the documentation. From the fleet
+//! Checks a run against the simulation's actual state and the documented guarantees. From the fleet
 //! state it reads only what Navarch displays, such as a node's status or the reason for a
 //! termination. It uses none of the code that decides what to do.
 
@@ -38,28 +38,28 @@ pub enum Invariant {
     /// A pause, an open breaker, the disruption budget and the pool's settings stop repairs and
     /// replacements.
     SafeguardsApply,
-    /// A machine is repaired or terminated only for a reason that is true.
+    /// A machine is repaired or terminated only for a reason that actually applies.
     DisruptionsHaveReasons,
     /// No GPU of a healthy machine is quarantined.
     QuarantineNeedsFault,
-    /// Every announced interruption is drained before its time.
+    /// Every machine with an announced interruption is drained before the interruption.
     InterruptionsAreDrained,
     /// No machine with a reported fault takes new work, unless an operator overrode the fault.
     FaultsStopWork,
-    /// No healthy machine stays idle and unwanted.
+    /// No healthy machine stays idle while it is out of service or not needed.
     MachinesAreUsed,
-    /// Every pool reaches its target, unless there is a true cause.
+    /// Every pool reaches its target size, unless something legitimately prevents it.
     PoolsRecover,
     /// A rollout takes a node out of service only within its `--max-unavailable`.
     RolloutsKeepLimit,
-    /// A running rollout goes on while nothing is in its way.
+    /// A running rollout makes progress unless something blocks it.
     RolloutsProgress,
 }
 
-/// A broken promise.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// The promise.
+    /// The invariant that was violated.
     pub invariant: Invariant,
     /// The time since the start of the run, as `H:MM:SS`.
     pub at: String,
@@ -90,7 +90,7 @@ pub(crate) struct Oracle {
     surplus_at: BTreeMap<usize, u64>,
     /// The last time at which Navarch could not act, because of adopt mode or the scheduler.
     impaired_at: u64,
-    /// Since when each state that must not last has been true.
+    /// The start time of each current condition that is a violation if it lasts too long.
     since: BTreeMap<(Invariant, String), u64>,
     /// The machines that were draining for a rollout at the last check.
     in_turn: BTreeSet<usize>,

@@ -16,11 +16,11 @@ use crate::{
 pub(super) struct Availability {
     /// The machines whose nodes are out of service, except spares.
     out: BTreeSet<usize>,
-    /// The spares whose turn has begun, and which therefore cannot be activated.
+    /// The spares that a rollout is working on, which therefore cannot be activated.
     reserved: BTreeSet<usize>,
-    /// The most registered machines that the pool has had, as far as it still wants them.
+    /// The pool's peak number of registered machines, capped at its target size plus spares.
     size: usize,
-    /// How many of those are gone.
+    /// How many machines the pool is short of `size`.
     missing: usize,
 }
 
@@ -38,8 +38,9 @@ pub(super) fn was_taken_over(machine: &Machine, fleet: &FleetState) -> bool {
 }
 
 impl Oracle {
-    /// Checks the limit whenever a rollout has taken a node out of service. Whatever else has become
-    /// unavailable since the last check may have come after that, and is not counted.
+    /// Checks `--max-unavailable` whenever a rollout has taken a node out of service. Other nodes
+    /// that became unavailable since the last check are not counted, because they may have done so
+    /// later.
     pub(super) fn judge_rollouts(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (pool, controls) in world.pools.iter().enumerate() {
@@ -87,7 +88,8 @@ fn availability(world: &World, fleet: &FleetState, pool: usize, size: usize) -> 
     Availability { out, reserved, size, missing: size.saturating_sub(registered) }
 }
 
-/// Finds a running rollout that works on no node, although its whole pool is sound and in service.
+/// Reports a running rollout that has no node in progress, although its whole pool is healthy and
+/// in service.
 pub(super) fn is_stalled(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     let rollout = fleet.rollout(world.pools[pool].rollout.as_ref()?.id)?;
     let is_fine = |machine: &Machine| {

@@ -1,4 +1,4 @@
-//! The invariants about states that must not occur, or must not last.
+//! The invariants about states that must not occur, or must not persist.
 
 use navarch_fleet::{FleetState, LogTime, RolloutState};
 use navarch_proto::api::NodeStatus;
@@ -11,7 +11,7 @@ use crate::{
     world::{ANNOUNCEMENT, Machine, World},
 };
 
-/// How long a machine may be unused, or a pool short, without a cause.
+/// How long a machine may be unused, or a pool below its target size, without a cause.
 const PATIENCE: u64 = 45 * MINUTE;
 
 impl Oracle {
@@ -44,7 +44,7 @@ impl Oracle {
         findings
     }
 
-    /// Checks the number of machines that are drained for nothing but a fault.
+    /// Checks the disruption budget against the machines that are drained only because of a fault.
     fn exceeds_budget(&self, world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
         let setup = &world.setup.pools[pool];
         let limit = (setup.max_nodes * setup.at_once_percent / 100).max(1) as usize;
@@ -81,7 +81,7 @@ fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding>
     // Slurm has one drain per node, so Navarch can set its own only after an operator's has ended.
     let is_new = machine.job_until.is_some()
         && machine.job_since == world.now
-        && machine.held_at + REACTION < world.now;
+        && machine.held_in_scheduler_at + REACTION < world.now;
     let mut faults = machine.faults.iter().filter(|fault| is_new && !fault.is_overridden);
     let fault =
         faults.find(|fault| fault.reported_at.is_some_and(|at| at + REACTION <= world.now))?;
@@ -132,7 +132,7 @@ fn lacks_backoff(machine: &Machine, world: &World) -> Option<Finding> {
     (attempts > limit).then(|| (Invariant::SafeguardsApply, message()))
 }
 
-/// Returns whether a notice keeps the machine out of service.
+/// Returns whether a cloud's interruption notice keeps the machine out of service.
 fn is_interrupted(machine: &Machine, now: u64) -> bool {
     let mut notices = machine.notices.iter();
     notices.any(|notice| notice.is_expected(now) && notice.at <= now + 24 * HOUR)
@@ -186,21 +186,26 @@ fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
 
 /// Finds a machine that a pool above its minimum keeps although no job can use it.
 fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
-    // A machine may stand in for one whose job is about to lose its node, and a spare for one that an
-    // operator holds or that has a fault.
+    // An idle machine may be reserved for a job that is about to lose its node. With spares, it may
+    // also cover for a machine that is faulty or that an operator has taken out of service.
     let has_spares = world.setup.pools[machine.pool].spares > 0;
     let is_covered = |one: &Machine| {
         (one.job_until.is_some() && !world.accepts_work(one, fleet))
-            // Without replacements, it also stands in for one that the cloud is about to interrupt.
-            || (!world.setup.pools[one.pool].auto_replace && is_interrupted(one, world.now))
             || (has_spares && (one.hold.is_some() || !one.faults.is_empty()))
     };
+    let is_idle =
+        |one: &Machine| !one.is_orphan && one.job_until.is_none() && world.accepts_work(one, fleet);
+    let count = |applies: &dyn Fn(&Machine) -> bool| {
+        world.members(machine.pool).filter(|one| applies(one)).count()
+    };
+    // Without `auto_replace`, the pool may keep one extra machine per announced interruption.
+    let setup = &world.setup.pools[machine.pool];
+    let stand_ins = || count(&|one| !setup.auto_replace && is_interrupted(one, world.now));
     let is_kept = follows_queue(world, fleet, machine.pool)
-        && !world.members(machine.pool).any(is_covered)
-        && !machine.is_orphan
-        && machine.job_until.is_none()
-        && world.accepts_work(machine, fleet)
-        && target(fleet, machine.pool) > world.setup.pools[machine.pool].min_nodes as usize;
+        && is_idle(machine)
+        && count(&is_covered) == 0
+        && count(&is_idle) > stand_ins()
+        && target(fleet, machine.pool) > setup.min_nodes as usize + stand_ins();
     let message = || format!("{} has been idle in a pool that scales by demand", machine.id);
     is_kept.then(|| (Invariant::MachinesAreUsed, message()))
 }
@@ -227,7 +232,7 @@ fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
 fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     let is_idle = |machine: &&Machine| machine.job_until.is_none();
     let usable = world.members(pool).filter(|machine| {
-        // A machine whose replacement a rollout has launched is no surplus.
+        // A machine does not count as surplus once a rollout has launched its replacement.
         let has_surge = world.pools[pool].rollout.is_some()
             && fleet.find_instance(&machine.id).is_some_and(|one| one.is_being_replaced());
         machine.is_sound(world.now)
@@ -257,7 +262,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || is_interrupted(machine, now)
             || machine.faults.iter().any(|fault| fault.is_overridden)
             || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
-        // A repair has a time limit, which can be longer than the oracle's patience.
+        // A repair's timeout can be longer than `PATIENCE`, so a running command excuses a machine.
         is_parked(machine, world)
             || fleet.open_commands_of(&machine.id).next().is_some()
             || has_stale_fault(machine, fleet)

@@ -37,11 +37,11 @@ pub(crate) struct Task {
 enum Outcome {
     Succeeded,
     Failed(&'static str),
-    /// The text is that of the agent of release 0.2.0.
+    /// The command could not run. The message matches that of a release 0.2.0 agent.
     CouldNotRun(&'static str),
 }
 
-/// The control plane as the agents reach it.
+/// The simulated agents' connection to the control plane.
 pub(crate) struct AgentLink<'a> {
     pub(crate) plane: &'a ControlPlane,
     pub(crate) evaluator: &'a HealthEvaluator,

@@ -73,7 +73,8 @@ impl World {
             return Err(provider_error(error));
         }
         if !self.has_room(pool, &zone, is_reserved) {
-            // A refusal excuses a short pool only if the pool has nowhere else to go.
+            // A capacity error justifies a pool below its target only if no other location has
+            // room.
             if !self.has_room_anywhere(pool) {
                 self.cloud.launch_failed_at = self.now;
             }

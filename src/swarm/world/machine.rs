@@ -8,7 +8,7 @@ use crate::{
 
 pub(super) const GPUS: u32 = 2;
 
-/// The truth about one machine. A time of 0 means never.
+/// The actual state of one simulated machine. A time of 0 means never.
 #[derive(Clone, Default)]
 pub(crate) struct Machine {
     pub(crate) number: usize,
@@ -22,7 +22,8 @@ pub(crate) struct Machine {
     pub(crate) terminated_at: Option<u64>,
     pub(crate) zone: String,
     pub(crate) rack: Option<usize>,
-    /// When the machine, which had been working, last went dark together with its rack.
+    /// When the machine's whole rack last became unreachable, if the machine was working until
+    /// then.
     pub(crate) dark_since: Option<u64>,
     /// Whether the machine takes a slot of its pool's reservation.
     pub(crate) is_reserved: bool,
@@ -62,16 +63,21 @@ pub(crate) struct Machine {
     /// The last times at which the machine had a fault, and at which its agent was silent.
     pub(crate) faulty_at: u64,
     pub(crate) silent_at: u64,
-    /// The last time at which an operator held the machine.
+    /// The last time at which the machine was under an operator's cordon or drain.
     pub(crate) held_at: u64,
+    /// The last time at which the machine was under an operator's cordon in the scheduler.
+    pub(crate) held_in_scheduler_at: u64,
     /// The last time at which the workload system could reach the machine.
     pub(crate) reachable_at: u64,
     /// How many attempts in a row to repair or check the machine could not run.
     pub(crate) attempts_not_run: u32,
-    /// Whether a restore or an upgrade left Navarch with an outdated reason to act on the machine.
+    /// Whether a restore left Navarch with an outdated record of its actions on the machine.
     pub(crate) has_stale_record: bool,
-    /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still holds against
-    /// the machine.
+    /// Whether the agent has been silent since the feature level was raised during an interruption
+    /// notice. Feature level 1 never expires a notice, and only the agent can report its end.
+    pub(crate) has_final_notice: bool,
+    /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still considers
+    /// active.
     pub(crate) is_fixed_unseen: bool,
     /// Whether the cloud terminated the machine without a notice.
     pub(crate) has_vanished: bool,
@@ -79,7 +85,7 @@ pub(crate) struct Machine {
 
 #[derive(Clone)]
 pub(crate) struct GpuFault {
-    /// The XID that the fault causes. Without one, it makes a check fail.
+    /// The XID that the fault causes. With `None`, the fault makes a health check fail instead.
     pub(crate) xid: Option<u32>,
     pub(crate) fixed_by: Remedy,
     pub(crate) ends_at: u64,
@@ -150,13 +156,17 @@ impl Machine {
         if self.hold.is_some() {
             self.held_at = now;
         }
+        if self.hold.is_some_and(|hold| hold.is_in_scheduler) {
+            self.held_in_scheduler_at = now;
+        }
+        self.has_final_notice &= now < self.silent_at + 5 * MINUTE;
         if self.is_reachable(now) {
             self.reachable_at = now;
         }
     }
 
-    /// Removes the faults that `remedy` fixes. An XID recurs if the repair that it calls for does
-    /// not help.
+    /// Removes the faults that `remedy` fixes. An XID is reported again if its recommended repair
+    /// does not fix the fault.
     pub(super) fn repair(&mut self, remedy: Remedy) {
         self.attempts_not_run = 0;
         self.faults.retain(|fault| fault.fixed_by > remedy);
@@ -181,7 +191,7 @@ impl Machine {
         }
     }
 
-    /// Reboots the machine for the cloud or an operator.
+    /// Simulates a reboot by the cloud or an operator, which Navarch did not request.
     pub(crate) fn reboot_unseen(&mut self, up_at: u64) {
         self.is_fixed_unseen |= self.faults.iter().any(|fault| fault.xid.is_some());
         self.reboot(up_at, Remedy::Reboot);

@@ -1,5 +1,5 @@
-//! The simulated world. It knows the truth about every machine and job, and Navarch learns about it
-//! only through agents, the cloud's API and the workload system.
+//! The simulated world, which holds the actual state of every machine and job. Navarch learns about
+//! it only through agents, the cloud's API and the workload system.
 
 mod agent;
 mod cloud;
@@ -28,11 +28,11 @@ pub(crate) const MAINTENANCE_WINDOW: u64 = 10 * MINUTE;
 /// How the message of every cloud notice starts.
 pub(crate) const ANNOUNCEMENT: &str = "the cloud announced";
 
-/// The programs that new agents allow.
+/// The rollout programs that agents newer than release 0.2.0 allow.
 pub(crate) const UPGRADE: &str = "upgrade";
 pub(crate) const FLAWED_UPGRADE: &str = "flawed-upgrade";
 
-/// The world, as the provider, the scheduler and the webhook that the controllers call.
+/// A shared handle to the simulated world, which acts as the provider, scheduler and webhook.
 #[derive(Clone)]
 pub(crate) struct SharedWorld(Arc<Mutex<World>>);
 
@@ -41,7 +41,7 @@ pub(crate) struct World {
     seed: u64,
     /// The configuration that the operator applied last.
     pub(crate) setup: Setup,
-    /// When the operator applied it.
+    /// When the operator applied `setup`.
     pub(crate) applied_at: u64,
     /// Every machine that ever existed, by number.
     pub(crate) machines: Vec<Machine>,
@@ -77,18 +77,18 @@ pub(crate) struct UnplaceableJobs {
 pub(crate) struct OrderedRollout {
     pub(crate) id: RolloutId,
     pub(crate) order: RolloutOrder,
-    /// The numbers of the selected machines are below this one.
+    /// The rollout includes only machines whose number is below this value.
     pub(crate) machines: usize,
-    /// Since when the operator has paused or canceled the rollout, or has seen it pause.
+    /// When the operator paused or canceled the rollout, or noticed that it had paused itself.
     pub(crate) stopped_at: Option<u64>,
-    /// The last time at which the rollout was stopped.
+    /// The last time at which the operator resumed the rollout, or 0 if never.
     pub(crate) resumed_at: u64,
 }
 
 /// Something that Navarch did to a machine.
 pub(crate) struct Disruption {
     pub(crate) act: Act,
-    /// The machine as it was before.
+    /// The machine's state before the action.
     pub(crate) machine: Machine,
     /// When Navarch sent the command or request.
     pub(crate) sent_at: u64,
@@ -145,7 +145,8 @@ impl World {
         (number < self.machines.len()).then_some(number)
     }
 
-    /// Records an act of Navarch for the oracle. Every act but a launch ends the machine's job.
+    /// Records an action of Navarch for the oracle. Every action but a launch ends the machine's
+    /// job.
     fn disrupt(&mut self, number: usize, act: Act, sent_at: u64) {
         let machine = &mut self.machines[number];
         self.disruptions.push(Disruption { act, machine: machine.clone(), sent_at });

@@ -54,7 +54,7 @@ impl Machine {
         NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() }
     }
 
-    /// Returns whether there is a fault or a change of the notices that Navarch does not know.
+    /// Returns whether the agent has yet to report a fault, or a new or ended interruption notice.
     pub(super) fn has_unreported(&self, now: u64) -> bool {
         let has_changed = |notice: &Notice| match notice.reported_at {
             None => notice.is_active(now),
@@ -66,8 +66,8 @@ impl Machine {
             || self.notices.iter().any(has_changed)
     }
 
-    /// Builds a health report. XIDs and notices are events, which are sent once. A new agent also
-    /// lists all current notices.
+    /// Builds a health report. XIDs and interruption notices are events, which are sent once. An
+    /// agent newer than release 0.2.0 also lists all current notices.
     pub(super) fn report(&mut self, now: u64, is_level_2: bool) -> ReportHealthRequest {
         let checks_machine = is_level_2 && !self.has_old_agent && self.number % 2 == 1;
         let mut results = if checks_machine { self.machine_checks(now) } else { Vec::new() };
@@ -115,7 +115,8 @@ impl Machine {
         }
     }
 
-    /// On every second machine, a failing check is a port that is down, and a full disk is reported.
+    /// Returns the machine check results, which only odd-numbered machines report: `port-down` for
+    /// a fault without an XID, and `disk-full` for a full disk.
     fn machine_checks(&self, now: u64) -> Vec<HealthCheckResult> {
         let of_check = |name: &str| Rule::of(name, &MachineChecks::default());
         let port = self.faults.iter().find(|fault| fault.xid.is_none()).map(|fault| {

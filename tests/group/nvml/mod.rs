@@ -283,3 +283,28 @@ async fn reboot_repair_runs_once_and_is_confirmed_by_the_restarted_agent() {
         cli_output(&group.addresses().join(","), &format!("command list {id} --output json")).await;
     assert!(commands.contains("the machine has restarted, and 3 GPUs respond"), "{commands}");
 }
+
+#[tokio::test]
+async fn failed_custom_health_check_triggers_a_gpu_reset_and_runs_again_to_verify_the_repair() {
+    let turn = Turn::take().await;
+    let keys = ", health: {auto_replace: true, release_after: 0s, custom_checks: {burn: {action: reset-gpu, interval: 1h}}}";
+    let (group, client, program, id) = one_machine_with(&turn, &[], keys).await;
+    let folder = group.directory().join("nvml");
+    let socket = repair_socket(&folder, &folder.join("gpus"));
+    let (trace, script) = (folder.join("gpus.reset"), folder.join("burn"));
+    fs::write(&script, format!("#!/bin/sh\n[ -e {} ] || exit 2\n", trace.display())).unwrap();
+    fs::set_permissions(&script, Permissions::from_mode(0o755)).unwrap();
+    let (allowed, check) =
+        (format!("reset-gpu={}", socket.display()), format!("burn={}", script.display()));
+    let more = ["--provider", "cloud", "--diagnostic", &allowed, "--check", &check];
+    let (_, agent) = agent(&group, &program, (&id, &more));
+    // A failure is confirmed after 30 seconds.
+    until(&turn.host, "the node back in service", 3 * LIMIT, || async {
+        let node = node(&client, &id).await?;
+        let is_back = trace.exists() && node.status() == api::NodeStatus::Active;
+        if is_back { Ok(()) } else { Err(format!("{:?}: {}", node.status(), agent.log_tail())) }
+    })
+    .await
+    .unwrap();
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no replacement must be launched");
+}

@@ -80,7 +80,7 @@ async fn node_without_gpus_is_healthy_when_nvml_fails_to_initialize() {
 }
 
 #[tokio::test]
-async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_requires_a_readable_process_list() {
+async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_waits_until_processes_can_be_listed() {
     let turn = Turn::take().await;
     let (group, client, program, id) = one_machine(&turn).await;
     let folder = prepare(&group, "hidden 0\n");

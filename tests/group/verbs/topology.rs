@@ -34,7 +34,7 @@ pub(super) async fn run(cli: &Cli<'_>) {
     let imported = json!({"location": {"path": "leaf-2", "path_source": "import"}});
     cli.causes("topology import listing", "get listed", imported).await;
     let error = cli.try_output("topology import listing --pool a").await.unwrap_err();
-    assert!(error.contains("a path for none of the nodes"), "{error}");
+    assert!(error.contains("no node's location was found"), "{error}");
 
     let export = "topology export --names node-id --format";
     cli.shows(&format!("{export} slurm-tree"), json!("SwitchName=leaf-2 Nodes=listed\n")).await;

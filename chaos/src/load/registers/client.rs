@@ -29,7 +29,7 @@ use crate::{
 const WRITE_LIMIT: Duration = Duration::from_secs(25);
 /// Timeout for a read. It is short because the replica may be down.
 const READ_LIMIT: Duration = Duration::from_secs(2);
-/// A register's first client makes one in this many calls an exclusive read, which overlaps no
+/// One in this many calls by a register's first client is an exclusive read, which overlaps no
 /// other call. The linearizability checker splits the history at these reads.
 const EXCLUSIVE_READ_EVERY: u64 = 200;
 

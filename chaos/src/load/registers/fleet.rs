@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn linearizability_test_configs_for_two_register_values_differ_only_in_max_nodes() {
+    fn configs_generated_for_different_linearizability_test_values_differ_only_in_max_nodes() {
         let fleet = RegisterFleet::new(FleetFile::quiet(), 2);
         let [seven, eight] =
             [7, 8].map(|value| navarch_config::parse_fleet(&fleet.yaml(value), "").unwrap());

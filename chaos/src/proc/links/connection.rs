@@ -33,7 +33,8 @@ impl ProxyPort {
     pub(super) async fn carry(self: Arc<Self>, mut near: TcpStream) {
         let ends = near.peer_addr().and_then(|caller| Ok((caller, near.local_addr()?)));
         let (Ok((caller, own)), port) = (ends, Arc::clone(&self)) else { return };
-        // With many sockets the search is slow, and must not delay the other connections.
+        // Finding the process that owns the socket is slow when there are many sockets, so it runs
+        // on its own thread to avoid delaying other connections.
         let search = self.host.spawner.on_thread("owner", move || port.census.owner(caller, own));
         let Ok(search) = search else { return };
         let owner = search.await.ok().flatten();

@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn socket_owner_is_resolved_to_its_registered_endpoint() {
+    fn proxy_identifies_which_replica_or_client_opened_a_tcp_connection() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let far = listener.local_addr().unwrap();
         let socket = TcpStream::connect(far).unwrap();
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn inode_lookup_matches_both_addresses_in_proc_net_tcp() {
+    fn socket_inode_is_found_in_proc_net_tcp_by_local_and_remote_address() {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
             0: 0100007F:4E20 0100007F:9C40 01 00000000:00000000 00:00000000 00000000  1000        0 77 1 0 20 4 30 10 -1\n\
             1: 0100007F:9C40 0100007F:4E20 01 00000000:00000000 00:00000000 00000000  1000        0 78 1 0 20 4 30 10 -1\n";

@@ -1,7 +1,8 @@
-//! The calls of agents whose code is not in this build.
+//! Emulates the API calls of 0.2.0 agents and Go daemons, whose code is not in this build.
 //!
-//! Both kinds send a heartbeat every 30 s and report their health every minute. A 0.2.0 agent also
-//! keeps a 30 s poll open, and a Go daemon asks the leader for commands every 10 s.
+//! Both kinds of agent send a heartbeat every 30 s and report their health every minute. A 0.2.0
+//! agent also keeps a 30 s long poll for commands open, and a Go daemon asks the leader for
+//! commands every 10 s.
 
 use std::{net::IpAddr, sync::atomic::Ordering, time::Duration};
 
@@ -42,7 +43,7 @@ impl Caller {
         })
     }
 
-    /// Returns whether the call succeeded.
+    /// Sends `request` and returns whether the call succeeded.
     async fn call<R: Rpc>(&self, request: R::Request, timeout: Duration) -> bool {
         match self {
             Self::Grpc(client) => {
@@ -61,7 +62,7 @@ impl Caller {
         }
     }
 
-    /// Registers the node, and switches to its secret if this kind of agent has one.
+    /// Registers the node. A 0.2.0 agent then authenticates with its per-node secret.
     async fn register(&mut self, host: &Host, id: &str, gpus: &FakeGpus) -> Result<(), ChaosError> {
         let secret = navarch_host::hex(&rand::random::<[u8; 32]>());
         let hash = matches!(self, Self::Grpc(_)).then(|| blake3::hash(secret.as_bytes()));
@@ -114,7 +115,7 @@ pub(super) async fn run(host: &Host, plan: &Plan, id: &str, number: u32) -> Resu
     tokio::join!(heartbeats, every(host, 2 * INTERVAL, report), polls).2
 }
 
-/// Makes a call once per `interval`, from a random start. Never returns.
+/// Runs `call` once per `interval`, after a random initial delay. Never returns.
 async fn every<F: Future>(host: &Host, interval: Duration, call: impl Fn() -> F) {
     let mut due = host.clock.now() + interval.mul_f64(rand::random());
     loop {

@@ -24,18 +24,18 @@ use crate::{
     wait::until,
 };
 
-/// The timings that `docs/deploy.md` gives for replicas that are 120 ms apart.
+/// The Raft timings that `docs/deploy.md` recommends for round trips of up to 200 ms.
 const DISTANT_TIMINGS: &str = "timings: {heartbeat: 400ms, election_min: 1s, election_max: 2s}";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Fault {
-    /// Disconnect all agents for the duration, and measure their return
+    /// Disconnect all agents for --duration, and measure how they reconnect
     Outage,
-    /// Restart the replicas in turn, and count their connections after the duration
+    /// Restart the replicas in turn, wait for --duration, and count each replica's connections
     RollingRestart,
-    /// Put 120 ms of round-trip time between the replicas, with the documented timings
+    /// Add 120 ms of round-trip time between replicas, and use the Raft timings documented for it
     SlowNetwork,
-    /// Add 500 ms to every disk sync of every replica, with the default timings
+    /// Add 500 ms to every disk sync of every replica, and keep the default Raft timings
     SlowDisk,
 }
 
@@ -109,7 +109,7 @@ async fn read_for(fleet: &Fleet, duration: Duration) -> Result<Metrics, ChaosErr
 async fn rolling_restart(fleet: &mut Fleet, duration: Duration) -> Result<Metrics, ChaosError> {
     for index in 0..fleet.group.len() {
         fleet.group.terminate(index).await?;
-        // The replica stays down until all of its agents have moved.
+        // The replica stays down until all of its agents have reconnected to other replicas.
         fleet.host.clock.sleep(INTERVAL).await;
         fleet.group.restart_and_wait(index, LIMIT).await?;
     }
@@ -139,12 +139,13 @@ async fn outage(fleet: &Fleet, duration: Duration) -> Result<Metrics, ChaosError
     ]))
 }
 
-/// Returns how long after `since_ms` the leader had a heartbeat of every node.
+/// Returns the time from `since_ms` until the leader had received a heartbeat from every node.
 async fn wait_for_heartbeats(fleet: &Fleet, since_ms: u64) -> Result<Duration, ChaosError> {
     let (client, first_seen) = (fleet.group.client()?, RefCell::new(HashMap::new()));
     let options = CallOptions { prefer_leader: true, ..CallOptions::default() };
     let list = async || {
-        // Listings are less than an interval apart, so that they see each node's first heartbeat.
+        // Nodes are listed more often than they send heartbeats, so that each node's first
+        // heartbeat is seen before the next one replaces it.
         fleet.host.clock.sleep(INTERVAL / 3).await;
         let mut page_token = String::new();
         loop {

@@ -1,4 +1,4 @@
-//! A group with TLS and tokens, and the generators that run its agents.
+//! A replica group with TLS and token authentication, and the processes that run its agents.
 
 use std::{env, fs, net::Ipv4Addr, path::PathBuf, time::Duration};
 
@@ -17,7 +17,8 @@ use crate::{
     wait::until,
 };
 
-/// With a connection to each of three replicas, these agents need fewer than 20,000 open files.
+/// The maximum number of agents per load generator process. With a connection from each agent to
+/// each of three replicas, the process needs fewer than 20,000 open files.
 const AGENTS_PER_GENERATOR: u32 = 6_000;
 /// The number of agents that start during one heartbeat interval. Three times as many would
 /// saturate two cores with handshakes and registrations.
@@ -27,12 +28,12 @@ pub(super) const LIMIT: Duration = Duration::from_secs(120);
 
 pub(super) struct Fleet {
     pub(super) host: Host,
-    /// The plan of all agents together.
+    /// The settings for all agents. Each load generator process gets a copy for its own subset.
     pub(super) plan: Plan,
-    /// Each generator with its directory.
+    /// Each load generator process and its directory.
     pub(super) generators: Vec<(Process, PathBuf)>,
     pub(super) group: Group,
-    /// The replicas' memory before any agent connected.
+    /// The replicas' resident memory before any agent connected, in bytes.
     pub(super) idle_bytes: u64,
     scratch: TempDir,
     _data: TempDir,
@@ -46,7 +47,8 @@ impl Fleet {
         kind: AgentKind,
         options: &AgentsOptions,
     ) -> Result<Self, ChaosError> {
-        // Agents sync their secrets, which must not slow the replicas' disk.
+        // Agents fsync their secret files, so those go in memory to avoid slowing the replicas'
+        // disk.
         let scratch = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new());
         let scratch = scratch.map_err(ChaosError::system("create the agents' directory"))?;
         let parent = group.directory.take().unwrap_or_else(env::temp_dir);
@@ -92,7 +94,7 @@ impl Fleet {
             let (first, name) = (index * AGENTS_PER_GENERATOR, format!("generator-{index}"));
             let plan = Plan {
                 numbers: first..self.agents().min(first + AGENTS_PER_GENERATOR),
-                // A random address has no ports that are still blocked by an earlier round.
+                // A random source address avoids ports that are still in use from an earlier round.
                 source: Ipv4Addr::new(127, 1, rand::random(), rand::random_range(1..255)),
                 ..self.plan.clone()
             };

@@ -1,4 +1,5 @@
-//! A process that runs a share of the agents. It exchanges files with the run in its directory.
+//! A load generator: a child process that runs some of the agents. It communicates with its parent
+//! through files in its directory.
 
 use std::{
     fs, io,
@@ -28,19 +29,19 @@ use crate::{error::ChaosError, host::Host, proc::Security};
 
 /// The file with the generator's [`Plan`].
 pub(super) const PLAN: &str = "plan.json";
-/// The file with the number of failed attempts so far.
+/// The file that holds the number of API call attempts by the agents that have failed so far.
 pub(super) const FAILURES: &str = "failures";
 /// The agents' network is down while this file exists.
 pub(super) const OUTAGE: &str = "outage";
 
 pub(super) static FAILED_ATTEMPTS: AtomicU64 = AtomicU64::new(0);
 
-/// The agents that a generator runs.
+/// Describes the agents that one load generator process runs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Plan {
     pub(super) kind: AgentKind,
     pub(super) numbers: Range<u32>,
-    /// The agents start evenly over this time.
+    /// The agents' start times are spread evenly over this period.
     pub(super) ramp: Duration,
     pub(super) source: Ipv4Addr,
     pub(super) replicas: Vec<SocketAddr>,
@@ -67,7 +68,7 @@ impl Plan {
         Ok(Client::new(&endpoints, options)?)
     }
 
-    /// Returns a real agent and its GPUs.
+    /// Creates an agent that runs the production code, and returns it with its fake GPUs.
     pub(super) fn agent(
         &self,
         host: &Host,
@@ -92,7 +93,7 @@ impl Plan {
     }
 }
 
-/// Counts the events of the client's retry loop, which logs one for each failed attempt.
+/// Counts failed API call attempts, by counting the log events of the client's retry loop.
 struct FailureCounter;
 
 impl<S: Subscriber> Layer<S> for FailureCounter {

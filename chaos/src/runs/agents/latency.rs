@@ -1,4 +1,4 @@
-//! The delay of commands and XIDs, measured on extra nodes while the fleet runs.
+//! Measures the latency of command delivery and XID handling, on extra nodes in the running fleet.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use super::{
 };
 use crate::{error::ChaosError, report::Spread, wait::until};
 
-/// The maximum number of samples of each kind.
+/// The maximum number of latency samples for commands, and likewise for XIDs.
 const SAMPLES: u32 = 200;
 const SPACING: Duration = Duration::from_millis(15);
-/// The time for a new poll or agent to become idle.
+/// How long to wait before measuring, so that a new command poll or a new agent becomes idle.
 const SETTLE: Duration = Duration::from_millis(500);
 
 pub(super) async fn measure(fleet: &Fleet) -> Result<Metrics, ChaosError> {
@@ -29,7 +29,7 @@ pub(super) async fn measure(fleet: &Fleet) -> Result<Metrics, ChaosError> {
     Ok([(Metric::CommandMs, p99(&commands)), (Metric::XidMs, p99(&xids))].into())
 }
 
-/// Returns the time from issuing a command until a waiting poll receives it.
+/// Returns the time from issuing a command until the node's pending long poll receives it.
 async fn command(fleet: &Fleet, operator: &Client, number: u32) -> Result<Duration, ChaosError> {
     let (clock, options) = (&fleet.host.clock, CallOptions::default());
     let node_id = || format!("command-{number}");
@@ -63,7 +63,7 @@ async fn command(fleet: &Fleet, operator: &Client, number: u32) -> Result<Durati
     Ok(received.since(issued))
 }
 
-/// Returns the time from a fatal XID at a real agent until its node accepts no work.
+/// Returns the time from injecting a fatal XID into a real agent until its node stops being active.
 async fn xid(fleet: &Fleet, operator: &Client, number: u32) -> Result<Duration, ChaosError> {
     let (host, node_id) = (&fleet.host, format!("xid-{number}"));
     host.clock.sleep(SPACING * number).await;

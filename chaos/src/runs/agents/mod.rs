@@ -1,5 +1,5 @@
-//! Measures what a fleet of agents costs the replicas. Each agent has its own TLS connection and
-//! secret.
+//! Measures the load that a fleet of agents puts on the replicas. Each agent has its own TLS
+//! connection and secret.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -43,7 +43,7 @@ use crate::{
     proc::{GroupOptions, named_program},
 };
 
-/// The default heartbeat interval. Other loops run at multiples of it.
+/// The default heartbeat interval. The agents' other periodic calls are timed relative to it.
 const INTERVAL: Duration = Duration::from_secs(30);
 
 /// Options for `navarch-chaos agents`.
@@ -52,10 +52,10 @@ pub struct AgentsOptions {
     /// Number of agents, each with 8 GPUs
     #[arg(long, default_value_t = 2_000, value_parser = value_parser!(u32).range(10..=1_000_000))]
     agents: u32,
-    /// How long each round measures, once the agents have started
+    /// Duration of the measurement in each round, after the agents have started
     #[arg(long, default_value = "60s", value_parser = duration)]
     duration: Duration,
-    /// The time over which the agents start [default: 30s for each 6,000]
+    /// Period over which the agents' starts are spread [default: 30s per 6,000 agents]
     #[arg(long, value_parser = duration)]
     ramp: Option<Duration>,
     /// Number of rounds; the report shows medians
@@ -64,7 +64,7 @@ pub struct AgentsOptions {
     /// Kinds of agents to measure, separated by commas
     #[arg(long, value_enum, default_value = "current", value_delimiter = ',')]
     kinds: Vec<AgentKind>,
-    /// A binary of 0.2.0 to measure in alternating rounds, with the agents of that release
+    /// A Navarch 0.2.0 binary to measure in alternating rounds as a baseline, with 0.2.0 agents
     #[arg(long, value_name = "FILE", value_parser = named_program)]
     against: Option<PathBuf>,
     /// Other systems to measure, separated by commas; run tests/peers/install.sh first
@@ -73,10 +73,10 @@ pub struct AgentsOptions {
     /// A fault to inject during the measurement
     #[arg(long, value_enum, conflicts_with = "kinds")]
     fault: Option<Fault>,
-    /// Give the agents one address, which leads to a random replica
+    /// Connect the agents through a simulated load balancer, which picks a random replica
     #[arg(long, conflicts_with = "kinds")]
     load_balancer: bool,
-    /// Also fail if a result that depends on the machine misses its documented target
+    /// Also fail if a hardware-dependent result, such as CPU time, misses its documented target
     #[arg(long)]
     judge: bool,
 }
@@ -92,10 +92,10 @@ fn duration(text: &str) -> Result<Duration, String> {
 enum AgentKind {
     /// The real agent of this build
     Current,
-    /// The calls of a 0.2.0 agent
+    /// An emulated 0.2.0 agent
     #[value(name = "0.2.0")]
     Released,
-    /// The calls of the Go implementation's daemon, half over HTTP/1.1 and half over HTTP/2
+    /// An emulated daemon of the Go implementation; half use HTTP/1.1 and half use HTTP/2
     Go,
 }
 
@@ -117,7 +117,7 @@ impl AgentsOptions {
 ///
 /// # Errors
 ///
-/// Fails if a group, its agents or a peer cannot be started.
+/// Fails if a group, its agents or a comparison system (Nomad or etcd) cannot be started.
 pub async fn agents(
     host: &Host,
     group: GroupOptions,

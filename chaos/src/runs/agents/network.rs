@@ -1,4 +1,4 @@
-//! A generator's network, which has its own source address and can be disconnected.
+//! The network of a load generator process, which has its own source IP and can be disconnected.
 
 use std::{
     io,
@@ -19,7 +19,7 @@ use tokio::{
     net::{TcpSocket, TcpStream},
 };
 
-/// Stands for a load balancer. A connection to this port goes to a random replica that accepts it.
+/// The port of a simulated load balancer. A connection to it goes to a random available replica.
 pub(super) const BALANCER_PORT: u16 = 1;
 
 #[derive(Clone, Debug)]

@@ -1,4 +1,4 @@
-//! Runs the script that measures heartbeats at other systems.
+//! Runs the script that measures the cost of heartbeats in Nomad and etcd, for comparison.
 
 use std::path::Path;
 
@@ -41,7 +41,7 @@ struct Measured {
     memory_bytes: f64,
 }
 
-/// Fails early if the peers cannot be measured.
+/// Fails early if `peers` lists a comparison system but Python or the measuring script is missing.
 pub(super) fn require(peers: &[Peer]) -> Result<(), ChaosError> {
     let remedy =
         "not found; --peers works in the root of the sources, after tests/peers/install.sh";

@@ -1,4 +1,4 @@
-//! Medians and ratios over the rounds, and their comparison with the targets.
+//! Computes medians and ratios across the measurement rounds, and compares them with the targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +7,13 @@ use serde::Serialize;
 use super::{AgentKind, AgentsOptions, peers::Peer};
 use crate::report::Report;
 
-/// The leader logs a digest of the heartbeats every 5 s, whatever the size of the fleet.
+/// The leader writes a summary of heartbeats to the Raft log every 5 s, regardless of fleet size.
 const DIGESTS_PER_MINUTE: f64 = 12.0;
-/// The number of calls is random, and varies too much to be checked in a smaller run.
+/// The minimum run size (agents times seconds) at which the agents' call rate is checked. The
+/// number of calls is random, and varies too much in a smaller run.
 const LEAST_AGENT_SECONDS: u64 = 18_000;
-/// A healthy agent averages 2.4 calls per minute, and 3.2 if it sends every report.
+/// The limit on calls per agent per minute. A healthy agent averages 2.4, or 3.2 if it does not
+/// skip unchanged health reports.
 const MAX_CALLS: f64 = 2.8;
 
 /// The results of one round. A metric that could not be measured is absent.
@@ -70,7 +72,8 @@ impl Metric {
         }
     }
 
-    /// Returns whether the metric counts incidents. Those are summed, because a median hides them.
+    /// Returns whether the metric counts unwanted events, such as failed calls. These metrics are
+    /// summed across rounds, because a median would hide rare events.
     fn is_incident(self) -> bool {
         matches!(
             self,
@@ -116,7 +119,7 @@ impl Subject {
     }
 }
 
-/// All rounds of one subject.
+/// The results of all rounds for one combination of servers and agents.
 #[derive(Debug, Serialize)]
 pub(super) struct Series {
     #[serde(skip)]
@@ -172,7 +175,8 @@ fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
     Some(values.get(values.len() / 2)?.midpoint(values[(values.len() - 1) / 2]))
 }
 
-/// The median of a metric's ratios between two subjects in the same round.
+/// The ratio of one metric between two measured systems, computed per round and reported as the
+/// median.
 #[derive(Debug, Serialize)]
 struct Ratio {
     metric: Metric,
@@ -285,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_are_always_checked_and_other_targets_only_with_judge() {
+    fn agent_benchmark_checks_cpu_time_and_leader_changes_only_with_the_judge_flag() {
         assert_eq!(violations("agents --judge", &[]), "");
         for count in [(Entries, 400.0), (Syncs, 400.0), (Calls, 4.0)] {
             assert!(violations("agents", &[count]).contains(count.0.label()));

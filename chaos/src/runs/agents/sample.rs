@@ -1,4 +1,4 @@
-//! The counters of a fleet's processes at one time, and the rates between two such times.
+//! Samples the counters of the replica and agent processes, and computes rates between samples.
 
 use std::{fs, time::Duration};
 
@@ -12,10 +12,11 @@ use super::{
 use crate::error::ChaosError;
 
 pub(super) struct Sample {
-    /// The `/metrics` of each replica.
+    /// The `/metrics` response body from each replica.
     metrics: Vec<String>,
     requested: Instant,
-    /// CPU time before and after the metrics were read, because that is no cost of the agents.
+    /// CPU usage before and after `/metrics` was read, so that the cost of serving it is not
+    /// attributed to the agents.
     usage: [Usage; 2],
     resident_bytes: u64,
     failures: u64,
@@ -33,7 +34,7 @@ impl Usage {
         let replicas =
             (0..fleet.group.len()).map(|index| fleet.group.process(index).processor_time());
         let generators = fleet.generators.iter().map(|(process, _)| process.processor_time());
-        // The second number of an interface counts received packets; see proc_net(5).
+        // The second number on an interface's line counts received packets; see proc_net(5).
         let interfaces = fs::read_to_string("/proc/net/dev").unwrap_or_default();
         let loopback = interfaces.lines().find_map(|line| line.trim().strip_prefix("lo:"));
         Ok(Self {
@@ -86,13 +87,14 @@ impl Sample {
         Some(self.sum(name)? - before.sum(name)?)
     }
 
-    /// Returns the number of elections. A leader that lost its lease and regained it counts as one.
+    /// Returns the number of elections since `before`. If a leader lost its lease and regained it
+    /// without an election, that counts as one.
     pub(super) fn leader_changes(&self, before: &Self) -> Option<f64> {
         let elections = self.max("raft_term")? - before.max("raft_term")?;
         Some(elections.max((self.max("session")? > before.max("session")?).into()))
     }
 
-    /// Returns the agents' failed attempts plus the replicas' error responses.
+    /// Returns the agents' failed call attempts plus the replicas' error responses since `before`.
     pub(super) fn failures_since(&self, before: &Self) -> f64 {
         let errors = |sample: &Self| -> f64 {
             sample.values("api_calls_total", |labels| !labels.contains("code=\"ok\"")).sum()

@@ -99,7 +99,7 @@ a line without a time: new candidate:
 ";
 
     #[test]
-    fn election_parser_ignores_elections_before_the_fault() {
+    fn log_parser_ignores_leader_elections_that_precede_the_injected_fault() {
         let second = 1_767_225_601_000;
         let election = first_in(LOG, second).unwrap();
         let second_us = 1_767_225_601_000_000;

@@ -66,8 +66,8 @@ impl MeasuredFault {
 /// The client load during a trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
-    /// Only the probe write is sent. For a graceful transfer, one closed-loop writer runs so that
-    /// the gap can be measured.
+    /// Only the single write that measures downtime is sent. For a graceful leadership transfer,
+    /// one closed-loop writer runs so that the gap between acknowledgments can be measured.
     Idle,
     /// Many closed-loop writers.
     Loaded,

@@ -36,7 +36,7 @@ pub(super) struct Plan<'a> {
     pub(super) load: Load,
     /// The number of clients in loaded trials.
     pub(super) many: usize,
-    /// The binary with which to restart stopped replicas, if different.
+    /// The binary with which to restart stopped replicas, or `None` to keep the current one.
     pub(super) program: Option<&'a Path>,
     /// The start time of the run.
     pub(super) started: Instant,
@@ -48,14 +48,14 @@ pub(super) struct Arm<S> {
     pub(super) subject: S,
     pub(super) tally: Tally,
     pub(super) curve: Curve,
-    /// The time up to which client results have been added to the curve.
+    /// The time up to which client results have been added to the throughput curve.
     recorded_until: Instant,
 }
 
 /// A fault that has been injected but not yet healed.
 struct ActiveFault {
     victim: usize,
-    /// Whether the victim was the leader.
+    /// Whether the affected replica was the leader.
     led: bool,
     at: Instant,
     wall_ms: u64,
@@ -71,7 +71,7 @@ impl<S: Subject> Arm<S> {
         Self { host, subject, tally, curve, recorded_until: started }
     }
 
-    /// Runs one trial for each of `turns` while clients write.
+    /// Runs one trial for each trial number in `turns` while clients write.
     pub(super) async fn run_trials(
         &mut self,
         plan: Plan<'_>,
@@ -247,7 +247,7 @@ mod tests {
     use crate::load::Written;
 
     #[tokio::test]
-    async fn write_gap_that_spans_the_fault_counts_as_downtime() {
+    async fn downtime_includes_a_pause_in_writes_that_began_before_the_fault_was_injected() {
         let start = Host::system().clock.now();
         let took = Duration::from_millis(1);
         let writes = [0, 300, 310, 350, 352];

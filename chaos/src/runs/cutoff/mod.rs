@@ -40,7 +40,7 @@ pub struct CutoffOptions {
     /// Number of nodes in the pool
     #[arg(long, default_value_t = 200)]
     pub nodes: u32,
-    /// Percentages of the pool to disconnect; each uses a new group
+    /// Percentages of the pool to disconnect; each is tested on a new replica group
     #[arg(long, default_value = "30,60,100", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=100))]
     pub shares: Vec<u32>,
     /// Duration of the disconnection; should be at least three times the 3s heartbeat timeout
@@ -85,8 +85,8 @@ pub struct Share {
     pub closed: bool,
 }
 
-/// Disconnects and reconnects each percentage of a new pool, and checks how many nodes were
-/// declared lost and replaced.
+/// For each requested percentage, disconnects and reconnects that share of a new pool, and checks
+/// how many nodes were declared lost and replaced.
 ///
 /// # Errors
 ///

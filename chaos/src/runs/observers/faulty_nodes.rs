@@ -51,7 +51,7 @@ impl FaultyNodes {
                 let changed = async {
                     report(&client, &node_id, HealthStatus::Unhealthy).await?;
                     clear(&client, &node_id).await?;
-                    // An uncordon overrides the check until it has passed once.
+                    // After an uncordon, the failing health check is ignored until it passes once.
                     report(&client, &node_id, HealthStatus::Healthy).await
                 };
                 if changed.await.is_err() {

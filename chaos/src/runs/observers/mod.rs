@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_or_out_of_order_notification_is_a_violation() {
+    fn webhook_notification_that_matches_no_event_or_arrives_out_of_order_is_a_violation() {
         let all = [
             notification(1, "a", "unhealthy"),
             notification(2, "b", "unhealthy"),

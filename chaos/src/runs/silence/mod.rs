@@ -311,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn peak_rate_uses_sliding_one_second_window() {
+    fn peak_heartbeat_rate_is_measured_over_a_sliding_one_second_window() {
         let mut ticks = vec![1; 40];
         ticks[15..25].fill(7);
         assert_eq!(busiest_second(&ticks), 70);
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn each_missed_reconnection_target_is_reported() {
+    fn fleet_disconnection_test_reports_each_recovery_target_that_was_missed() {
         let good = SilenceReport {
             nodes: 1,
             cut_s: 1.0,

@@ -16,8 +16,8 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 /// The agents' network. While it is cut, open connections are reset and new ones fail.
 ///
-/// Agents connect directly to the replicas, because a proxy on the agents' thread accepts too
-/// slowly when all of them reconnect.
+/// Agents connect directly to the replicas, because a proxy on the agents' thread would accept
+/// connections too slowly when all agents reconnect.
 #[derive(Debug, Default)]
 pub(super) struct AgentNetwork {
     cut: Mutex<CancellationToken>,

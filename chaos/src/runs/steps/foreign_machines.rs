@@ -25,7 +25,8 @@ impl ForeignMachines {
     }
 
     /// Launches an instance tagged with `cluster_id` and returns its cloud ID. Its GPUs are idle,
-    /// because Navarch keeps a busy orphan that no workload system can drain.
+    /// because Navarch does not terminate a busy orphaned instance unless a workload system (such
+    /// as Kubernetes) can drain it.
     pub(super) async fn launch(&self, name: &str, cluster_id: &str) -> Result<String, ChaosError> {
         let spec = OrderSpec {
             name: name.to_owned(),

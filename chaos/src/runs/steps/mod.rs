@@ -157,7 +157,7 @@ pub async fn steps(
         cloud: run.group.cloud_address(),
         foreign: planted.foreign.clone(),
         cluster_id: planted.cluster_id.clone(),
-        // Lambda allows one launch every 12 s.
+        // Lambda Cloud allows one launch every 12 s.
         pause: Duration::from_secs(if options.cloud == CloudApi::Lambda { 12 } else { 0 }),
     };
     run.begin_faults(&unrest).await?;
@@ -206,7 +206,7 @@ struct Run<'a> {
     /// The armed crash points, with the time at which each was armed.
     armed: BTreeMap<String, Instant>,
     struck: Vec<CrashPointResult>,
-    /// The number of restarts of crashed replicas, eventually one per triggered point.
+    /// The number of restarts of crashed replicas, which ends up as one per triggered crash point.
     restarts: usize,
     random_kills: usize,
     freezes: usize,

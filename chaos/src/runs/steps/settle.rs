@@ -64,8 +64,9 @@ pub(super) async fn cluster_id(host: &Host, client: &Client) -> Result<String, C
     .await
 }
 
-/// Starts the agents of lost nodes that have an open reboot or restart, because the deadlines of
-/// those commands are longer than any run. Returns an error while any node has an operation.
+/// Starts the agents of lost nodes that have an unfinished reboot or restart command, because those
+/// commands would not time out before the run ends. Returns an error while any node has an
+/// operation in progress.
 async fn finish_operations(host: &Host, client: &Client, cloud: &str) -> Result<(), String> {
     let options = CallOptions::within(LIMIT);
     let listed = client.call::<ListNodes>(api::ListNodesRequest::default(), &options).await;
@@ -82,7 +83,8 @@ async fn finish_operations(host: &Host, client: &Client, cloud: &str) -> Result<
     open.map_or(Ok(()), |operation| Err(format!("{operation:?}")))
 }
 
-/// Allows the termination of the orphans that are on hold because the run planted so many.
+/// Approves the termination of orphaned instances, which Navarch holds back because the test
+/// launched so many.
 async fn release_orphans(client: &Client) -> Result<(), String> {
     let request = api::TerminateOrphansRequest::default();
     let answer = client.call::<TerminateOrphans>(request, &CallOptions::within(LIMIT)).await;

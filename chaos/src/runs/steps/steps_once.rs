@@ -9,8 +9,8 @@ use crate::{
     invariants::Invariant,
 };
 
-/// Checks that a step does not start again before it has a result, and that no operation is left
-/// unfinished after recovery.
+/// Checks that no step of a node operation starts again before it has a result, and that no
+/// operation is left unfinished after recovery.
 pub(super) struct StepsOnce;
 
 impl Invariant for StepsOnce {
@@ -54,7 +54,7 @@ mod tests {
     };
 
     #[test]
-    fn step_started_twice_or_unfinished_operation_is_a_violation() {
+    fn starting_an_operation_step_twice_or_never_finishing_the_operation_is_a_violation() {
         let created = ("operation-created", "cause", "fault");
         let started = ("operation-step-started", "step", "reboot");
         let postponed = ("operation-step-finished", "result", "could-not-run");

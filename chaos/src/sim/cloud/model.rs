@@ -47,7 +47,7 @@ struct Inner {
     cut_off: BTreeSet<usize>,
     ledger: Vec<AuditLogEntry>,
     live_by_pool: BTreeMap<String, u32>,
-    /// The boot time of each pending agent, in milliseconds since the Unix epoch.
+    /// When each pending agent is due to boot, in milliseconds since the Unix epoch.
     booting: BTreeMap<String, u64>,
     agents: BTreeMap<String, AgentHandle>,
     /// Delayed launch requests, by idempotency key, with their due time and body.

@@ -75,7 +75,7 @@ fn messages(state: &State) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn nvlink_failure_is_reported_again_after_restart_and_repair_but_an_xid_is_not() {
+async fn ongoing_nvlink_failure_is_reported_again_after_a_repair_but_an_old_xid_is_not() {
     let (script, machine) = (Script::new(), Machine::new());
     let mock = MockReplica::start(&script);
     let events = |count| script.until("the events", move |state| messages(state).len() >= count);

@@ -129,7 +129,7 @@ async fn retried_health_report_keeps_its_events_and_request_id() {
     agent.end().await;
     let state = script.lock();
     let reports = state.calls.iter().filter(|call| call.method == "ReportHealth").skip(before);
-    // The checks that follow the registration have a request ID of another form.
+    // Exclude the check report that follows the registration. Its request ID has another prefix.
     let ids = reports.map(|call| call.text("navarch-request-id"));
     let ids: Vec<_> = ids.filter(|id| id.starts_with("health-")).collect();
     assert!(ids.len() > 2, "{ids:?}");
@@ -194,7 +194,7 @@ async fn new_xids_in_the_kernel_log_are_reported() {
 /// The group deduplicates a retried batch by its request ID, so check results sent with it would be
 /// dropped.
 #[tokio::test]
-async fn check_results_are_sent_separately_from_retried_event_batch() {
+async fn health_check_results_are_not_attached_to_an_event_batch_that_is_being_retried() {
     let script = Script::new();
     script.lock().check_interval = 1;
     let mock = MockReplica::start(&script);
@@ -366,7 +366,7 @@ async fn agent_exits_with_error_when_it_cannot_persist_events() {
 }
 
 #[tokio::test]
-async fn xid_of_the_new_boot_is_reported_again_after_the_reboot_is_acknowledged() {
+async fn xid_that_occurred_after_a_reboot_is_resent_once_the_reboot_command_is_acknowledged() {
     let proc_dir = tempfile::tempdir().unwrap();
     let random = proc_dir.path().join("sys/kernel/random");
     fs::create_dir_all(&random).unwrap();

@@ -191,7 +191,7 @@ async fn agent_exits_on_auth_error_and_retries_other_registration_errors() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_agent_registers_again_as_soon_as_the_group_would_admit_it() {
+async fn agent_retries_a_rejected_registration_after_the_delay_that_the_server_specifies() {
     let script = Script::new();
     let mock = MockReplica::start(&script);
     let details = ErrorDetails::with_retry_info(Some(Duration::ZERO));
@@ -309,7 +309,7 @@ async fn heartbeats_fail_over_to_another_replica() {
 }
 
 #[tokio::test]
-async fn agent_replaces_a_stuck_poll_when_a_heartbeat_shows_a_waiting_command() {
+async fn agent_restarts_its_long_poll_when_a_heartbeat_response_shows_a_pending_command() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
     let mock = MockReplica::start(&script);
@@ -330,7 +330,7 @@ async fn agent_applies_a_new_health_check_interval_without_registering_again() {
     let agent = start(&[&mock], AgentConfig::new("n1"), Clock::fake(Arc::clone(&fake)));
     script.until("the first report", |state| !state.reports.is_empty()).await;
     script.lock().check_interval = 1;
-    // At the old interval, this time holds at most six reports.
+    // At the old interval, the agent would send at most six reports during this loop.
     for _ in 0..300 {
         if script.lock().reports.len() < 8 {
             fake.advance(Duration::from_secs(50)).await;

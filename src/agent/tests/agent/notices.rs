@@ -20,7 +20,7 @@ fn listed(state: &State) -> Option<usize> {
 }
 
 #[tokio::test]
-async fn notice_is_sent_once_as_an_event_and_listed_until_it_is_canceled() {
+async fn cloud_maintenance_notice_creates_one_event_and_stays_in_health_reports_until_canceled() {
     let scheduled = Arc::new(Mutex::new(REBOOT.to_owned()));
     let served = Arc::clone(&scheduled);
     let router = Router::new().route("/latest/api/token", any(async || "token")).route(

@@ -40,7 +40,7 @@ fn command(id: &str, parameters: &[(&str, &str)]) -> NodeCommand {
     }
 }
 
-/// Runs the commands, and returns the diagnostics that ran and the commands that could not.
+/// Runs the commands. Returns the diagnostics that ran and the IDs of commands that could not run.
 async fn execute(directory: &TempDir, commands: Vec<NodeCommand>) -> (String, Vec<String>) {
     let script = Script::new();
     let mock = MockReplica::start(&script);
@@ -58,7 +58,7 @@ async fn execute(directory: &TempDir, commands: Vec<NodeCommand>) -> (String, Ve
 }
 
 #[tokio::test]
-async fn unwritable_command_history_stops_other_commands_but_not_a_repair() {
+async fn agent_that_cannot_write_its_command_history_runs_only_repair_commands() {
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir_all(directory.path().join("state/commands.json.new")).unwrap();
     let commands =
@@ -67,7 +67,7 @@ async fn unwritable_command_history_stops_other_commands_but_not_a_repair() {
 }
 
 #[tokio::test]
-async fn unrecorded_reboot_does_not_repeat_if_the_boot_id_is_unreadable_or_has_changed() {
+async fn agent_without_writable_history_skips_a_reboot_if_the_boot_id_is_unreadable_or_changed() {
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir_all(directory.path().join("state/commands.json.new")).unwrap();
     let reboot = || vec![command("c1", &[("name", "reboot"), ("boot_id", "boot-1")])];
@@ -79,7 +79,7 @@ async fn unrecorded_reboot_does_not_repeat_if_the_boot_id_is_unreadable_or_has_c
 }
 
 #[tokio::test]
-async fn interrupted_command_is_reported_as_not_run_unless_it_is_a_preflight_check() {
+async fn command_interrupted_by_an_agent_restart_is_rerun_only_if_it_is_a_preflight_check() {
     let directory = tempfile::tempdir().unwrap();
     let history = r#"[{"command_id":"c1","outcome":null},{"command_id":"c2","outcome":null}]"#;
     fs::write(config(&directory).state_dir.unwrap().join("commands.json"), history).unwrap();
@@ -89,7 +89,7 @@ async fn interrupted_command_is_reported_as_not_run_unless_it_is_a_preflight_che
 }
 
 #[tokio::test]
-async fn checks_are_reported_immediately_after_a_repair_is_acknowledged() {
+async fn agent_reports_health_checks_immediately_after_acknowledging_a_repair_command() {
     let (directory, script) = (tempfile::tempdir().unwrap(), Script::new());
     script.lock().check_interval = 3_600;
     let mock = MockReplica::start(&script);
@@ -105,7 +105,7 @@ async fn checks_are_reported_immediately_after_a_repair_is_acknowledged() {
 }
 
 #[tokio::test]
-async fn repair_waits_while_the_agent_cannot_learn_whether_it_was_canceled() {
+async fn agent_delays_a_repair_until_it_can_confirm_that_the_command_was_not_canceled() {
     let (directory, script) = (tempfile::tempdir().unwrap(), Script::new());
     script.lock().commands = vec![command("c1", &[("name", "reset-gpu")])];
     script.lock().polls_until_failure = Some(1);
@@ -141,7 +141,7 @@ fn repair_script_stops_the_fabric_manager_during_a_reset() {
 }
 
 #[tokio::test]
-async fn agent_with_corrupt_state_files_starts_and_skips_the_command_that_may_have_run() {
+async fn agent_starts_with_corrupt_state_files_and_skips_the_first_command_as_possibly_run() {
     for byte in [0, 0xff] {
         let directory = tempfile::tempdir().unwrap();
         let state = config(&directory).state_dir.unwrap();

@@ -10,7 +10,8 @@ use navarch_reports::machine_checks::{
 
 use crate::durations::span;
 
-/// Completes "it clears" for a condition of `check`, in a pool with the settings `pool`.
+/// Returns the text that follows "it clears" in the explanation of a failed `check`. `pool` holds
+/// the pool's check settings.
 pub(super) fn clears(
     check: &str,
     (class, repair): (ConditionClass, Option<RepairAction>),
@@ -33,7 +34,7 @@ pub(super) fn clears(
         }
         "gpu-slowdown" => "when the check passes".to_owned(),
         _ if is_counter && repair.is_some() => return counter("when the machine reboots", check),
-        // The kernel log also feeds these two, whatever their window.
+        // Kernel log messages also trigger these two checks, regardless of the configured window.
         "memory-uncorrectable" | "memory-warning" => {
             let logged = if check == "memory-warning" { "a day" } else { "until the next boot" };
             let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
@@ -47,7 +48,7 @@ pub(super) fn clears(
         }
         _ => "when the check passes".to_owned(),
     };
-    // The leader makes the `clock` check, and delays no release.
+    // The `clock` check runs on the leader, which does not apply `health.release_after`.
     let is_released_later = (built_in(check).is_some() && check != "clock") || is_custom;
     if is_released_later && !is_warning { format!("{passes}, and {hold}") } else { passes }
 }
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn explanation_names_what_clears_each_kind_of_check() {
+    fn node_explanation_states_when_each_kind_of_failed_health_check_clears() {
         let (replace, held) =
             (Some(RepairAction::Replace), "held for up to 10 min (`health.release_after`)");
         for (check, kind, start, end) in [

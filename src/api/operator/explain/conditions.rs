@@ -11,14 +11,15 @@ use navarch_proto::{
 use super::{check_clearing, finding, relative_to};
 use crate::durations::relative;
 
-/// Returns one finding for each of the node's conditions and holds. The holds by conditions share one.
+/// Returns one finding for each of the node's conditions and holds. All holds that are caused by
+/// conditions are combined into one finding.
 pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
     let infos = fleet.conditions_info(node, now);
     // The stored conditions come first. The others are derived from the scheduler and heartbeats.
     let texts = infos.iter().enumerate().map(|(index, info)| match node.conditions().get(index) {
         Some(stored) => condition(fleet, node, stored, now),
         None if info.class == "unreachable" => format!(
-            "unreachable, declared {}: {}; it clears with the next heartbeat",
+            "marked unreachable {}: {}; it clears with the next heartbeat",
             relative_to(info.first_seen.as_ref(), now).unwrap_or_default(),
             info.message
         ),
@@ -37,7 +38,8 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     findings
 }
 
-/// Names each rule once, although a check has a condition for each part that fails.
+/// Describes the holds that conditions cause. Each rule is named once, although a check has one
+/// condition per failed component.
 fn held_by(conditions: &[NodeHold]) -> Option<String> {
     let names: BTreeSet<_> = conditions.iter().map(|one| one.name.as_str()).collect();
     let names = Vec::from_iter(names).join(", ");
@@ -48,7 +50,7 @@ fn held_by(conditions: &[NodeHold]) -> Option<String> {
     }
 }
 
-/// Describes a node that its scheduler cannot use, and that has no fault for it.
+/// Describes a node that its scheduler cannot use, although no fault is recorded for that.
 pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     let (not_ready, timeout_ms) = fleet.not_ready(node).zip(fleet.join_timeout_ms(node))?;
     let since = LogTime::from_ms(not_ready.since_ms);
@@ -106,7 +108,7 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
     if one.is_hold() && !one.is_unknown {
         parts.push(match one.repair {
             Some(repair) => {
-                format!("if it lasts, it becomes a fault that needs: {}", repair.name())
+                format!("if it persists, it becomes a fault (repair: {})", repair.name())
             }
             None => "running jobs continue, and nothing is repaired or launched".to_owned(),
         });
@@ -144,7 +146,9 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
             "when the node registers without this problem".to_owned()
         }
         (ConditionSource::Scheduler, _) => "when the scheduler can use the node".to_owned(),
-        (ConditionSource::Provider, _) => "only if the provider reports a later end".to_owned(),
+        (ConditionSource::Provider, _) => {
+            "only if the provider postpones the termination".to_owned()
+        }
         (ConditionSource::Notice, _) => "when the notice is withdrawn or expires".to_owned(),
         (ConditionSource::Event, ConditionClass::Advisory | ConditionClass::Hold) => {
             "with a health report that no longer has this event".to_owned()
@@ -153,7 +157,7 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
             format!("when the notice expires, or with `navarch uncordon {}`", node.id)
         }
         (ConditionSource::Event, ConditionClass::Fault) => {
-            format!("with a repair that covers this fault, or with `navarch uncordon {}`", node.id)
+            format!("after a repair that covers this fault, or with `navarch uncordon {}`", node.id)
         }
     }
 }
@@ -177,11 +181,20 @@ fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String
     let protection = match fleet.protection_ends(node) {
         None => "Navarch starts no repair on its own".to_owned(),
         Some(at) => format!(
-            "the protection of the broken machine from automatic repairs {} {}",
+            "the faulty machine's exemption from automatic repair {} {}",
             if now < at { "ends" } else { "ended" },
             relative(at, now)
         ),
     };
     let (since, until) = (since.unwrap_or_default(), until.unwrap_or_default());
-    format!("{owner}{since}{until}: {reason}; {protection}; {end}")
+    let is_removable = fleet.is_protected(node, now)
+        && !fleet.is_protected_from_scale_down(node, now)
+        && fleet.instance_of(node).is_some();
+    let removal = match is_removable {
+        true => {
+            ", but an operator has shrunk or removed the pool, so the machine can be terminated"
+        }
+        false => "",
+    };
+    format!("{owner}{since}{until}: {reason}; {protection}{removal}; {end}")
 }

@@ -61,6 +61,12 @@ pub(super) fn explain(
 
 fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
     match instance.state {
+        InstanceState::Provisioning | InstanceState::Terminating | InstanceState::Failed
+            if instance.may_have_machine()
+                && let Some(suspension) = crate::operator::adopt_mode::suspension(fleet) =>
+        {
+            format!("the group to resume, because {suspension}")
+        }
         InstanceState::Provisioning => {
             let pool = fleet.pool(instance.pool.as_str());
             let held = pool.map_or("", |pool| &*pool.held_reason);
@@ -83,9 +89,7 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
             })
         }
         InstanceState::Terminating | InstanceState::Failed
-            if fleet.has_operations()
-                && instance.may_have_machine()
-                && fleet.is_observed(instance) =>
+            if instance.may_have_machine() && fleet.is_observed(instance) =>
         {
             format!(
                 "provider {} to leave observe mode, in which nothing is terminated",

@@ -57,7 +57,7 @@ fn assert_explains(store: &FleetStore, parts: &[&str]) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_of_a_silent_node_that_is_not_lost_says_that_it_is_silent() {
+async fn node_explanation_reports_missing_heartbeats_before_the_node_is_marked_lost() {
     let store = fleet();
     let later = LogTime::from_ms(store.log_time_ms() + 3_600_000);
     let summary = node::explain(&store.view().fleet, "n", later).unwrap().summary;
@@ -65,7 +65,7 @@ async fn explanation_of_a_silent_node_that_is_not_lost_says_that_it_is_silent() 
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_follows_a_failed_check_from_its_first_report_to_its_override() {
+async fn node_explanation_shows_whether_a_fault_is_unconfirmed_confirmed_or_overridden() {
     let store = fleet();
     fail_check(&store);
     let first = ["fault from check nvlink", "1 of 2 reports", "none: the fault is not confirmed"];
@@ -80,14 +80,14 @@ async fn explanation_follows_a_failed_check_from_its_first_report_to_its_overrid
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_shows_when_a_hold_and_the_protection_of_a_broken_node_end() {
+async fn explanation_shows_when_a_cordon_expires_and_automatic_repairs_resume() {
     let store = fleet();
     let until_ms = store.log_time_ms() + 4 * 3_600_000;
     let cordon = CordonNode { node_id: "n".to_owned(), until_ms, ..Default::default() };
     accept(&store, Kind::CordonNode(cordon));
     assert_explains(&store, &["hold: maintenance by ada", "expires in 4 h"]);
     fail_check(&store);
-    assert_explains(&store, &["from automatic repairs ends in 4 h"]);
+    assert_explains(&store, &["from automatic repair ends in 4 h"]);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -22,7 +22,9 @@ use tonic::Status;
 pub(crate) use self::{
     conditions::findings as condition_findings, operation::findings as operation_findings,
 };
-pub(super) use self::{operation::outlook, repair::next as next_repair};
+pub(super) use self::{
+    operation::outlook, pool::explain as explain_pool, repair::next as next_repair,
+};
 
 use super::list_events::concerns;
 use crate::{
@@ -43,7 +45,7 @@ pub(crate) async fn explain(
     let now = LogTime::from_ms(call.api.store.log_time_ms());
     let fleet = &view.fleet;
     let explained = match kind {
-        "pool" => pool::explain(fleet, id, &call.api.autoscalers, &call.api.liveness, now),
+        "pool" => explain_pool(fleet, id, &call.api.autoscalers, &call.api.liveness, now),
         "node" => node::explain(fleet, id, now),
         "instance" => instance::explain(fleet, id, now),
         _ => Err(Status::invalid_argument(format!(

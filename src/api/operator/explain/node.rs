@@ -200,7 +200,7 @@ fn history(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
 
 fn is_overdue(fleet: &FleetState, node: &Node, now: LogTime) -> bool {
     let seen = fleet.last_seen(node.number).map_or(node.registered_at, |seen| seen.at);
-    crate::call::is_silent(fleet, node, seen, now)
+    navarch_store::silence::is_silent(fleet, node, seen, now)
 }
 
 fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
@@ -211,7 +211,7 @@ fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
         Liveness::Beating if node.is_gone() => seen,
         Liveness::Beating if fleet.is_in_outage(node) => format!("{IN_OUTAGE}; {seen}"),
         Liveness::Beating if fleet.stopped_by(node, now).is_some() => {
-            format!("not judged while a circuit breaker is open; {seen}")
+            format!("heartbeat timeout suspended while a circuit breaker is open; {seen}")
         }
         Liveness::Beating if is_overdue(fleet, node, now) => {
             format!("silent, but not marked lost yet; {seen}")

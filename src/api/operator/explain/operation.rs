@@ -5,7 +5,8 @@ use navarch_proto::api::{Finding, OperationInfo, OperationStep};
 
 use super::{finding, log_time, relative_to, when};
 
-/// Returns the findings for the node's operation, or else for its last one and for the lack of one.
+/// Returns the findings for the node's current operation. If there is none, returns the reason for
+/// that and the result of the last operation.
 pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
     let mut gate = fleet.gate(now);
     let Some(operation) = node.operation() else {
@@ -93,9 +94,9 @@ fn why_none(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     Some(match (is_confirmed, limit) {
         (false, None) => "the fault is not confirmed yet".to_owned(),
         (false, Some(limit)) => format!("the fault is not confirmed yet, and {limit}"),
-        (true, Some(limit)) if !fleet.needs_refresh(node, now) => format!(
-            "no repair that is left to try is both configured and possible on this node, and {limit}"
-        ),
+        (true, Some(limit)) if !fleet.needs_refresh(node, now) => {
+            format!("no remaining repair is both enabled and possible on this node, and {limit}")
+        }
         (true, _) => "the leader is about to evaluate the node again".to_owned(),
     })
 }

@@ -9,10 +9,10 @@ use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use super::{breakers, finding, pool_launches, pool_operations, pool_workload, when};
-use crate::operator::get_pool::no_such_pool;
+use crate::operator::{adopt_mode::suspension, get_pool::no_such_pool};
 
 /// Explains a pool's size and target.
-pub(super) fn explain(
+pub(in crate::operator) fn explain(
     fleet: &FleetState,
     name: &str,
     autoscalers: &Autoscalers,
@@ -29,11 +29,11 @@ pub(super) fn explain(
     findings.extend(gates(spec, pool, now));
     findings.extend(size(fleet, spec, pool, counts));
     findings.extend(
-        crate::spares::info(fleet, liveness, pool, now)
+        crate::pool_info::spares(fleet, liveness, pool, now)
             .map(|info| finding("spares", navarch_fleet::spares_summary(&info))),
     );
     if !spec.spares_from.is_empty() {
-        let ready = crate::spares::ready(fleet, liveness, &spec.spares_from, now);
+        let ready = crate::pool_info::ready_spares(fleet, liveness, &spec.spares_from, now);
         findings.push(finding(
             "shared spares",
             format!("{ready} spare nodes are ready in pool {}", spec.spares_from),
@@ -53,7 +53,7 @@ pub(super) fn explain(
     }
     let decision = pool.decision.as_deref();
     Ok(ExplainResponse {
-        summary: summary(fleet, spec, pool, now),
+        summary: summary(fleet, liveness, spec, pool, now),
         findings,
         inputs: decision.and_then(|one| one.inputs.as_ref()).map(inputs).unwrap_or_default(),
         reproduced: decision.and_then(|one| reproduced(spec, one, autoscalers)),
@@ -75,16 +75,20 @@ fn breakers_of(fleet: &FleetState, pool: &str) -> Vec<BreakerKey> {
 }
 
 /// Summarizes the pool's size, its target and the main reason for them in one sentence.
-fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> String {
+fn summary(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    spec: &PoolSpec,
+    pool: &Pool,
+    now: LogTime,
+) -> String {
     let counts = fleet.pool_counts(&spec.name);
     let (size, target) = (counts.size(), fleet.wanted_size(pool));
     let held = pool.hold_until.filter(|until| *until > now);
     let why = if spec.retiring {
         removal(fleet, pool, counts)
-    } else if fleet.adoption().is_some() {
-        "the fleet is in adopt mode after a snapshot restore: no instances are launched or \
-         terminated"
-            .to_owned()
+    } else if let Some(suspension) = suspension(fleet) {
+        suspension
     } else if pool.paused {
         "an operator paused the pool".to_owned()
     } else if size < target && !pool.held_reason.is_empty() {
@@ -92,24 +96,26 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     } else if size < target {
         format!("launching {} more", target - size)
     } else if size > target {
-        pool_operations::surplus(fleet, pool, size - target, now)
+        pool_operations::surplus(fleet, liveness, pool, (size - target) as usize, now)
     } else if held.is_some() {
         format!("set manually; {}", pool.reason)
     } else {
         pool.demand.as_ref().map_or(&*pool.reason, |demand| &demand.summary).to_owned()
     };
-    let target = match target - pool.target {
-        0 => target.to_string(),
-        spares => format!("{} + {spares} spare", pool.target),
-    };
+    let spares = fleet.wanted_spares(&spec.name, pool.target);
+    let extras = [(spares, "spare"), (target - pool.target - spares, "for an outage")];
+    let extras = extras.iter().filter(|(count, _)| *count > 0);
+    let extras: String = extras.map(|(count, what)| format!(" + {count} {what}")).collect();
+    let target = format!("{}{extras}", pool.target);
     format!("size {size}, target {target} (within {} to {}): {why}", spec.min_nodes, spec.max_nodes)
 }
 
 /// Describes the progress of a pool's removal.
 fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     let left = counts.occupancy();
-    let waits = if fleet.adoption().is_some() {
-        "nothing is terminated while the fleet is in adopt mode after a snapshot restore"
+    let suspension = suspension(fleet);
+    let waits = if let Some(suspension) = &suspension {
+        suspension
     } else if pool.paused {
         "an operator paused the pool"
     } else if left == 0 {
@@ -236,8 +242,8 @@ fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
         ),
     };
     let text = format!(
-        "{} of the pool's instances {} from the current configuration, starting with {} \
-         ({}) in its {}{remedy}",
+        "{} of the pool's instances {} from the current configuration; for example, {} ({}) \
+         differs in its {}{remedy}",
         drifted.len(),
         if drifted.len() == 1 { "differs" } else { "differ" },
         first.id,

@@ -68,7 +68,8 @@ pub(super) fn backoffs(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec
             entry.name == closed.key.provider.as_str()
                 && is_launched(entry, &closed.key.instance_type)
         };
-        // A quarantined GPU closes every market.
+        // A backoff caused by a quarantined GPU applies to every market, such as spot and
+        // on-demand.
         let applies =
             if backoff.bad_gpu { spec.providers.iter().any(is_entry) } else { of_pool(closed) };
         applies && backoff.until > now

@@ -1,15 +1,20 @@
-//! Describes a pool's operations and the machines that Navarch leaves alone, from feature level 2 on.
+//! Describes a pool's operations, and its machines in maintenance or observe mode, from feature
+//! level 2 on.
 
-use navarch_fleet::{FleetState, LogTime, OperationState, Pool, RolloutState};
+use navarch_fleet::{Cause, FleetState, LogTime, OperationState, Pool, RolloutState};
 use navarch_proto::api::{Finding, OperationInfo, RolloutInfo};
 use navarch_rollout::progress;
+use navarch_scaling::ScaleDownPlan;
+use navarch_store::liveness::Liveness;
 
 use super::finding;
+use crate::operator::scale_pool::awaited_node;
 
 /// The maximum number of operations that are listed.
 const MAX_OPERATIONS: usize = 10;
 
-/// Lists the pool's operations, blocked ones first, and counts the machines that are left alone.
+/// Lists the pool's operations, blocked ones first, and counts its machines in maintenance or
+/// observe mode.
 pub(super) fn findings(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
     if !fleet.has_operations() {
         return Vec::new();
@@ -57,41 +62,58 @@ fn rollouts(fleet: &FleetState, pool: &str, now: LogTime) -> Vec<Finding> {
         let ((done, all), RolloutInfo { id, action, state, message, .. }) = (progress(&info), info);
         finding(
             "rollout",
-            format!(
-                "{id} ({action}), {state}, {done} of {all} nodes have had their turn: {message}"
-            ),
+            format!("{id} ({action}), {state}, {done} of {all} nodes processed: {message}"),
         )
     };
     current.chain(stopped).map(|one| line(navarch_rollout::info(fleet, one, now))).collect()
 }
 
 /// Describes what happens to the `surplus` machines by which a pool exceeds its target.
-pub(super) fn surplus(fleet: &FleetState, pool: &Pool, surplus: u32, now: LogTime) -> String {
-    let (mut observed, mut held, mut removable) = (false, false, 0);
-    let instances = fleet.instances_in_pool(pool.name.as_str());
-    for instance in instances.filter(|one| one.is_live() && !one.is_being_replaced()) {
-        let node = fleet.node_of_instance(instance.id.as_str());
-        if fleet.is_observed(instance) {
-            observed = true;
-        } else if node.is_some_and(|node| fleet.is_protected_from_scale_down(node, now)) {
-            held = true;
-        } else {
-            removable += 1;
-        }
+pub(super) fn surplus(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    pool: &Pool,
+    surplus: usize,
+    now: LogTime,
+) -> String {
+    let plan = ScaleDownPlan::of(fleet, liveness, pool, now);
+    if let Some(node) = plan.awaited {
+        return awaited_node(node);
     }
-    let why = match (observed, held) {
-        _ if !fleet.has_operations() || removable >= surplus => None,
-        (true, true) => Some("observe mode and maintenance"),
-        (true, false) => Some("observe mode"),
-        (false, true) => Some("maintenance"),
-        (false, false) => None,
+    if !pool.scale_down_held.is_empty() {
+        let nodes = fleet.nodes_in_pool(pool.name.as_str());
+        let begun =
+            nodes.filter(|node| node.operation().is_some_and(|one| one.cause == Cause::ScaleDown));
+        let begun = match begun.count() {
+            0 => String::new(),
+            count => format!(", of which {count} began to drain"),
+        };
+        return format!(
+            "{surplus} above the target{begun}; scale-down is held: {}",
+            pool.scale_down_held
+        );
+    }
+    let removals = plan.removals();
+    let observed = removals.iter().filter(|one| fleet.is_observed(one)).count();
+    let removed = removals.len() - observed;
+    let staying = surplus.saturating_sub(removed + plan.leaving);
+    let name = pool.name.as_str();
+    let causes = [
+        (observed > 0, "observe mode"),
+        (plan.has_protected, "maintenance"),
+        (fleet.pool_counts(name).provisioning > 0, "unanswered launch requests"),
+        (!fleet.nodes_in_outage(name).is_empty(), "an outage"),
+    ];
+    let causes: Vec<_> = causes.iter().filter(|(applies, _)| *applies).map(|one| one.1).collect();
+    let why = match causes.is_empty() {
+        true => "for now".to_owned(),
+        false => format!("because of {}", causes.join(" and ")),
     };
-    match (why, removable) {
-        (None, _) => format!("{surplus} will be terminated"),
-        (Some(why), 0) => format!("{surplus} above the target will stay because of {why}"),
-        (Some(why), _) => format!(
-            "{removable} will be terminated, and {} will stay because of {why}",
-            surplus - removable
-        ),
-    }
+    let parts = [
+        (removed, "will be terminated".to_owned()),
+        (plan.leaving, "will leave through another operation".to_owned()),
+        (staying, format!("above the target will stay {why}")),
+    ];
+    let parts = parts.iter().filter(|(count, _)| *count > 0);
+    parts.map(|(count, fate)| format!("{count} {fate}")).collect::<Vec<_>>().join(", and ")
 }

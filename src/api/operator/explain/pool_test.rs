@@ -9,7 +9,10 @@ use navarch_store::{
 };
 
 use super::*;
-use crate::operator::get_pool::detailed_info;
+
+fn info_of_a(fleet: &FleetState) -> navarch_proto::api::PoolInfo {
+    crate::pool_info::info(fleet, &Liveness::default(), fleet.pool("a").unwrap(), fleet.log_time())
+}
 
 /// Returns a fleet with one pool, `a`, of 1 to 3 instances at provider `cloud`.
 fn fleet() -> FleetStore {
@@ -155,7 +158,7 @@ async fn pool_explanation_shows_an_open_circuit_breaker_and_why_it_opened() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_shows_what_a_pool_removal_waits_for() {
+async fn pool_explanation_shows_why_the_removal_of_the_pool_has_not_finished() {
     let store = fleet();
     accept(&store, launch("i1"));
     let mut spec = (**store.view().fleet.spec().unwrap()).clone();
@@ -242,7 +245,7 @@ async fn pool_explanation_recomputes_the_last_scaling_decision_from_its_recorded
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn pool_explanation_recomputes_a_custom_autoscaler_decision_only_if_it_is_registered() {
+async fn pool_explanation_recomputes_a_decision_only_if_its_custom_autoscaler_is_registered() {
     use std::{collections::BTreeMap, sync::Arc};
 
     use navarch_scaling::{Autoscaler, Decision, Needs, PoolView};
@@ -294,7 +297,7 @@ async fn pool_explanation_recomputes_a_custom_autoscaler_decision_only_if_it_is_
         };
         assert!(fits, "{decided} {here:?}: {text:?}");
         let fleet = store.view().fleet;
-        let pool = detailed_info(&fleet, fleet.pool("a").unwrap());
+        let pool = info_of_a(&fleet);
         assert_eq!(pool.autoscaler == "x-night", decided == night, "{}", pool.autoscaler);
     }
 }
@@ -313,7 +316,7 @@ fn explanation_reports_instances_that_drifted_from_the_configuration() {
             LogTime::from_ms(store.log_time_ms()),
         )
         .unwrap();
-        let drifted = detailed_info(fleet, fleet.pool("a").unwrap()).drifted;
+        let drifted = info_of_a(fleet).drifted;
         let finding = explained.findings.into_iter().find(|one| one.topic == "drift");
         (drifted, finding.map(|one| one.text))
     };
@@ -324,8 +327,8 @@ fn explanation_reports_instances_that_drifted_from_the_configuration() {
         &store,
         Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() }),
     );
-    let text = "1 of the pool's instances differs from the current configuration, starting with i-1 \
-         (h100 of cloud in eu) in its provider, type or location; `navarch rollout start --pool a \
-         --drifted --action replace` replaces them";
+    let text = "1 of the pool's instances differs from the current configuration; for example, i-1 \
+        (h100 of cloud in eu) differs in its provider, type or location; `navarch rollout start \
+        --pool a --drifted --action replace` replaces them";
     assert_eq!(reported(&store.view().fleet), (1, Some(text.to_owned())));
 }

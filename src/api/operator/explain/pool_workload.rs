@@ -8,7 +8,8 @@ use super::{conditions::not_ready, finding, when};
 /// The maximum number of nodes that are listed for each topic.
 const MAX_NODES: usize = 10;
 
-/// Reports the current demand, and the waiting jobs that do not count.
+/// Reports the scheduler's current demand for nodes, and the waiting jobs that are excluded from
+/// it.
 pub(super) fn demand(pool: &Pool, now: LogTime) -> Vec<Finding> {
     let Some(demand) = &pool.demand else { return Vec::new() };
     let changed = when(LogTime::from_ms(demand.since_ms), now);

@@ -53,18 +53,16 @@ pub(in crate::operator) fn next(fleet: &FleetState, node: &Node) -> Option<Strin
     let (name, id) = (repair.action.name(), &node.id);
     Some(match repair.step {
         RepairStep::Due if node.health.is_repair_requested() => match repair.action {
-            RepairAction::Replace => {
-                "a replacement will be launched; once it is running, this instance will be \
-                 drained and terminated"
-                    .to_owned()
-            }
+            RepairAction::Replace => "a replacement will be launched; once it is running, this \
+                instance will be drained and terminated (at max_nodes, this instance is terminated \
+                first)"
+                .to_owned(),
             RepairAction::ResetGpu | RepairAction::Reboot | RepairAction::RepairHost => {
                 format!("{name} will start once the node is drained")
             }
         },
         RepairStep::Due if repair.action == RepairAction::Replace => {
-            "the instance is replaced as soon as the disruption budget, cost budget and circuit \
-             breakers allow"
+            "the instance is replaced as soon as the disruption budget and circuit breakers allow"
                 .to_owned()
         }
         RepairStep::Due => {

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn controller_benchmark_total_is_the_median_of_per_round_cpu_time_sums() {
+    fn controller_benchmark_sums_cpu_time_per_round_and_reports_the_median_sum() {
         let mut costs = Costs::default();
         for (first, second) in [(1, 30), (2, 10), (9, 20)] {
             let both = |ms| (Duration::from_millis(ms), Duration::from_millis(ms));

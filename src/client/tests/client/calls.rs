@@ -150,7 +150,7 @@ async fn invalid_client_options_fail_at_construction() {
 }
 
 #[tokio::test]
-async fn new_connections_follow_the_ca_file_unless_it_is_unusable() {
+async fn new_connections_reload_the_ca_file_and_keep_the_previous_cas_if_it_is_invalid() {
     let (old, new) = (test_ca(), test_ca());
     let file = old.directory.path().join("ca.pem");
     let [old_pem, new_pem] =

@@ -150,7 +150,8 @@ async fn error_warns_when_a_write_may_have_taken_effect() {
         let later = Status::unavailable("no leader is known; it had no effect");
         let replies = std::iter::once(first).chain(std::iter::repeat_n(later, 2));
         script.lock().errors = replies.map(|reply| (mock.address.clone(), reply)).collect();
-        // A deadline could end a try in flight, whose effect would rightly be unknown.
+        // Limit attempts, not time: a deadline could interrupt an attempt and leave its effect
+        // unknown.
         let options = CallOptions { tries: 3, ..CallOptions::default() };
         let error = client.call::<RegisterNode>(registration(0), &options).await.unwrap_err();
         let observed = error.to_string();
@@ -244,7 +245,7 @@ async fn write_timeout_error_includes_the_request_id() {
 }
 
 #[tokio::test]
-async fn attempt_timeout_fails_over_from_a_stalled_replica() {
+async fn client_fails_over_to_another_replica_when_an_attempt_times_out() {
     let script = Script::new();
     let stalled = Script::new();
     stalled.lock().delay = Duration::from_secs(20);

@@ -36,7 +36,7 @@ async fn grpc_calls_keep_their_metadata_and_timeout() {
 }
 
 #[tokio::test]
-async fn streams_end_with_unavailable_when_the_replica_stops() {
+async fn grpc_streams_end_with_status_unavailable_when_the_server_stops() {
     let server = Server::start(Setup::default()).await;
     let mut client = OperatorServiceClient::connect(server.url("")).await.unwrap();
     let request = api::WatchEventsRequest {
@@ -97,7 +97,7 @@ async fn grpc_web_is_served_over_http1_and_http2() {
 }
 
 #[tokio::test]
-async fn grpc_rejects_http1_get_and_unknown_services() {
+async fn grpc_request_is_rejected_if_it_uses_http1_the_get_method_or_an_unknown_service() {
     let server = Server::start(Setup::default()).await;
     let [(_, http1), (_, http2)] = clients();
     let response = http1.post(server.method("GetNode")).header("content-type", "application/grpc");

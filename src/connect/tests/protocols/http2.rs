@@ -199,7 +199,7 @@ async fn invalid_http2_frames_close_only_their_connection() {
 }
 
 #[tokio::test]
-async fn invalid_http2_requests_are_rejected_without_affecting_others() {
+async fn invalid_http2_request_is_rejected_and_later_requests_are_still_served() {
     let server = Server::start(Setup::default()).await;
     for (case, bytes) in wrong_requests().into_iter().chain(wrong_lengths()) {
         let mut raw = Raw::open(server.address, &[]).await;
@@ -275,7 +275,7 @@ async fn unterminated_header_block_closes_the_connection() {
 }
 
 #[tokio::test]
-async fn calls_over_the_stream_limit_are_reset() {
+async fn calls_beyond_the_limit_on_concurrent_http2_streams_are_reset() {
     let mut setup = Setup::default();
     setup.listener.max_streams = 4;
     let server = Server::start(setup).await;

@@ -102,7 +102,7 @@ async fn oversized_headers_are_rejected() {
 }
 
 #[tokio::test]
-async fn bind_error_names_the_address_and_the_fix() {
+async fn bind_error_includes_the_address_and_suggests_a_fix() {
     let server = start(|_| {}).await;
     let taken = server.address.to_string();
     let port = format!(":{}", server.address.port());
@@ -124,7 +124,7 @@ async fn bind_error_names_the_address_and_the_fix() {
 }
 
 #[tokio::test]
-async fn shutdown_waits_for_calls_until_the_drain_timeout() {
+async fn shutdown_waits_for_in_flight_calls_until_the_drain_timeout() {
     let mut server = start(|config| config.drain = Duration::from_millis(700)).await;
     let all = clients();
     for (version, client) in &all {
@@ -208,7 +208,7 @@ async fn plain_http_to_a_tls_port_gets_a_hint_to_use_https() {
 }
 
 #[test]
-fn tls_load_error_describes_the_problem() {
+fn error_for_unusable_tls_certificate_or_key_file_describes_the_problem() {
     let folder = tempfile::tempdir().unwrap();
     let [mine, other] = ["a", "b"].map(|name| certified(&folder, name).1);
     let missing = folder.path().join("missing.pem");

@@ -47,7 +47,7 @@ async fn invalid_connect_headers_are_rejected() {
 }
 
 #[tokio::test]
-async fn wrong_method_path_or_content_type_is_rejected() {
+async fn request_with_wrong_http_method_url_path_or_content_type_is_rejected() {
     let server = Server::start(Setup::default()).await;
     let [nope, unserved] =
         ["/navarch.ControlPlaneService/Nope", "/navarch.ReplicaService/ListReplicas"];

@@ -38,7 +38,7 @@ async fn deadline_includes_the_time_to_receive_the_request() {
 }
 
 #[tokio::test]
-async fn idle_request_body_fails_the_call() {
+async fn call_fails_when_the_client_stops_sending_the_request_body() {
     let limits = Limits { body_idle: Duration::from_millis(100), ..Limits::default() };
     let server = Server::start(Setup { limits, ..Setup::default() }).await;
     let answer = half_a_request(&server, "").await;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::support::{Cloud, body};
 
 #[tokio::test]
-async fn audit_log_records_every_request_and_effect_in_order() {
+async fn fake_cloud_audit_log_records_each_request_and_its_effect_on_machines_in_order() {
     let cloud = Cloud::start().await;
     let id = cloud.order("i-1", &body("p", "l4-1x")).await.id();
     cloud.order("i-1", &body("p", "l4-1x")).await;

@@ -66,7 +66,7 @@ async fn malformed_launch_response_is_reported_as_unknown_launch_outcome() {
 }
 
 #[tokio::test]
-async fn provider_reads_reject_or_skip_malformed_responses() {
+async fn provider_client_rejects_malformed_read_responses_and_skips_malformed_list_entries() {
     let machine = r#"{"id":"other","state":"running"}"#;
     let endless = r#"{"instances":[],"next_page_token":"again"}"#;
     let foreign = r#"{"instances":[{"id":"x","state":"running","labels":{"navarch.pool":"q"}}]}"#;
@@ -120,7 +120,7 @@ async fn launch_timeout_means_unknown_outcome_and_refused_connection_means_unrea
 }
 
 #[tokio::test]
-async fn launch_request_has_stored_body_and_required_headers() {
+async fn provider_client_sends_the_stored_launch_request_body_with_the_required_headers() {
     let body = r#"{"id":"m","idempotency_key":"i-1","state":"running"}"#;
     let server = Canned::start(answer("201 Created", "", body)).await;
     let mut options = HttpOptions::new(format!("{}/base/", server.url()), Clock::system());
@@ -181,7 +181,7 @@ async fn provider_tls_trusts_only_the_configured_ca_file() {
 }
 
 #[tokio::test]
-async fn provider_has_topology_once_a_listing_contains_a_valid_location() {
+async fn provider_reports_topology_support_once_it_lists_a_machine_with_a_valid_location() {
     let label = (labels::CLUSTER, "c");
     for (fields, path) in [
         (r#""topology":"spine/leaf","nvlink_domain":null"#, "spine/leaf"),

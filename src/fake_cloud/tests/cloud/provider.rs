@@ -46,7 +46,7 @@ async fn provider_list_returns_machines_from_all_pages() {
 }
 
 #[tokio::test]
-async fn provider_maps_each_rejection_to_its_error_variant() {
+async fn provider_client_maps_each_launch_error_from_the_cloud_to_the_matching_error_variant() {
     let cloud = Cloud::start_with(|options| {
         options.cloud.capacity = BTreeMap::from([("l4-1x".to_owned(), 0)]);
         options.cloud.quota = 1;

@@ -1,5 +1,5 @@
-//! The one place that decides whether a launch of a replacement, a drain, a repair or a termination
-//! may start now. Controllers ask it when they plan, and apply asks it again.
+//! The gate: the safety rules that decide whether a replacement launch, a drain, a repair or a
+//! termination may start now. They are checked when a step is planned and again when it is applied.
 
 mod orphans;
 mod planned;
@@ -30,15 +30,15 @@ named_enum! {
         Observe = "observe",
         /// The pool is paused.
         Pause = "pause",
-        /// A person holds the node, or has only just released it.
+        /// An operator has the node in maintenance, or ended the maintenance very recently.
         Maintenance = "maintenance",
         /// A breaker is open, or most of the pool is faulty.
         Breaker = "breaker",
-        /// The step could not run a moment ago.
+        /// The step could not run, and its retry delay has not passed.
         Backoff = "backoff",
-        /// The interruption is not near, and the machine may be working.
+        /// The cloud's interruption is not imminent, and the machine may be running jobs.
         NotNear = "not-near",
-        /// The rollout is paused, waits for its canary, or has reached its limit.
+        /// The rollout is paused, is waiting for its canary node, or is at its concurrency limit.
         Rollout = "rollout",
         /// The pool's disruption budget is used up.
         Budget = "budget",
@@ -61,14 +61,14 @@ pub struct Permit(());
 pub struct Denial {
     /// The rule that denies the step.
     pub rule: GateRule,
-    /// The reason in words. It does not change with the passing of time.
+    /// A human-readable reason. The text does not depend on the current time.
     pub reason: String,
     /// The time at which the rule stops applying, if that is known.
     pub until: Option<LogTime>,
 }
 
 impl GateRule {
-    /// Returns this rule's denial.
+    /// Returns a denial by this rule, with the given reason and end time.
     fn deny(self, reason: String, until: Option<LogTime>) -> Option<Denial> {
         self.is_enforced().then_some(Denial { rule: self, reason, until })
     }
@@ -87,11 +87,11 @@ pub struct Gate<'a> {
     now: LogTime,
     usage: BTreeMap<PoolName, Usage>,
     loads: BTreeMap<RolloutId, RolloutLoad>,
-    /// The nodes whose turn in a rollout has been charged.
+    /// The number of nodes that this gate has allowed to start their rollout action.
     turns: usize,
 }
 
-/// A step that asks to start.
+/// A request to start one step of a node's operation.
 struct Request<'a> {
     fleet: &'a FleetState,
     now: LogTime,
@@ -99,17 +99,17 @@ struct Request<'a> {
     operation: &'a Operation,
     step: Step,
     witness: Witness,
-    /// `None` for a standalone node.
+    /// The remaining disruption budget of the node's pool, or `None` without a configured pool.
     usage: Option<Usage>,
     planned: Option<Planned<'a>>,
 }
 
-/// The rollout of a planned step.
+/// The rollout that a requested step belongs to.
 #[derive(Clone, Copy)]
 struct Planned<'a> {
     rollout: &'a Rollout,
     load: &'a RolloutLoad,
-    /// The rollout's nodes in progress if the request is for a node's turn, and otherwise `None`.
+    /// How many of the rollout's nodes are in progress, or `None` unless a new node is to start.
     ahead: Option<usize>,
 }
 
@@ -124,7 +124,7 @@ impl FleetState {
         self.observes(instance.provider.as_str())
     }
 
-    fn observes(&self, provider: &str) -> bool {
+    pub(crate) fn observes(&self, provider: &str) -> bool {
         self.provider_spec(provider).is_some_and(navarch_proto::fleet::ProviderSpec::observes)
     }
 }
@@ -134,7 +134,7 @@ impl Gate<'_> {
     ///
     /// # Errors
     ///
-    /// Returns the first rule that denies the step.
+    /// Fails with the first rule that denies the step.
     pub fn check(&mut self, node: &Node, step: Step, witness: Witness) -> Result<Permit, Denial> {
         let Some(operation) = node.operation() else {
             let reason = format!("node {} has no operation", node.id);
@@ -155,7 +155,7 @@ impl Gate<'_> {
     ///
     /// # Errors
     ///
-    /// Returns the rule that denies the termination.
+    /// Fails with the rule that denies the termination.
     pub fn check_instance(&self, instance: &Instance, by_operator: bool) -> Result<Permit, Denial> {
         if self.fleet.level() < LIFECYCLE_LEVEL || !instance.is_live() {
             return Ok(Permit(()));
@@ -169,11 +169,11 @@ impl Gate<'_> {
         denial.map_or(Ok(Permit(())), Err)
     }
 
-    /// Decides whether the provider may be called now for a step that the log has recorded.
+    /// Decides whether the provider may be called now to perform a step that is already committed.
     ///
     /// # Errors
     ///
-    /// Returns the rule that denies the call.
+    /// Fails with the rule that denies the provider call.
     pub fn check_call(&mut self, instance: &Instance, step: Step) -> Result<Permit, Denial> {
         rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
         match self.fleet.node_of_instance(instance.id.as_str()) {
@@ -181,7 +181,7 @@ impl Gate<'_> {
                 let reason = format!("instance {} is {}", instance.id, instance.state);
                 Err(Denial { rule: GateRule::Needed, reason, until: None })
             }
-            // The scheduler testified when the step started.
+            // The scheduler's report on the node's jobs was checked when the step started.
             Some(node) if step != Step::Terminate && self.fleet.level() >= LIFECYCLE_LEVEL => {
                 self.check(node, step, Witness::Idle)
             }
@@ -206,8 +206,8 @@ impl Gate<'_> {
         }
     }
 
-    /// Returns how many nodes the disruption budget of the node's pool lets rollouts have in
-    /// progress, or `None` if the node has no configured pool.
+    /// Returns how many nodes rollouts may have in progress within the disruption budget of the
+    /// node's pool, or `None` if the node has no configured pool.
     pub fn planned_budget(&mut self, node: &Node) -> Option<usize> {
         self.usage_of(node).map(|usage| usage.at_once)
     }

@@ -1,4 +1,4 @@
-//! The gate for machines that have no active instance record, and possibly no node.
+//! Safety rules for terminating machines that have no active instance record, and possibly no node.
 
 use navarch_proto::fleet::Witness;
 
@@ -22,7 +22,7 @@ impl Gate<'_> {
     ///
     /// # Errors
     ///
-    /// Returns the first rule that denies the termination.
+    /// Fails with the first rule that denies the termination.
     pub fn check_orphan(
         &mut self,
         provider: &str,

@@ -1,4 +1,4 @@
-//! The gate for rollouts.
+//! Safety rules that decide when a rollout may start on a node.
 
 use navarch_proto::fleet::Witness;
 
@@ -10,19 +10,19 @@ use crate::{
 };
 
 impl Gate<'_> {
-    /// Decides whether a ready node's turn in a rollout may begin now, and counts it if so. Use one
-    /// gate for the turns of only one rollout.
+    /// Decides whether a rollout may start on a ready node now, and if so counts the node as in
+    /// progress. Use a separate `Gate` for each rollout.
     ///
     /// # Errors
     ///
-    /// Returns the first rule that denies the turn.
+    /// Fails with the first rule that keeps the rollout from starting on the node.
     pub fn take_turn(&mut self, rollout: &Rollout, node: &Node) -> Result<(), Denial> {
         let (fleet, now, step, witness) = (self.fleet, self.now, Step::Drain, Witness::Unspecified);
         let operation = &FleetState::planned_need(rollout).to_operation(node, now);
         let usage = self.usage_of(node).copied();
         let ahead = Some(rollout.count(MemberState::InProgress) + self.turns);
         let load = self.load_of(rollout);
-        // A node that is tried again is out of service already, in the rollout's own maintenance.
+        // A node that is being retried is already out of service, cordoned by this rollout.
         let is_retry = rollout.member(node.id.as_str()).is_some_and(|one| node.is_held_for(one));
         let mut own = load.clone();
         own.others.retain(|id| *id != node.id);
@@ -39,12 +39,12 @@ impl Gate<'_> {
         Ok(())
     }
 
-    /// Returns what counts against a rollout's limit.
+    /// Returns the unavailable nodes and machines that count against a rollout's `max_unavailable`.
     pub(super) fn load_of(&mut self, rollout: &Rollout) -> &mut RolloutLoad {
         self.loads.entry(rollout.id).or_insert_with(|| self.fleet.rollout_load(rollout))
     }
 
-    /// Counts a planned drain that is about to be proposed.
+    /// Counts a rollout's drain that is about to be proposed as a node that is out of service.
     pub(super) fn charge_drain(&mut self, operation: &Operation) {
         let begins = operation.step() == Some(Step::Drain) && !operation.holds_node();
         if let Some(rollout) = self.fleet.rollout_of(operation).filter(|_| begins) {
@@ -68,12 +68,12 @@ impl Request<'_> {
         };
         let at_limit = || format!("max-unavailable is {limit}, with {}{remedy}", load.describe());
         if rollout.state != RolloutState::Running {
-            // A machine on which the program has run still gets its reboot.
+            // A machine on which the rollout's program has already run is still rebooted.
             let reason = format!("rollout {id} is {}", rollout.state);
             return (!self.operation.has_acted()).then_some(reason);
         }
         let Some(ahead) = ahead else {
-            // Faults since the node's turn began come first. A spare is out of service already.
+            // Nodes may have failed since this one was selected. Spares are already unavailable.
             let takes_out = self.step == Step::Drain
                 && !self.operation.holds_node()
                 && self.node.spare_since.is_none();

@@ -1,4 +1,4 @@
-//! Lets the swarm test remove one rule, to show that it notices. Optimized builds cannot do that.
+//! Lets the swarm test disable a safety rule to prove that it detects this. Debug builds only.
 
 use super::GateRule;
 
@@ -8,7 +8,7 @@ thread_local! {
 }
 
 impl GateRule {
-    /// Runs `test` with a gate that lacks this rule on the current thread.
+    /// Runs `test` with this safety rule disabled on the current thread.
     #[cfg(debug_assertions)]
     #[doc(hidden)]
     pub fn while_removed<T>(self, test: impl FnOnce() -> T) -> T {

@@ -1,4 +1,4 @@
-//! The rules of the gate. `docs/repairs.md` shows them as a table.
+//! The safety rules that can block a step. `docs/repairs.md` shows them as a table.
 
 use navarch_proto::fleet::Witness;
 
@@ -13,7 +13,7 @@ use crate::{
 /// This many faulty nodes or fewer never count as a mass failure.
 const FEW: usize = 2;
 
-/// A rule's reason, and the time at which it stops applying.
+/// The reason that a rule denies a step, and the time at which the denial ends, if known.
 type Objection = (String, Option<LogTime>);
 
 pub(super) fn first_denial(request: &Request<'_>) -> Option<Denial> {
@@ -65,7 +65,7 @@ impl Request<'_> {
         self.notice().and_then(Condition::near_at).is_some_and(|at| at <= self.now)
     }
 
-    /// Returns whether the step warns the node's jobs of an interruption, which nothing may block.
+    /// Returns whether the step is a drain for an imminent interruption, which no rule may block.
     fn is_warning(&self) -> bool {
         self.step == Step::Drain && self.is_near()
     }
@@ -77,7 +77,7 @@ impl Request<'_> {
     }
 
     fn observe(&self) -> Option<Objection> {
-        // A standalone node may run at any provider of the pool that enables its automatic repairs.
+        // A standalone node's provider is unknown, so all providers of its pool are checked.
         let pool = || self.fleet.spec_of(self.node).filter(|_| self.cause() == Cause::Fault);
         let denial = match self.fleet.instance_of(self.node) {
             Some(instance) => observed(self.fleet, instance.provider.as_str())?,
@@ -97,7 +97,7 @@ impl Request<'_> {
         let Self { fleet, node, now, .. } = *self;
         let until = match self.cause() {
             Cause::Operator => return None,
-            // The cloud takes the machine anyway, but the person keeps it for as long as possible.
+            // The cloud reclaims the machine anyway, but maintenance keeps it until then.
             Cause::Interruption if self.step != Step::Terminate => return None,
             Cause::Interruption => Some(self.notice()?.interrupts_at().filter(|at| now < *at)?),
             Cause::ScaleDown if !fleet.is_protected_from_scale_down(node, now) => return None,
@@ -134,7 +134,7 @@ impl Request<'_> {
         }
     }
 
-    /// One crashed job or bad rule can make a whole pool faulty, too slowly to open a breaker.
+    /// Detects a mostly faulty pool. A bad job or rule can cause that too slowly to open a breaker.
     fn mass_fault(&self) -> Option<Objection> {
         let (usage, percent) = (self.usage?, self.fleet.settings().breaker_open_percent);
         let keys = [BreakerKey::pool(self.node.pool.as_ref()?.as_str()), BreakerKey::fleet()];
@@ -170,7 +170,7 @@ impl Request<'_> {
     fn budget(&self) -> Option<Objection> {
         let usage = self.usage.filter(|_| !self.fleet.has_begun(self.node, self.operation))?;
         let at_once = match self.cause() {
-            // The hourly limit is for failures, and would stretch a rollout over ten hours.
+            // Rollouts ignore the hourly replacement limit, which would make them take ten hours.
             Cause::Planned => {
                 let is_turn = self.planned?.ahead.is_some();
                 let reason = "the pool's disruption budget is used up by machines that are out of \
@@ -208,7 +208,7 @@ impl Request<'_> {
                     || (self.witness != Witness::Idle && self.fleet.has_scheduler(self.node)),
                 "the scheduler has not confirmed that the node has no work",
             ),
-            // These have no deadline that would justify ending work that started late.
+            // These causes have no deadline that would justify killing newly started jobs.
             Cause::ScaleDown | Cause::Preflight | Cause::NotJoined => objection(
                 self.witness == Witness::Busy && self.step.ends_work(),
                 "the scheduler reports work on the node",

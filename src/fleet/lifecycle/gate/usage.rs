@@ -15,7 +15,7 @@ const HOUR_MS: u64 = 3_600_000;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Usage {
     pub(super) at_once: usize,
-    /// Lost machines are out of service already, so only other lost machines count against them.
+    /// Like `at_once`, for lost machines. They are already down, so only other lost ones use it up.
     pub(super) lost_at_once: usize,
     pub(super) per_hour: usize,
     /// The nodes that rollouts have in progress. They use only what is left of `at_once`, so that
@@ -88,7 +88,7 @@ impl Usage {
     }
 }
 
-/// Operations that may wait for days use no budget, so that they do not hold up the others.
+/// Operations that may wait for days use no disruption budget, so they do not block others.
 fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogTime) -> bool {
     let is_long_repair = operation.step() == Some(Step::RepairHost)
         && operation.started_at.is_some_and(|at| at.plus_ms(HOUR_MS) <= now);
@@ -123,8 +123,8 @@ impl FleetState {
             })
     }
 
-    /// Returns whether an operation has disrupted its node or launched a machine. Its further steps
-    /// need no budget.
+    /// Returns whether an operation has disrupted its node or launched a machine. Its remaining
+    /// steps are then exempt from the disruption budget.
     pub(crate) fn has_begun(&self, node: &Node, operation: &Operation) -> bool {
         operation.is_disrupting()
             || operation.has_tried_repair()

@@ -14,11 +14,11 @@ pub struct RolloutLoad {
     /// The nodes that any rollout has in progress. Each counts until it, or its machine's
     /// replacement, is verified.
     pub in_progress: usize,
-    /// How many of those are still in service, because their drain has not started.
+    /// How many of the nodes in progress are still in service, because their drain has not started.
     pub waiting: usize,
-    /// The other nodes that are out of service, except spares.
+    /// The nodes that are out of service for reasons other than a rollout, except spares.
     pub others: Vec<NodeId>,
-    /// The machines that are gone for other reasons, and have no running replacement.
+    /// The machines that were removed outside a rollout and have no running replacement.
     pub missing: usize,
 }
 
@@ -106,7 +106,7 @@ impl FleetState {
         }
         if let Some(pool) = pool.and_then(|name| self.pool(name.as_str())) {
             let running = self.pool_counts(pool.name.as_str()).running.saturating_sub(paired);
-            // Growth that the providers cannot deliver does not hold up a rollout.
+            // A scale-up that the providers have no capacity for does not block a rollout.
             let missing = pool.grown_to.min(self.wanted_size(pool)).saturating_sub(running);
             load.missing += (missing as usize).saturating_sub(counted_missing);
         }

@@ -52,13 +52,13 @@ impl FromStr for RolloutId {
 named_enum! {
     /// Whether a rollout is under way, and how it ended.
     RolloutState {
-        /// Nodes start as the limits allow.
+        /// The rollout starts on further nodes as its limits allow.
         Running = "running",
         /// The action starts on no further node until an operator resumes the rollout.
         Paused = "paused",
         /// Every node has succeeded or was skipped.
         Succeeded = "succeeded",
-        /// Every node has had its turn, and at least one has failed.
+        /// The rollout has processed every node, and at least one has failed.
         Failed = "failed",
         /// The rollout was ended early.
         Canceled = "canceled",
@@ -66,11 +66,11 @@ named_enum! {
 }
 
 named_enum! {
-    /// How far a rollout has come with one node.
+    /// The progress of a rollout on one node.
     MemberState {
         /// The node waits for its turn.
         Pending = "pending",
-        /// The node has a planned operation, or its machine's replacement is not verified yet.
+        /// The rollout's operation is running on the node, or the replacement is not verified yet.
         InProgress = "in-progress",
         /// The action is done.
         Succeeded = "succeeded",
@@ -81,12 +81,12 @@ named_enum! {
     }
 }
 
-/// A node's part in a rollout.
+/// The record of one node in a rollout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// The node's pool when the rollout started.
     pub pool: Option<PoolName>,
-    /// How far the rollout has come with the node.
+    /// The rollout's progress on the node.
     pub state: MemberState,
     /// Why the node is in that state.
     pub message: Arc<str>,
@@ -94,7 +94,7 @@ pub struct Member {
     pub since: LogTime,
     /// The last instance that was launched to replace the node's machine.
     pub successor: Option<InstanceId>,
-    /// Whether the current turn began in the maintenance that an earlier failure has caused.
+    /// Whether this attempt began while the node was still cordoned after a failed attempt.
     pub is_retry: bool,
 }
 
@@ -166,7 +166,7 @@ impl Rollout {
         }
     }
 
-    /// Moves a node to `state`. A node that is to have another turn forgets its replacement.
+    /// Moves a node to `state`. If the node is to be retried, its link to a replacement is cleared.
     pub(crate) fn set(&mut self, id: &NodeId, state: MemberState, message: &str, now: LogTime) {
         let Some(member) = self.members.get(id) else { return };
         let successor = member.successor.clone().filter(|_| state > MemberState::InProgress);
@@ -182,7 +182,7 @@ impl Rollout {
         self.members.iter()
     }
 
-    /// Returns one node's part.
+    /// Returns the rollout's record for one node.
     pub fn member(&self, id: &str) -> Option<&Member> {
         self.members.get(id)
     }
@@ -274,7 +274,7 @@ impl FleetState {
     ///
     /// # Errors
     ///
-    /// Returns a message that names the other rollout.
+    /// Fails with a message that names the other rollout.
     pub fn check_unclaimed<'a>(
         &self,
         nodes: impl IntoIterator<Item = &'a str>,

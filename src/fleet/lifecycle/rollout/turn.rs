@@ -17,26 +17,26 @@ pub const PROGRAMS_LABEL: &str = "navarch.programs";
 /// The name of the agent's built-in command that waits until no process uses the GPUs.
 pub const AWAIT_IDLE: &str = "await-idle";
 
-/// Whether a pending node can have its turn.
+/// Whether a rollout can start on a pending node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    /// It can, as far as the node itself is concerned.
+    /// Nothing about the node itself prevents the rollout from starting on it.
     Ready,
     /// Another operation has to end first.
     Occupied(String),
-    /// It cannot now, and is skipped if that is still so after all other nodes.
+    /// The node is unavailable, and is skipped if it still is when all other nodes are done.
     Held(String),
-    /// It never can.
+    /// The rollout can never start on the node.
     Lost(String),
 }
 
 impl Node {
-    /// Returns whether the agent knows the commands of rollouts.
+    /// Returns whether the node's agent is new enough to support rollout commands.
     pub fn has_current_agent(&self) -> bool {
         self.metadata().labels.contains_key(AGENT_LABEL)
     }
 
-    /// Returns whether the node is in maintenance only because this part of a rollout has failed.
+    /// Returns whether the node is in maintenance only because the rollout failed on it.
     pub fn is_held_for(&self, member: &Member) -> bool {
         self.operator_hold().is_some_and(|hold| hold.reason == member.message)
             && !member.message.is_empty()
@@ -78,7 +78,7 @@ impl FleetState {
         }
     }
 
-    /// Returns whether a pending node can have its turn.
+    /// Returns whether the rollout can start on a pending node.
     pub fn readiness(&self, rollout: &Rollout, id: &NodeId, member: &Member) -> Readiness {
         let Some(node) = self.node(id.as_str()).filter(|node| !self.is_leaving(node)) else {
             return Readiness::Lost("the machine was terminated for another reason".to_owned());
@@ -92,7 +92,7 @@ impl FleetState {
         let is_retry = node.is_held_for(member) && node.lifecycle().scheduler_hold_since.is_none();
         let held = match node.operation() {
             _ if node.is_lost() && node.operation().is_none() => "the node sends no heartbeats",
-            // The fault that the failed action has left waits for the end of the maintenance.
+            // The repair of a fault from the failed attempt waits until maintenance ends.
             Some(one) if is_retry && one.cause == Cause::Fault && !self.has_begun(node, one) => "",
             _ if !is_retry && node.maintenance_since().is_some() => "the node is in maintenance",
             Some(one) if one.state == OperationState::Blocked => "the node's operation is blocked",
@@ -130,8 +130,8 @@ impl FleetState {
         steps.into_iter().filter_map(|(step, is_used)| is_used.then_some(step)).collect()
     }
 
-    /// Returns whether the replacement of a node's machine has proved to work, once that is known.
-    /// A launch that the provider had no capacity for proves nothing.
+    /// Returns whether the replacement of a node's machine works, or `None` if that is not known
+    /// yet. A launch that failed for lack of capacity yields `None`.
     pub(crate) fn successor_result(
         &self,
         member: &Member,
@@ -169,14 +169,14 @@ impl FleetState {
             .then(|| Ok(format!("replaced by instance {}", instance.id)))
     }
 
-    /// Returns whether the node's part waits for another launch.
+    /// Returns whether a node in a rollout still needs a replacement to be launched.
     pub fn lacks_successor(&self, member: &Member, now: LogTime) -> bool {
         let instance = member.successor.as_ref().and_then(|id| self.instance(id.as_str()));
         instance.is_none_or(|one| !one.is_live() || Some(&one.pool) != member.pool.as_ref())
             && self.successor_result(member, now).is_none()
     }
 
-    /// Returns how the part of a terminated node has ended, once its replacement shows that.
+    /// Returns the rollout's result for a terminated node, or `None` until its replacement decides.
     pub(crate) fn member_result(
         &self,
         id: &NodeId,

@@ -1,4 +1,4 @@
-//! The runs of a sweep. A run holds each of its nodes with an operation, and never drains it.
+//! Runs of an active check. A run reserves each node with an operation, and never drains it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -29,7 +29,7 @@ fn index_of(sweep: &Sweep, number: u32) -> Option<usize> {
     (number as usize).checked_sub(1).filter(|index| *index < sweep.runs.len())
 }
 
-/// Returns the nodes that the run still holds.
+/// Returns the nodes that are still reserved for the check run.
 fn held(state: &FleetState, run: &CheckRun) -> Vec<Arc<Node>> {
     let nodes = run.node_ids.iter().filter_map(|id| state.nodes.get(id));
     nodes.filter(|node| node.is_being_checked()).cloned().collect()
@@ -133,7 +133,7 @@ fn no_result(number: u32, message: &str) -> CheckRun {
     CheckRun { number, state, message, ..CheckRun::default() }
 }
 
-/// Records the result of an open run and releases its nodes, or judges a measured run.
+/// Records an open check run's result and releases its nodes, or sets a measured run's verdict.
 pub(super) fn record(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -167,11 +167,12 @@ pub(super) fn record(
             pool.check_gpu_ms = pool.check_gpu_ms.saturating_add(gpu_ms);
         }
         operations::finish(state, context, node.id.as_str(), end, message);
-        settle_from(state, context, &node, Note { kind: None, reason: message.to_owned() });
+        let reason = format!("a run of {} has ended", sweep_name(sweep.id));
+        settle_from(state, context, &node, Note { kind: None, reason });
     }
 }
 
-/// Ends the open runs of a sweep that ends.
+/// Ends all unfinished check runs of a sweep when the sweep ends.
 pub(super) fn abandon_all(
     state: &mut FleetState,
     context: &mut Context<'_>,

@@ -18,7 +18,7 @@ use crate::{
     time::LogTime,
 };
 
-/// The rule of the verdict with which earlier levels start the host repair of a lost node.
+/// The health rule name that feature levels below 2 use to start the host repair of a lost node.
 const SILENT_HOST: &str = "silent-host";
 
 pub(in crate::proposal) fn convert(state: &mut FleetState, context: &mut Context<'_>) {
@@ -156,7 +156,7 @@ fn last_command(
     )
 }
 
-/// Creates the operation that continues what the earlier planner had begun.
+/// Creates an operation that continues a repair or drain that began below feature level 2.
 fn convert_operation(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     let id = before.id.as_str();
     let Some(node) = state.nodes.get(id).filter(|node| !state.is_leaving(node)).cloned() else {

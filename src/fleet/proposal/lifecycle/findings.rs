@@ -21,12 +21,12 @@ use crate::{
     time::LogTime,
 };
 
-/// The name of the condition for the end of a machine.
+/// The name of the condition for the scheduled expiry of a machine's time-limited capacity.
 const END_RULE: &str = "capacity-end";
 /// The name of the condition for a failed active check.
 const CHECK_RULE: &str = "active-check";
 
-/// Draws the consequences of a change in whether the node's scheduler can use it.
+/// Sets or clears the node's scheduler fault after a change in whether its scheduler can use it.
 pub(in crate::proposal) fn follow_readiness(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -44,7 +44,7 @@ pub(in crate::proposal) fn follow_readiness(
     follow_conditions(state, context, node);
 }
 
-/// Replaces or withdraws the end of a node's machine.
+/// Sets or clears the time at which the provider will reclaim a node's machine.
 pub(in crate::proposal) fn record_end(
     proposal: &RecordMachineEnd,
     state: &mut FleetState,
@@ -68,8 +68,8 @@ pub(in crate::proposal) fn record_end(
     Ok(Accepted::default())
 }
 
-/// Gives a node the fault that an active check has found. A reboot, which trains its links again,
-/// is the first repair.
+/// Records a failed active check as a fault of the node. The first repair is a reboot, which
+/// retrains the node's links.
 pub(super) fn record_failed_check(
     state: &mut FleetState,
     context: &mut Context<'_>,

@@ -22,8 +22,8 @@ use crate::{
 
 /// The least pause before a drain that the workload system refused is requested again: one minute.
 const REFUSED_PAUSE_MS: u64 = 60_000;
-/// A scheduler is polled, so a fault that was reported this long before its administrator's cordon
-/// was seen may be a result of the maintenance: one minute.
+/// An administrator's cordon in the scheduler is seen only at the next poll, so a fault reported up
+/// to this long (one minute) earlier may have been caused by the maintenance.
 const SCHEDULER_LAG_MS: u64 = 60_000;
 
 /// Cordons a node. This cancels an operator's drain, leaving the remaining work in place.
@@ -86,8 +86,8 @@ pub(in crate::proposal) fn drain(
     Ok(shared::record_completed(state, command, accepted))
 }
 
-/// Places or renews an operator's hold. Only a renewal on a broken node restarts the hold's clock,
-/// which extends the node's protection.
+/// Sets or renews an operator's cordon or drain. A renewal resets the start time only on a broken
+/// node, which extends the node's protection from automatic repairs.
 fn place(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -97,7 +97,7 @@ fn place(
 ) {
     let earlier = node.operator_hold().filter(|_| node.broken_since().is_none());
     let hold = OperatorHold { since: earlier.map_or(hold.since, |one| one.since), ..hold };
-    // An operation's drain continues under a cordon, so nothing is announced as a cordon then.
+    // A cordon does not stop an operation's drain, so no cordon event is emitted in that case.
     let keeps_draining = hold.drain.is_none()
         && node.operation().is_some_and(|one| one.drain.is_some() && one.cause <= Cause::Operator);
     edit(state, node.id.as_str(), |lifecycle| lifecycle.hold = Some(hold));
@@ -115,7 +115,7 @@ pub(in crate::proposal) fn uncordon(
     let node = shared::node(state, &proposal.node_id)?;
     let UncordonNode { reason, command_id, parameters, keep_verdict, .. } = proposal;
     let (id, now, settings) = (node.id.as_str(), context.now, state.settings.clone());
-    // A notice that is still far away is overridden only if nothing else is being undone.
+    // An interruption that does not block new work yet is overridden only on an active node.
     let is_active = node.administrative == SchedulingState::Active;
     let is_meant = |one: &Condition| {
         one.holds(&settings, now)
@@ -202,8 +202,8 @@ pub(super) fn release(lifecycle: &mut Lifecycle, now: LogTime) {
     }
 }
 
-/// Distrusts what was seen during maintenance: checks must fail again, and a lost node gets time to
-/// return.
+/// Discounts failures seen during maintenance: checks must fail again, and a lost node gets a new
+/// grace period.
 fn read_again(lifecycle: &mut Lifecycle, now: LogTime) {
     lifecycle.released_at = Some(now);
     let checks = lifecycle.conditions.iter_mut().filter(|one| one.source == ConditionSource::Check);

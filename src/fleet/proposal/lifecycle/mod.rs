@@ -1,5 +1,5 @@
 //! Applies proposals to conditions, holds and operations, from feature level 2 on. Each handler
-//! changes the records and then calls [`settle`], which draws the consequences.
+//! changes the records and then calls [`settle`], which applies the resulting transitions.
 //!
 //! | module | contents |
 //! |---|---|
@@ -45,8 +45,8 @@ use crate::{
 /// Maximum transitions of one node per log entry. The longest real sequence has six.
 const MAX_TRANSITIONS: usize = 16;
 
-/// Rejects the steps of the planner of earlier levels, which may still be in flight when the level
-/// is raised. They would bypass the gate.
+/// Rejects proposals that controllers planned below feature level 2, which may still be in flight
+/// when the level is raised. They would bypass the safety rules for operations.
 pub(super) fn check_origin(kind: &Kind, context: &Context<'_>) -> Result<(), Refusal> {
     let is_superseded = match kind {
         Kind::RecordVerdict(verdict) => {
@@ -71,7 +71,7 @@ pub(super) fn check_origin(kind: &Kind, context: &Context<'_>) -> Result<(), Ref
     }
 }
 
-/// Settles every node that the current entry's events concern.
+/// Applies the pending lifecycle transitions of every node named in the current entry's events.
 pub(super) fn settle_affected(state: &mut FleetState, context: &mut Context<'_>) {
     let mut ids = Vec::new();
     for subject in context.subjects() {
@@ -138,7 +138,7 @@ pub(super) fn settle(state: &mut FleetState, context: &mut Context<'_>, id: &str
     }
 }
 
-/// Like [`settle`], for a handler that has changed the node since it was `before`.
+/// Like [`settle`], for a handler that already changed the node. `before` is the earlier record.
 fn settle_from(state: &mut FleetState, context: &mut Context<'_>, before: &Node, mut note: Note) {
     let id = before.id.as_str();
     for _ in 0..MAX_TRANSITIONS {
@@ -247,7 +247,7 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
     }));
     let explains = note.kind.is_some() && !note.reason.is_empty();
     announce(state, context, &node, kind, if explains { &note.reason } else { &reason });
-    // These nodes have no jobs, so they can become spares before any scheduler sees them as active.
+    // Freed nodes without jobs can become spares before any scheduler sees them as active.
     let was_drained = matches!(before.administrative, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
     let was_restarted =
         |one: &Operation| one.has_done(Step::Restart) || one.has_done(Step::RepairHost);
@@ -262,7 +262,7 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
     }
 }
 
-/// Emits the change from `before` as one event. Only an uncordon also carries a change of health.
+/// Emits the node's changes since `before`. Health gets its own event, except with an uncordon.
 fn announce(
     state: &FleetState,
     context: &mut Context<'_>,

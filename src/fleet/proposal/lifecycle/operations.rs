@@ -25,7 +25,7 @@ fn plan_line(plan: &[Step]) -> String {
     plan.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ")
 }
 
-/// Creates an operation. It takes over the drain and the replacement of the node's current one.
+/// Creates an operation, which inherits the drain and replacement of the node's current operation.
 pub(super) fn create(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -46,7 +46,7 @@ pub(super) fn create(
         Cause::ScaleDown | Cause::Orphan | Cause::NotJoined => {
             Some(DrainRequest { deadline: None })
         }
-        // The date of a notice or a rollout is no deadline for another cause.
+        // An interruption's or a rollout's drain deadline does not carry over to another cause.
         _ if had_own_date => Some(DrainRequest { deadline: None }),
         _ => Some(drain),
     });
@@ -54,7 +54,7 @@ pub(super) fn create(
         id,
         actor: state.texts.share(context.actor),
         plan: state.steps(node, &need),
-        // An agent that has just answered gets time for its first heartbeat.
+        // A lost node whose agent has just responded gets time to send its first heartbeat.
         retry_at: earlier
             .filter(|one| one.attempts == 0 && node.is_lost())
             .and_then(|one| one.retry_at),
@@ -122,7 +122,7 @@ pub(super) fn finish(
         && match operation.cause {
             // Nothing else would keep work away from a machine whose requested repair went wrong.
             Cause::Operator => node.broken_since().is_none(),
-            // The action is the likely cause, so the machine is not replaced as a broken one.
+            // The rollout probably broke the machine, so it is cordoned instead of replaced.
             Cause::Planned => operation.has_acted(),
             _ => false,
         };
@@ -134,7 +134,7 @@ pub(super) fn finish(
     });
     rollout_turns::end(state, context, operation, end, &message);
     match operation.cause {
-        // Its sweep keeps the record, so that a burn-in does not displace those of repairs.
+        // Only the sweep records a check, so that a burn-in does not evict records of repairs.
         Cause::Check => return,
         Cause::Fault | Cause::Unreachable | Cause::Operator if operation.has_tried_repair() => {
             state.nodes.update(id, |node| node.count_repair(operation.cause, context.now));

@@ -44,7 +44,7 @@ pub(in crate::proposal) fn record(
         state.nodes.update(id, |record| record.machine_facts = facts);
     }
     edit(state, id, |lifecycle| {
-        // A source that reports its whole state withdraws what it leaves out.
+        // If a report lists all checks or notices, conditions missing from the list are cleared.
         lifecycle.conditions.retain(|known| {
             let is_listed = match known.class {
                 ConditionClass::Interruption => {
@@ -113,7 +113,7 @@ pub(in crate::proposal) fn record_at_registration(
     conclude(state, context, node);
 }
 
-/// Updates the health of a node whose conditions may have changed since it was `node`.
+/// Updates a node's health after its conditions may have changed. `node` is the earlier record.
 pub(super) fn follow_conditions(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
     let (id, now) = (node.id.as_str(), context.now);
     match state.nodes.get(id).filter(|one| one.lifecycle != node.lifecycle).cloned() {
@@ -126,7 +126,7 @@ pub(super) fn follow_conditions(state: &mut FleetState, context: &mut Context<'_
     }
 }
 
-/// Emits the change of a node's health since `before`, records its new faults and settles it.
+/// Emits a node's health change since `before`, records its new faults and applies due transitions.
 fn conclude(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     let Some(node) = state.nodes.get(before.id.as_str()).cloned() else { return };
     let is_new = |one: &&Condition| !before.faults().any(|known| known.is_same(one));
@@ -233,8 +233,8 @@ fn condition(observation: &Observation, is_listed: bool, now: LogTime) -> Option
     (!condition.is_expired(now)).then_some(condition)
 }
 
-/// Adds to a new fault what the state knows: whether a person or a rollout is working on the node,
-/// and which repair the same GPU had within a week.
+/// Adds context to a new fault: whether an operator or a rollout is working on the node, and which
+/// repair the same GPU had within the last week.
 pub(super) fn with_past(
     state: &FleetState,
     node: &Node,
@@ -268,7 +268,7 @@ pub(super) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
         // An event that is milder than before does not undo the earlier one.
         (ConditionClass::Fault, ConditionClass::Advisory) if known.event.is_some() => {}
         (before, now) if before != now => {
-            // An operator who overrode a hold has also decided against the repair that follows it.
+            // An operator's override of a `Hold` condition also applies to the fault it becomes.
             let overridden_at =
                 known.overridden_at.filter(|_| before.min(now) == ConditionClass::Hold);
             *known = Condition { tried: known.tried.max(seen.tried), overridden_at, ..seen }
@@ -288,7 +288,8 @@ pub(super) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
     }
 }
 
-/// Returns the report's verdict, in which a notice that is still far away only degrades the node.
+/// Returns the report's verdict. An interruption that does not block new work yet only marks the
+/// node as degraded.
 fn verdict(
     proposal: &RecordVerdict,
     seen: &[Condition],
@@ -304,7 +305,7 @@ fn verdict(
     seen.iter().map(status).fold(reported.min(HealthStatus::Healthy), Ord::max)
 }
 
-/// Returns the health of a node whose conditions include the report.
+/// Returns a node's health after a report, which must already be merged into its conditions.
 fn health(
     proposal: &RecordVerdict,
     verdict: HealthStatus,

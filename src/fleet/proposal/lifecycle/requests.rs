@@ -98,6 +98,12 @@ pub(in crate::proposal) fn cancel(
         _ if state.is_irreversible(&operation) => {
             Some("the request to the provider cannot be undone".to_owned())
         }
+        Cause::ScaleDown
+            if node.pool.as_ref().is_some_and(|pool| state.is_retiring(pool.as_str())) =>
+        {
+            Some("its pool is being removed; pause the pool, or apply it again".to_owned())
+                .filter(|_| proposal.by_operator)
+        }
         Cause::Interruption => Some(format!(
             "the cloud will interrupt the machine anyway; to ignore the notice, run \
              `navarch uncordon {node_id}`"
@@ -139,8 +145,8 @@ pub(in crate::proposal) fn cancel(
     Ok(Accepted { operation_id: id.0, ..shared::accepted_node(state, node_id) })
 }
 
-/// Cancels the operations of a restored snapshot. Their nodes may have returned to service since, so
-/// their drains prove nothing. Conditions that remain start new operations.
+/// Cancels the operations of a restored snapshot. Their nodes may have returned to service since,
+/// so their drains cannot be trusted. Conditions that remain start new operations.
 pub(in crate::proposal) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>) {
     let reason = "the fleet was restored from a snapshot";
     sweeps::cancel_restored(state, context, reason);

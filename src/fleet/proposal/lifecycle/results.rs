@@ -28,7 +28,7 @@ const BLOCKED_PAUSE_MS: u64 = 600_000;
 
 /// How a command ended.
 pub(in crate::proposal) struct CommandEnd<'a> {
-    /// The command as it was before.
+    /// The command's record from before it ended.
     pub(in crate::proposal) command: &'a NodeCommand,
     pub(in crate::proposal) state: CommandState,
     pub(in crate::proposal) could_not_run: bool,
@@ -68,7 +68,7 @@ impl CommandEnd<'_> {
         }
     }
 
-    /// Adds the repair to the history of each faulty GPU, and returns it with the first of them.
+    /// Adds the repair to each faulty GPU's history, and returns the repair and the first such GPU.
     pub(in crate::proposal) fn record_incidents(
         &self,
         state: &mut FleetState,
@@ -107,7 +107,7 @@ impl CommandEnd<'_> {
     ) {
         let error = self.error.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
         match self.result(state, node) {
-            // The leader ends the operation once it has the results of all nodes of the run.
+            // The leader ends the operation once every node in the check run has a result.
             Some(_) if node.is_being_checked() => {}
             None if node.is_being_checked() => {
                 let error = if error.is_empty() { "the program could not run" } else { error };

@@ -1,4 +1,4 @@
-//! Begins and ends the turns of a rollout's nodes.
+//! Starts and finishes a rollout's action on individual nodes.
 
 use std::sync::Arc;
 
@@ -45,8 +45,8 @@ pub(in crate::proposal) fn advance(
     Ok(Accepted::default())
 }
 
-/// Returns the nodes to start, if the gate allows all of them. Results and skips can pause or end the
-/// rollout, so they are never combined with starts.
+/// Returns the nodes to start, if the safety rules allow all of them. Recording results or skips
+/// can pause or end the rollout, so a proposal never combines those with starts.
 fn check(
     proposal: &AdvanceRollout,
     state: &FleetState,
@@ -96,7 +96,7 @@ fn begin(state: &mut FleetState, context: &mut Context<'_>, rollout: &Rollout, n
     settle_from(state, context, node, Note::default());
 }
 
-/// Leaves a node out, unless the action has started on it.
+/// Skips a node in a rollout, unless the rollout's action has already started on it.
 fn skip(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -120,7 +120,7 @@ fn skip(
     }
 }
 
-/// Keeps a node whose planned operation is about to be canceled from getting another turn.
+/// Marks a node as skipped before its rollout operation is canceled, so that it is not retried.
 pub(super) fn leave_out(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -164,7 +164,7 @@ pub(super) fn end(
     }
 }
 
-/// Records how a node's turn has ended, and pauses or ends the rollout if that is due.
+/// Records a rollout's result for one node, and pauses or ends the rollout if necessary.
 fn record(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -193,8 +193,8 @@ fn record(
     rollouts::end_if_complete(state, context, id);
 }
 
-/// Makes an instance that was just requested or launched the replacement of a machine that a rollout
-/// is replacing, if one lacks it. A launched machine displaces a request, which may yet be refused.
+/// Assigns a newly requested or launched instance to a rollout node that needs a replacement, if
+/// any. A launched machine takes the place of a pending request, which may still be rejected.
 pub(in crate::proposal) fn assign_successor(
     state: &mut FleetState,
     context: &Context<'_>,

@@ -178,7 +178,7 @@ fn resume(
     let before = rollout.spec.max_unavailable;
     let limit = Some(proposal.max_unavailable).filter(|limit| *limit > 0).unwrap_or(before);
     edit(state, id, |rollout| {
-        // The message stays, because it identifies the maintenance that the failure has caused.
+        // The message is kept, because it identifies the cordon that the node's failure caused.
         for (node, next, member) in changes {
             rollout.set(node, next, &member.message, now);
         }

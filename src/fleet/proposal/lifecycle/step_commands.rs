@@ -14,20 +14,20 @@ use crate::{
     time::{DAY_MS, LogTime},
 };
 
-/// The time for a GPU reset, which waits for the agent's other commands, or for a provider's
-/// restart: 15 minutes.
+/// The timeout for a GPU reset, which waits for the agent's other commands, or for a restart by the
+/// provider: 15 minutes.
 const SHORT_STEP_MS: u64 = 900_000;
-/// The time for a reboot, in which large machines test their memory, or for the longer DCGM
+/// The timeout for a reboot, in which large machines test their memory, or for the longer DCGM
 /// diagnostics: 30 minutes.
 const LONG_STEP_MS: u64 = 1_800_000;
 /// The default time for a provider to repair a host: one day.
 const HOST_REPAIR_MS: u64 = 86_400_000;
-/// The time for a rollout's program, which the agent's `--diagnostic-timeout` limits too: two hours.
+/// The timeout for a rollout's program: two hours. The agent's `--diagnostic-timeout` also applies.
 const PROGRAM_MS: u64 = 7_200_000;
-/// How long planned work without a deadline waits for idle GPUs. Agents need a number.
+/// How long a rollout without a deadline waits for idle GPUs. Agents require a finite timeout.
 const NO_DEADLINE_MS: u64 = 3_650 * DAY_MS;
 
-/// A command's parameters, and the time in which it must end.
+/// A command's parameters, and its timeout in milliseconds.
 type Details = (Vec<(&'static str, String)>, u64);
 
 /// Queues the command of a step for the node's agent or provider.
@@ -73,7 +73,7 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
     let rollout = node.operation().and_then(|operation| state.rollout_of(operation));
     let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
     let left_ms = deadline.map(|at| at.as_ms().saturating_sub(now.as_ms()));
-    // After a program, the agent may be unable to list the GPUs' processes.
+    // After a rollout's program has run, the agent may be unable to list the GPUs' processes.
     let member = rollout.and_then(|rollout| rollout.member(node.id.as_str()));
     let is_drained = state.has_workload_system(node)
         || node.operation().is_some_and(Operation::explains_outage)

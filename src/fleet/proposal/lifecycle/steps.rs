@@ -1,5 +1,5 @@
-//! Starts the steps of operations. This is the only code that drains a node, sends a repair or ends
-//! a working machine on Navarch's own initiative.
+//! Starts the steps of operations. This is the only code that drains a node, sends a repair command
+//! or terminates a working machine on Navarch's own initiative.
 
 use std::sync::Arc;
 
@@ -132,10 +132,10 @@ fn terminate(
     let is_faulty = node.faults().next().is_some();
     let failed_check = operation.done.last().filter(|_| operation.cause == Cause::Preflight);
     let reason = match failed_check {
-        Some(check) => {
-            let name = state.spec_of(node).map_or("", |spec| &spec.preflight);
-            format!("preflight check {name} failed: {}", check.message)
-        }
+        Some(check) => match preflight_name(state, node, operation) {
+            Some(name) => format!("preflight check {name} failed: {}", check.message),
+            None => format!("the preflight check failed: {}", check.message),
+        },
         None if operation.cause == Cause::Fault && !is_faulty => {
             format!(
                 "{}; the fault is no longer reported, but the replacement had begun",
@@ -171,24 +171,33 @@ fn terminate(
     quarantined_gpus::quarantine(state, context, instance, gpus, &reason);
 }
 
-/// Returns whether a preflight check is known to work: it is the agent's own, or another machine of
-/// the pool has passed it. A check that no machine has passed may only be mistyped.
+/// Returns the name of the pool's preflight check, unless it has changed since `check` began.
+fn preflight_name<'a>(state: &'a FleetState, node: &Node, check: &Operation) -> Option<&'a str> {
+    let name = &*state.spec_of(node)?.preflight;
+    let is_named =
+        |level| *check.reason == *crate::wording::wording!(level, awaiting_preflight(name));
+    (is_named(state.level()) || is_named(1)).then_some(name)
+}
+
+/// Returns whether a preflight check is known to work: it is built into the agent, or another
+/// machine of the pool has passed it. A check that no machine has passed may just be misspelled.
 fn is_proven_check(state: &FleetState, node: &Node, check: &Operation) -> bool {
     let has_passed = |one: &Arc<Operation>| {
         one.has_done(Step::Preflight) && (&one.pool, &one.reason) == (&node.pool, &check.reason)
     };
-    state.spec_of(node).is_some_and(|spec| spec.preflight == "check-gpus")
+    preflight_name(state, node, check) == Some("check-gpus")
         || state.finished_operations().rev().any(has_passed)
 }
 
-/// Returns the GPUs that confirmed hardware faults name. A fault that names none condemns them all.
+/// Returns the GPUs with confirmed hardware faults, or all GPUs if such a fault names none.
 fn broken_gpus(
     state: &FleetState,
     context: &Context<'_>,
     node: &Node,
     failed_preflight: bool,
 ) -> Vec<String> {
-    // No missing driver, scheduler state or work of a person shows that the hardware is broken.
+    // A missing driver, a scheduler fault or a fault during maintenance does not imply broken
+    // hardware.
     let is_driver = |fault: &Condition| *fault.rule == *GPU_DRIVER_CHECK;
     let is_hardware = |fault: &&Condition| {
         let is_confirmed = fault.event.is_some() || state.is_confirmed(node, fault, context.now);

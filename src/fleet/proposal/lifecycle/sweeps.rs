@@ -161,7 +161,7 @@ pub(super) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>,
     }
 }
 
-/// Records a member's verdict in the sweep and, if the check has run on it, in the node.
+/// Records a node's check verdict in the sweep and, if the check ran on the node, in its record.
 fn judge(state: &mut FleetState, context: &mut Context<'_>, sweep: &mut Sweep, verdict: SweepNode) {
     let Ok(index) = sweep.nodes.binary_search_by(|one| one.node_id.cmp(&verdict.node_id)) else {
         return;
@@ -215,7 +215,7 @@ fn event(kind: EventKind, sweep: &Sweep) -> Event {
     event.change("id", "", sweep_name(sweep.id)).change("check", "", name)
 }
 
-/// Stores a sweep. Routine sweeps displace only each other, so that a burn-in's report is retained.
+/// Stores a sweep. Automatic sweeps evict only each other, so that a burn-in's report is retained.
 fn store(state: &mut FleetState, mut sweep: Sweep) {
     let is_requested = |one: &Sweep| one.trigger() == SweepTrigger::Operator;
     let kind = is_requested(&sweep);

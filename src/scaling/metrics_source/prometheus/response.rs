@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn job_count_is_rounded_up_and_rejected_outside_u32_range() {
+    fn job_count_from_prometheus_is_rounded_up_and_rejected_if_negative_or_too_large() {
         for (number, expected) in [
             (0.0, Some(0)),
             (-0.0, Some(0)),

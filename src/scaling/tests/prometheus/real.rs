@@ -37,17 +37,20 @@ async fn queries_to_real_prometheus_yield_a_value_or_a_reason_for_missing_data()
     let clock = Clock::system();
     let deadline = clock.now() + LIMIT;
     let mut now_ms = START_MS;
-    let values = loop {
+    loop {
         let values = fixture.values(ALL, now_ms).await;
-        if values.queue_depth == MetricValue::known(70, now_ms) {
-            break values;
-        }
-        assert!(clock.now() < deadline, "{values:?}");
+        let has_scraped = values.queue_depth == MetricValue::known(70, now_ms);
         // Queries fail immediately until the server listens. A query is retried only after the
         // replicated clock has advanced by one query interval.
-        clock.sleep(Duration::from_millis(100)).await;
         now_ms += INTERVAL_MS;
-    };
+        if has_scraped {
+            break;
+        }
+        assert!(clock.now() < deadline, "{values:?}");
+        clock.sleep(Duration::from_millis(100)).await;
+    }
+    // The other queries of the last round may have preceded the first scrape.
+    let values = fixture.values(ALL, now_ms).await;
     assert_eq!(values.pending_jobs, MetricValue::known(60, now_ms));
     assert_eq!(values.utilization, MetricValue::known(50.5, now_ms));
 

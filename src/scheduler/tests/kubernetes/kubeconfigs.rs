@@ -17,7 +17,7 @@ use crate::{
 const SECRET: &str = "very-secret";
 
 #[tokio::test]
-async fn kubeconfig_keys_are_applied_or_refused_by_name() {
+async fn kubeconfig_keys_are_applied_and_unsupported_keys_are_named_in_the_error() {
     let binaries = match Binaries::find() {
         Ok(binaries) => binaries,
         Err(why) => return navarch_testing::skip(&why),

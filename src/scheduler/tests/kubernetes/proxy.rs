@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 pub(crate) struct Faults {
     /// Whether new requests get no response.
     pub is_frozen: bool,
-    /// The resource types whose watches deliver nothing, not even their end.
+    /// The resource types whose watches hang: they deliver no events and never close.
     pub stalled: Vec<&'static str>,
     /// The next request whose target contains this text gets a 429 response.
     pub throttled: Option<&'static str>,
@@ -28,7 +28,7 @@ pub(crate) struct Proxy {
     pub url: String,
     pub faults: watch::Sender<Faults>,
     requests: watch::Sender<Vec<String>>,
-    /// Each watch response in progress has a receiver.
+    /// Counts the open watches: each watch response in progress holds one receiver.
     watches: watch::Sender<()>,
     upstream: (reqwest::Client, String),
 }

@@ -19,7 +19,7 @@ const PROBE: &str = "/api/v1/nodes?limit=1";
 const NODES: usize = 20;
 
 #[tokio::test]
-async fn watches_keep_snapshots_current_and_safe() {
+async fn cluster_state_cached_from_watches_stays_current_and_reads_fail_if_a_watch_hangs() {
     let binaries = match Binaries::find() {
         Ok(binaries) => binaries,
         Err(why) => return navarch_testing::skip(&why),
@@ -80,7 +80,7 @@ impl Fixture {
         eventually("a snapshot", async || Some(self.snapshot().await).filter(&predicate)).await
     }
 
-    /// Takes a snapshot and returns its requests, without the renewals of watches.
+    /// Takes a snapshot and returns the API requests that it made, except watch requests.
     async fn requests_of_snapshot(&self) -> Vec<String> {
         self.proxy.take_requests();
         self.snapshot().await;
@@ -163,7 +163,7 @@ async fn cordoned_nodes_include_pods_that_are_not_cached(cluster: &Cluster) {
     run_pod(cluster, "n0", pod("between", "Job", 1)).await;
     cordon(cluster, "n0", true).await;
     fixture.wait_for(|snapshot| node(snapshot, "n0").work.len() == 2).await;
-    // So many nodes are cordoned that one list of all Pods confirms them.
+    // With this many cordoned nodes, the client lists all Pods at once instead of per node.
     run_pod(cluster, "n1", pod("late", "Job", 1)).await;
     for number in 1..NODES {
         fixture.scheduler.hold(&format!("n{number}"), "XID 79").await.unwrap();
@@ -175,7 +175,7 @@ async fn cordoned_nodes_include_pods_that_are_not_cached(cluster: &Cluster) {
     }
     fixture.proxy.stall(&[]);
     fixture.wait_for_rest().await;
-    // An update that leaves the cordon in place needs no confirmation.
+    // A node update that keeps the cordon does not make the client list the node's Pods again.
     let label = json!({ "metadata": { "labels": { "a": "b" } } });
     cluster.admin_request("PATCH", "/api/v1/nodes/n0", label).await;
     fixture.wait_for(|snapshot| node(snapshot, "n0").labels.contains_key("a")).await;
@@ -213,7 +213,7 @@ async fn frozen_server_fails_the_snapshot(cluster: &Cluster) {
 async fn watches_end_when_the_client_is_idle_or_dropped(cluster: &Cluster) {
     let fixture = Fixture::watching(cluster).await;
     fixture.skip(120).await;
-    // A task that was only pausing after a failure would start again now.
+    // A watch task that was only backing off after a failure would reconnect now.
     fixture.skip(10).await;
     fixture.wait_for_watches(0).await;
     let requests = fixture.requests_of_snapshot().await;
@@ -256,7 +256,7 @@ async fn role_without_watch_falls_back_to_lists(cluster: &Cluster) {
     let is_listed = async || {
         pauses += 1;
         fixture.skip(4).await;
-        // The list that has just started ends before the clock advances again.
+        // These attempts let the list request finish before the clock advances again.
         for _ in 0..50 {
             if has_node(&fixture.snapshot().await, "listed") {
                 return Some(());

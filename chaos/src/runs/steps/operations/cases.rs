@@ -1,30 +1,30 @@
 use crate::node_calls::{XID_REBOOT, XID_RESET};
 
-/// What starts the operation of a case.
+/// The event that starts the node operation under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trigger {
     Xid(u32),
     /// The node's agent stops.
     Silence,
-    /// The node's agent stops, and starts again after the last crash.
+    /// The node's agent stops, and starts again after the test's last leader crash.
     SilenceUntilLastCrash,
-    /// The cloud announces that it takes the machine soon.
+    /// The cloud announces that it will reclaim the machine soon.
     Notice,
     /// An operator requests this repair.
     Repair(&'static str),
     /// A machine is launched in a pool with a preflight check.
     Preflight,
     ScaleToZero,
-    /// A machine with the group's label is launched outside Navarch.
+    /// A machine that is labeled with the group's cluster ID is launched outside Navarch.
     Orphan,
 }
 
-/// What the fake cloud and its agents must have recorded at the end of a case.
+/// The effects that the fake cloud and its agents must have recorded by the end of a test case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Effects {
-    /// The number of machines launched, including the first.
+    /// The number of machines launched, including the initial machine that the test operates on.
     pub(super) launches: usize,
-    /// Whether the operation's machine was terminated. Otherwise its node must be active.
+    /// Whether the machine under test was terminated. If not, its node must be active.
     pub(super) is_terminated: bool,
     /// The number of commands that the fake cloud's agents executed.
     pub(super) commands: u32,
@@ -40,18 +40,18 @@ pub(super) struct Case {
     pub(super) trigger: Trigger,
     /// The pool's `health.repair` setting.
     pub(super) repair: &'static str,
-    /// Whether the harness stands in for the agent, and runs that repair.
+    /// Whether the harness acts as the node's agent and handles the command for `repair` itself.
     pub(super) has_stand_in: bool,
-    /// The crash points. A name without `.before` or `.after` stands for both.
+    /// The crash points. A name without a `.before` or `.after` suffix includes both variants.
     points: Vec<String>,
-    /// The operation as the event log must show it.
+    /// The expected one-line summary of the operation and its steps in the event log.
     pub(super) expected: String,
     pub(super) effects: Effects,
 }
 
-/// The points of a replacement's launch.
+/// The crash points in the launch of a replacement instance.
 const LAUNCH: [&str; 2] = ["operations.RequestInstance", "provisioner.order"];
-/// The points of a termination that the log has recorded.
+/// The crash points in terminating an instance, after the decision is in the Raft log.
 const TERMINATION: [&str; 2] = ["terminator.terminate", "terminator.RecordTermination"];
 
 impl Case {
@@ -79,8 +79,9 @@ impl Case {
         self.points.iter().flat_map(expand).collect()
     }
 
-    /// Returns the points that a leader must reach. An applied proposal wakes the next controller,
-    /// whose crash can come before the proposer passes its own `.after`, and has the same effect.
+    /// Returns the crash points that a leader must reach. Implied `.after` points are optional: an
+    /// applied proposal wakes the next controller, which may crash the leader before the proposing
+    /// controller reaches its `.after` point, with the same effect.
     pub(super) fn required_points(&self) -> Vec<String> {
         let mut points = self.points();
         points.retain(|point| !point.ends_with(".after") || self.points.contains(point));
@@ -88,7 +89,7 @@ impl Case {
     }
 }
 
-/// Describes a case step by step.
+/// Builds a test case by adding the operation's expected steps in order.
 struct Builder {
     case: Case,
     cause: &'static str,
@@ -101,7 +102,7 @@ impl Builder {
         self
     }
 
-    /// Adds a step that the controller `operations` starts, and that succeeds.
+    /// Adds a step that the `operations` controller starts and that is expected to succeed.
     fn step(mut self, step: &str) -> Self {
         self.log.extend([format!("{step} started"), format!("{step} succeeded")]);
         let point = format!("operations.AdvanceOperation.{}.{step}.start", self.cause);
@@ -132,7 +133,7 @@ impl Builder {
 
     fn by_provider(mut self, setting: &'static str, step: &str, requests: usize) -> Self {
         self.case.effects.provider_repairs = requests;
-        // The agent confirms a restart, whereas the leader confirms a host repair.
+        // The agent acknowledges a restart command, but the leader acknowledges a host repair.
         self.case.effects.commands += u32::from(step == "restart");
         self.repair(setting, |case| case.step(step))
     }
@@ -148,7 +149,7 @@ impl Builder {
         self.step("terminate").crashing_at(&TERMINATION)
     }
 
-    /// Adds a termination that the controller `orphans` starts.
+    /// Adds a termination step that the `orphans` controller starts.
     fn dispose(mut self) -> Self {
         self.case.effects.is_terminated = true;
         self.log.push("terminate succeeded".to_owned());
@@ -179,7 +180,8 @@ pub(super) fn all() -> Vec<Case> {
             .by_provider("reboot", "restart", 1)
             .crashing_at(&["restarter.MarkDelivered.before", "restarter.restart.after"]),
         // The next leader does not know whether the restart was sent, so it must not send another
-        // before the command's deadline. That is 15 minutes away, so the machine returns by itself.
+        // before the command's deadline. The deadline is 15 minutes away, so the test starts the
+        // machine's agent again instead of waiting.
         lost("unreachable-restart-unsent", Trigger::SilenceUntilLastCrash)
             .by_provider("reboot", "restart", 0)
             .crashing_at(&["restarter.restart.before"]),

@@ -1,5 +1,5 @@
-//! Runs each kind of operation once in a group of its own, and crashes the leader before and after
-//! each of its steps.
+//! Runs each kind of node operation once in a new replica group, and crashes the leader before and
+//! after each step of the operation.
 //!
 //! | file | purpose |
 //! |---|---|

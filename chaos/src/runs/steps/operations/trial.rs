@@ -32,11 +32,12 @@ const POOL: &str = "subject";
 /// Timeout for an operation to reach its next stage. Each new leader waits ten heartbeat timeouts
 /// before it declares a fleet's only node lost.
 const OPERATION_LIMIT: Duration = Duration::from_secs(300);
-/// The same for an orphan, which each new leader must see in two listings over a minute apart.
+/// Timeout for each stage of an operation on an orphaned instance. Each new leader must first see
+/// the instance in two cloud listings over a minute apart.
 const ORPHAN_LIMIT: Duration = Duration::from_secs(600);
 /// Interval between reads of the event log.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The steps that `verify` follows.
+/// The repair steps, each of which is followed by the `verify` step.
 const REPAIRS: [&str; 4] = ["reset-gpu", "reboot", "restart", "repair-host"];
 
 /// Runs one case in a new group. Returns its result and the violations found.
@@ -91,12 +92,12 @@ struct Trial<'a> {
     /// The fake cloud's `host:port`.
     cloud: String,
     group: Mutex<Group>,
-    /// The stand-in must send heartbeats until the case has been judged.
+    /// The harness's substitute agent, which must send heartbeats until the results are checked.
     agent: OnceLock<StandIn>,
 }
 
 impl Trial<'_> {
-    /// Restarts every replica that crashes. Returns only if that fails.
+    /// Restarts every replica that crashes. Returns only if a restart fails.
     async fn restart_crashed(&self) -> Result<(), ChaosError> {
         loop {
             self.host.clock.sleep(Duration::from_millis(20)).await;
@@ -107,7 +108,8 @@ impl Trial<'_> {
         }
     }
 
-    /// Starts the operation and waits for its end. Adds the leaders that it kills to `kills`.
+    /// Starts the operation and waits for it to end. Appends to `kills` the name of each point at
+    /// which the harness killed the leader.
     async fn drive(&self, kills: &mut Vec<String>) -> Result<(), ChaosError> {
         let node_id = self.launch().await?;
         if self.case.has_stand_in {
@@ -130,7 +132,8 @@ impl Trial<'_> {
             let last = log.steps.last();
             last.is_some_and(|(step, result)| REPAIRS.contains(step) && *result == "succeeded")
         };
-        // An agent's health report concludes `verify`, so no controller has a crash point for it.
+        // The `verify` step is completed by an agent's health report, not by a controller, so it
+        // has no crash point and the harness kills the leader instead.
         if self.wait_for("verification or end of the operation", is_verifying).await? {
             self.kill_leader().await?;
             kills.push("verify.before".to_owned());
@@ -146,7 +149,7 @@ impl Trial<'_> {
         self.case.points().iter().try_for_each(|point| self.points.arm(point))
     }
 
-    /// Launches the operation's machine and arms the crash points. Returns the ID of its node.
+    /// Launches the machine under test and arms the crash points. Returns the ID of its node.
     async fn launch(&self) -> Result<String, ChaosError> {
         let Self { host, client, cloud, .. } = self;
         // A new group applies its configuration only after it has raised its feature level.
@@ -160,7 +163,8 @@ impl Trial<'_> {
             self.arm()?;
             return ForeignMachines::new(host, cloud)?.launch(ORPHAN, &cluster_id).await;
         }
-        // Other cases must not use up the points of a replacement's launch on this one.
+        // Except in the preflight case, the crash points are armed after this launch, so that it
+        // does not trigger those meant for a replacement's launch.
         let is_subject = self.case.trigger == Trigger::Preflight;
         if is_subject {
             self.arm()?;
@@ -173,7 +177,7 @@ impl Trial<'_> {
         Ok(node_id)
     }
 
-    /// Causes the operation, unless the launch has.
+    /// Triggers the operation, unless launching the machine already did.
     async fn trigger(&self, node_id: &str) -> Result<(), ChaosError> {
         let Self { host, client, cloud, .. } = self;
         let report = |event| node_calls::report_health(client, node_id, Some(event));
@@ -198,7 +202,8 @@ impl Trial<'_> {
         call::<ScalePool>(&self.client, "scale the pool", request).await.map(drop)
     }
 
-    /// Waits until the first operation is `wanted` or has ended. Returns whether it is under way.
+    /// Waits until the first operation satisfies `wanted` or has ended. Returns whether it is still
+    /// in progress.
     async fn wait_for(
         &self,
         what: &str,
@@ -236,14 +241,14 @@ impl Trial<'_> {
     }
 }
 
-/// Configures one pool. Agents send no periodic health reports, so that `verify` waits for the
-/// harness.
+/// Configures one pool. Agents send no periodic health reports, so that the `verify` step waits for
+/// a report from the harness.
 fn prepared(group: GroupOptions, points: &CrashPoints, case: &Case) -> GroupOptions {
     let server = [
         "heartbeat_interval: 500ms",
         "heartbeat_timeout: 5s",
         "health_check_interval: 24h",
-        // The pool's only node would open the breaker.
+        // The breaker is disabled, because a failure of the pool's only node would open it.
         "breaker: {open_above_percent: 100}",
     ];
     let preflight = if case.trigger == Trigger::Preflight { ", preflight: check-gpus" } else { "" };

@@ -34,7 +34,8 @@ const INVARIANTS: [&dyn Invariant; 9] = [
     &invariants::StatesEqual,
 ];
 
-/// Adds every difference from `case` to `violations`. Returns the operations in the event log.
+/// Checks the run against the expectations in `case` and adds each mismatch to `violations`.
+/// Returns the operations in the event log.
 pub(super) async fn judge(
     host: &Host,
     replicas: &mut Group,
@@ -63,9 +64,9 @@ pub(super) async fn judge(
     Ok(lines)
 }
 
-/// Waits until all replicas are back and the pool is at its target, and collects the evidence.
+/// Waits until all replicas are ready and the pool is at its target size, then collects evidence.
 async fn collect(host: &Host, replicas: &mut Group) -> Result<Evidence, ChaosError> {
-    // The last crash point may have been reached only a moment ago.
+    // A replica may have just reached the last crash point, so it needs time to exit.
     host.clock.sleep(Duration::from_millis(200)).await;
     while let Some(index) = replicas.ended() {
         replicas.start_replica(index)?;
@@ -87,7 +88,7 @@ async fn collect(host: &Host, replicas: &mut Group) -> Result<Evidence, ChaosErr
     });
     let evidence = match converged.await {
         Ok(evidence) => evidence,
-        // `nothing-leaks` reports the final state.
+        // If the fleet never converges, the `nothing-leaks` invariant reports its final state.
         Err(_) => fleet().await?,
     };
     Ok(Evidence {
@@ -102,12 +103,12 @@ async fn collect(host: &Host, replicas: &mut Group) -> Result<Evidence, ChaosErr
 
 const CLOUD: &str = "the fake cloud";
 
-/// Sums up what the fake cloud and its agents recorded. `machine` is the operation's machine.
+/// Summarizes what the fake cloud and its agents recorded. `machine` is the machine under test.
 fn effects(ledger: &[AuditLogEntry], receipts: &[Receipt], machine: &str) -> Effects {
     let of_machine = || ledger.iter().filter(|entry| entry.instance_id.as_deref() == Some(machine));
     let launch = of_machine().find(|entry| entry.effect == Effect::Created);
     let launch_key = launch.and_then(|entry| entry.idempotency_key.as_ref());
-    // A leader's POST requests about a machine are its launch, restarts and host repairs.
+    // Apart from the launch, a leader's POST requests for a machine are restarts and host repairs.
     let repairs = of_machine().filter(|entry| {
         entry.method == "POST"
             && entry.session.is_some_and(|session| session > 0)

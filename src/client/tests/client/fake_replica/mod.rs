@@ -65,7 +65,7 @@ pub struct State {
     pub could_not_run: Vec<String>,
     /// Number of upcoming acknowledgments that fail without taking effect.
     pub lose_acknowledgements: usize,
-    /// If set, polls fail after this many more.
+    /// If set, the number of command polls that succeed before polls start to fail.
     pub polls_until_failure: Option<usize>,
     /// The interval returned in heartbeat responses.
     pub next_interval_ms: u32,

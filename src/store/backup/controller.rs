@@ -5,14 +5,14 @@ use navarch_config::BackupConfig;
 use navarch_fleet::{FleetState, required_level};
 use navarch_host::{Clock, Spawner};
 use navarch_proto::fleet::{RecordBackup, proposal::Kind};
-use navarch_store::{
-    backup::{
-        BackupDirectory, BackupError, BackupName, Outcomes, Owner, SnapshotSource, pause_after,
-        run_command, slot_ms,
-    },
-    leader::{Controller, LeaderSession, Report},
-};
 use tokio_util::sync::CancellationToken;
+
+use super::{
+    BackupDirectory, BackupError, BackupName, Outcomes, Owner, SnapshotSource,
+    command::run_command,
+    schedule::{pause_after, slot_ms},
+};
+use crate::leader::{Controller, LeaderSession, Report};
 
 const NAME: &str = "backup";
 /// Timeout for saving and verifying a backup file.
@@ -276,5 +276,5 @@ fn can_record_backups(fleet: &FleetState) -> bool {
 }
 
 #[cfg(test)]
-#[path = "backup_test.rs"]
+#[path = "controller_test.rs"]
 mod tests;

@@ -1,4 +1,10 @@
-use super::*;
+//! Tests of the record of one circuit breaker.
+
+use std::collections::BTreeSet;
+
+use navarch_fleet::{
+    Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerTrip, LogTime, Zone,
+};
 
 fn forced(open: bool, until_ms: u64) -> Option<BreakerOverride> {
     Some(BreakerOverride {
@@ -41,7 +47,7 @@ fn breaker_override_takes_precedence_until_it_expires() {
 }
 
 #[test]
-fn heartbeat_timeout_restarts_when_a_forced_open_breaker_override_expires() {
+fn heartbeat_timeout_restarts_when_an_override_forcing_a_circuit_breaker_open_expires() {
     let breaker = |forced| Breaker { forced, ..Breaker::default() };
     let now = LogTime::from_ms(20);
     assert_eq!(breaker(forced(true, 15)).resumed(now), Some(LogTime::from_ms(15)));

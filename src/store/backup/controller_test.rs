@@ -3,18 +3,18 @@ use std::{fs, io, path::Path, sync::Mutex};
 use futures::{StreamExt as _, stream};
 use navarch_cluster::ExportError;
 use navarch_host::{Instant, SystemSpawner};
-use navarch_proto::fleet::SetLevel;
-use navarch_store::{
-    FleetStore,
+use navarch_proto::fleet::{ApplyFleetSpec, SetLevel};
+use tempfile::TempDir;
+
+use super::*;
+use crate::{
+    Author, FleetStore,
     backup::{
         Chunks,
         testing::{chunks_of, files, snapshot_of},
     },
+    testing::{TestGroup, propose},
 };
-use tempfile::TempDir;
-
-use super::*;
-use crate::testing::{TestFleet, pool};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR_MS: u64 = 3_600_000;
@@ -53,7 +53,8 @@ impl SnapshotSource for Source {
 
 /// A leader that is configured to take hourly backups.
 struct Fixture {
-    world: TestFleet,
+    group: TestGroup,
+    leader: LeaderSession,
     root: TempDir,
     parts: BackupParts,
     source: Arc<Source>,
@@ -63,14 +64,17 @@ impl Fixture {
     /// Creates a fixture whose backup command runs `script` in a shell, with the file's path as
     /// `$0`. An empty script configures no command.
     fn new(script: &str) -> Self {
-        let world = TestFleet::new(vec![pool("a", 0, 5)]);
+        let group = TestGroup::new();
+        let (store, session) = group.leading(1);
+        let leader =
+            LeaderSession::new(session, store.clone(), Duration::from_millis(300)).of(NAME);
         let root = tempfile::tempdir().unwrap();
         let mut config = BackupConfig::new(60 * MINUTE, root.path().join("backups"));
         fs::create_dir(&config.directory).unwrap();
         if !script.is_empty() {
             config.command = ["/bin/sh", "-c", script].map(str::to_owned).into();
         }
-        let source = Arc::new(Source { store: world.store.clone(), fault: Mutex::default() });
+        let source = Arc::new(Source { store, fault: Mutex::default() });
         let parts = BackupParts {
             config,
             owner: Owner::new("r1", "cluster-1"),
@@ -78,7 +82,20 @@ impl Fixture {
             spawner: SystemSpawner::current(),
             outcomes: Arc::default(),
         };
-        Self { world, root, parts, source }
+        let fixture = Self { group, leader, root, parts, source };
+        let yaml = "providers:\n  cloud: {type: fake}\n\
+                    pools:\n  a: {provider: cloud, instance_type: h100-8x, max_nodes: 5}\n";
+        let spec = Some(navarch_config::parse_fleet(yaml, "").unwrap());
+        fixture.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..Default::default() }));
+        fixture
+    }
+
+    fn accept(&self, kind: Kind) {
+        propose(self.leader.store(), kind, &Author::caller("operator")).unwrap();
+    }
+
+    fn fleet(&self) -> Arc<FleetState> {
+        self.leader.view().fleet
     }
 
     fn session(&self) -> Backups {
@@ -95,12 +112,12 @@ impl Fixture {
 
     /// Runs one pass with the fake clock stopped, using the real file system and real processes.
     async fn pass(&self, backups: &mut Backups) -> Report {
-        backups.reconcile(&self.world.leader(NAME)).await
+        backups.reconcile(&self.leader).await
     }
 
     /// Returns the number of seconds until the backup controller runs again.
     fn rest(&self, backups: &Backups) -> u64 {
-        backups.situation(&self.world.fleet(), self.world.now_ms()).rest().as_secs()
+        backups.situation(&self.fleet(), self.leader.now_ms()).rest().as_secs()
     }
 }
 
@@ -133,12 +150,12 @@ async fn each_backup_interval_produces_one_readable_backup() {
     // The test clock starts at 22:13:20.
     assert_eq!(fixture.files(), ["navarch-20231114T221320Z-r1-cluster1.snapshot"]);
     let last = fixture.parts.outcomes.last().unwrap();
-    let (saved, fleet) = navarch_store::read_saved(last.path.as_ref()).unwrap();
-    assert_eq!(fleet.hash(), fixture.world.fleet().hash());
+    let (saved, fleet) = crate::read_saved(last.path.as_ref()).unwrap();
+    assert_eq!(fleet.hash(), fixture.fleet().hash());
     assert_eq!((saved.info().last_index, saved.info().bytes), (last.log_index, last.bytes));
     assert_eq!(last.slot_ms, last.taken_ms - 800_000);
     for (minutes, count) in [(46, 1), (1, 2), (59, 2), (1, 3)] {
-        fixture.world.advance(minutes * 60).await;
+        fixture.group.advance(minutes * 60).await;
         assert_eq!(fixture.pass(&mut backups).await.failed, 0);
         assert_eq!(fixture.files().len(), count, "{:?}", fixture.files());
     }
@@ -155,10 +172,10 @@ async fn backups_are_recorded_in_raft_log_from_feature_level_1() {
     let fixture = Fixture::new("");
     let mut backups = fixture.session();
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
-    assert_eq!(fixture.world.fleet().last_backup(), None);
-    fixture.world.accept(Kind::SetLevel(SetLevel { level: 1 }));
+    assert_eq!(fixture.fleet().last_backup(), None);
+    fixture.accept(Kind::SetLevel(SetLevel { level: 1 }));
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
-    assert_eq!(fixture.world.fleet().last_backup().cloned(), fixture.parts.outcomes.last());
+    assert_eq!(fixture.fleet().last_backup().cloned(), fixture.parts.outcomes.last());
     // The next leader has a separate, empty backup directory.
     let mut next = Fixture { root: tempfile::tempdir().unwrap(), ..fixture };
     next.parts.config.directory = next.root.path().to_owned();
@@ -166,9 +183,9 @@ async fn backups_are_recorded_in_raft_log_from_feature_level_1() {
     let mut backups = next.session();
     assert_eq!(next.pass(&mut backups).await, Report::default());
     assert_eq!(next.rest(&backups), 60);
-    next.world.advance(3_600).await;
+    next.group.advance(3_600).await;
     assert_eq!(next.pass(&mut backups).await.steps, 2);
-    assert_eq!(next.world.fleet().last_backup().cloned(), next.parts.outcomes.last());
+    assert_eq!(next.fleet().last_backup().cloned(), next.parts.outcomes.last());
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -177,7 +194,7 @@ async fn failed_backup_is_reported_and_retried_with_backoff() {
     let away = fixture.root.path().join("away");
     fs::rename(fixture.directory(), &away).unwrap();
     let mut backups = fixture.session();
-    let begun_ms = fixture.world.now_ms();
+    let begun_ms = fixture.leader.now_ms();
     for (attempts, pause) in [(1, 5), (2, 10), (3, 20)] {
         let report = fixture.pass(&mut backups).await;
         assert!(report.last_error.contains("create the directory or mount"), "{report:?}");
@@ -189,7 +206,7 @@ async fn failed_backup_is_reported_and_retried_with_backoff() {
         let failing = fixture.parts.outcomes.failing().unwrap();
         assert_eq!((failing.attempts, failing.since_ms), (attempts, begun_ms));
         assert_eq!(fixture.rest(&backups), pause);
-        fixture.world.advance(pause).await;
+        fixture.group.advance(pause).await;
     }
     fs::rename(&away, fixture.directory()).unwrap();
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
@@ -207,13 +224,13 @@ async fn failed_or_hung_export_does_not_block_later_backups() {
         *fixture.source.fault.lock().unwrap() = Some(fault);
         let report = fixture.pass(&mut backups).await;
         assert!(report.last_error.contains(words), "{report:?}");
-        fixture.world.advance(10).await;
+        fixture.group.advance(10).await;
     }
     *fixture.source.fault.lock().unwrap() = Some(Fault::Hang);
     let (report, ()) =
-        tokio::join!(fixture.pass(&mut backups), fixture.world.group.time.advance(SAVE_LIMIT));
+        tokio::join!(fixture.pass(&mut backups), fixture.group.time.advance(SAVE_LIMIT));
     assert!(report.last_error.contains("check that the disk is responding"), "{report:?}");
-    fixture.world.advance(20).await;
+    fixture.group.advance(20).await;
     // The next pass waits for the cancelled writer thread, which leaves no file behind.
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
     assert_eq!(fixture.files().len(), 1, "{:?}", fixture.files());
@@ -229,17 +246,17 @@ async fn failed_backup_command_is_retried_with_same_file() {
         report.last_error.contains("server.backup.command failed and will be retried: /bin/sh"),
         "{report:?}"
     );
-    fixture.world.advance(5).await;
+    fixture.group.advance(5).await;
     assert_eq!(fixture.pass(&mut backups).await.failed, 1);
     fs::write(fixture.root.path().join("up"), "").unwrap();
-    fixture.world.advance(10).await;
+    fixture.group.advance(10).await;
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
     let [file] = &fixture.files()[..] else { panic!("{:?}", fixture.files()) };
     let asked = fs::read_to_string(fixture.root.path().join("asked")).unwrap();
     let path = fixture.directory().join(file);
     assert_eq!(asked, format!("{}\n", path.display()).repeat(3));
     // The next hourly backup is saved to a new file.
-    fixture.world.advance(3_600).await;
+    fixture.group.advance(3_600).await;
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
     assert_eq!(fixture.files().len(), 2);
 }
@@ -247,7 +264,7 @@ async fn failed_backup_command_is_retried_with_same_file() {
 #[tokio::test(flavor = "current_thread")]
 async fn leader_without_confirmed_lease_takes_no_backup() {
     let fixture = Fixture::new("");
-    fixture.world.group.group.cut_off(navarch_cluster::ReplicaId(1));
+    fixture.group.group.cut_off(navarch_cluster::ReplicaId(1));
     let report = fixture.pass(&mut fixture.session()).await;
     assert!(report.last_error.contains("so the action was skipped"), "{report:?}");
     assert_eq!((fixture.files(), fixture.parts.outcomes.counts()), (Vec::new(), (0, 0)));

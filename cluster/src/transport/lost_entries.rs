@@ -1,0 +1,37 @@
+//! Detects a follower that has lost entries which it acknowledged, for example because it was
+//! started on an old copy of its data directory.
+//!
+//! openraft never sends those entries again under the same leader, yet counts the follower's
+//! conflicts as answered heartbeats. The follower would look live although it can commit nothing.
+
+use openraft::{async_runtime::watch::WatchReceiver as _, raft::AppendError};
+use tonic::Status;
+
+use super::{
+    messages::AppendResult,
+    network::{Peer, RpcError, rpc_error},
+};
+use crate::context::Context;
+
+/// Turns a conflict at an acknowledged entry into an error, so that the peer counts as unreachable.
+pub(super) fn check(
+    context: &Context,
+    peer: &Peer,
+    result: AppendResult,
+) -> Result<AppendResult, RpcError> {
+    let Err(AppendError::Conflict { log_id, .. }) = &result else { return Ok(result) };
+    let acknowledged = context.running().and_then(|running| {
+        let metrics = running.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        *metrics.replication.as_ref()?.get(&peer.id)?
+    });
+    if acknowledged.is_none_or(|acknowledged| acknowledged < *log_id) {
+        return Ok(result);
+    }
+    let message = format!(
+        "it has lost log entry {}, which it had acknowledged, so its data directory is outdated; \
+         replace the replica",
+        log_id.index
+    );
+    Err(rpc_error(peer, &Status::failed_precondition(message)))
+}

@@ -1,0 +1,111 @@
+//! Finds changes to a provider after which it could no longer see its machines. They would count as
+//! gone while they keep running.
+
+use std::collections::BTreeSet;
+
+use navarch_fleet::FleetState;
+use navarch_proto::fleet::{FleetSpec, ProviderSpec};
+
+/// Describes the first change in `wanted` that would hide a provider's machines from Navarch, and
+/// the remedy. The state machine itself rejects a change of type, URL or project.
+pub(super) fn describe(fleet: &FleetState, wanted: &FleetSpec) -> Option<String> {
+    wanted.providers.iter().find_map(|after| {
+        let before = fleet.provider_spec(&after.name).filter(|one| one.r#type == after.r#type)?;
+        match &*after.r#type {
+            "aws" => dropped_region(fleet, before, after),
+            "kubernetes" => changed_namespace(fleet, before, after),
+            _ => None,
+        }
+    })
+}
+
+fn dropped_region(
+    fleet: &FleetState,
+    before: &ProviderSpec,
+    after: &ProviderSpec,
+) -> Option<String> {
+    let (name, listed, kept) = (&after.name, regions(before), regions(after));
+    // Without a listed region, the provider uses that of its environment.
+    let is_dropped = |region: &str| {
+        !kept.contains(region) && (listed.contains(region) || listed.is_empty() && !kept.is_empty())
+    };
+    let machines = || {
+        let own = fleet.instances().filter(|one| one.provider.as_str() == name);
+        own.filter(|one| !one.is_finished() && !one.region.is_empty())
+    };
+    let region = &machines().find(|one| is_dropped(&one.region))?.region;
+    Some(format!(
+        "provider {name} could no longer find or terminate its machines in {region} ({}); keep the \
+         region until they are terminated, or apply with --force to abandon them",
+        machines().filter(|one| one.region == *region).count()
+    ))
+}
+
+fn regions(spec: &ProviderSpec) -> BTreeSet<&str> {
+    let all = option(spec, "regions").split(',').chain([spec.region.as_str()]);
+    all.filter(|region| !region.is_empty()).collect()
+}
+
+fn changed_namespace(
+    fleet: &FleetState,
+    before: &ProviderSpec,
+    after: &ProviderSpec,
+) -> Option<String> {
+    let key = ["context", "namespace"]
+        .into_iter()
+        .find(|key| option(before, key) != option(after, key))?;
+    let (name, machines) = (&after.name, fleet.machines_at(&after.name));
+    (machines > 0).then(|| {
+        format!(
+            "with {key} {:?} instead of {:?}, provider {name} may no longer find or terminate its \
+             machines ({machines}); add a provider with a different name, or apply with --force if \
+             they are in the same cluster and namespace",
+            option(after, key),
+            option(before, key)
+        )
+    })
+}
+
+fn option<'a>(spec: &'a ProviderSpec, key: &str) -> &'a str {
+    spec.options.get(key).map_or("", String::as_str)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operator::held_machines_test::{fleet_with, spec};
+
+    fn provider(kind: &str, region: &str, options: &[(&str, &str)]) -> FleetSpec {
+        let mut spec = spec("");
+        let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        spec.providers[0] = ProviderSpec {
+            name: "cloud".to_owned(),
+            r#type: kind.to_owned(),
+            region: region.to_owned(),
+            options: options.collect(),
+            ..ProviderSpec::default()
+        };
+        spec
+    }
+
+    #[test]
+    fn region_cannot_be_removed_from_a_provider_while_it_has_machines() {
+        let fleet = fleet_with(provider("aws", "eu", &[("regions", "us,asia")])).view().fleet;
+        assert_eq!(describe(&fleet, &provider("aws", "us", &[("regions", "eu")])), None);
+        let message = describe(&fleet, &provider("aws", "us", &[("regions", "asia")])).unwrap();
+        assert!(message.contains("its machines in eu (2)"), "{message}");
+        let fleet = fleet_with(provider("aws", "", &[])).view().fleet;
+        let is_refused = |region| describe(&fleet, &provider("aws", region, &[])).is_some();
+        assert_eq!(["", "eu", "us"].map(is_refused), [false, false, true]);
+    }
+
+    #[test]
+    fn kubernetes_provider_cannot_change_namespace_or_context_while_it_has_machines() {
+        let pods = |options: &[(&str, &str)]| provider("kubernetes", "eu", options);
+        let fleet = fleet_with(pods(&[("namespace", "a")])).view().fleet;
+        assert_eq!(describe(&fleet, &pods(&[("namespace", "a"), ("image", "new")])), None);
+        let message = describe(&fleet, &pods(&[("namespace", "b")])).unwrap();
+        assert!(message.starts_with(r#"with namespace "b" instead of "a""#), "{message}");
+        assert!(describe(&fleet, &pods(&[("namespace", "a"), ("context", "other")])).is_some());
+    }
+}

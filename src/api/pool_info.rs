@@ -1,0 +1,50 @@
+//! Builds a pool's API message. The replicated state counts a node with overdue heartbeats as
+//! healthy, or as a ready spare, until it is marked as lost, so those counts are corrected using
+//! heartbeat times.
+
+use navarch_fleet::{FleetState, LogTime, Pool};
+use navarch_proto::api::{PoolInfo, SparesInfo};
+use navarch_provider::drift::Drift;
+use navarch_scaling::Autoscalers;
+use navarch_store::liveness::Liveness;
+
+/// Converts a pool to its API message. Adds the number of drifted instances and the name of the
+/// autoscaler that made the last decision, which may be a custom one.
+pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> PoolInfo {
+    let (name, info) = (pool.name.as_str(), fleet.pool_info(pool));
+    let healthy = fleet.nodes_in_pool(name).filter(|node| fleet.counts_as_healthy(node));
+    let drifted = Drift::current(fleet, name).map_or(0, |drift| drift.instances().len());
+    let author = pool.decision.as_ref().and_then(|last| Autoscalers::author(&last.reason));
+    PoolInfo {
+        healthy_nodes: count(healthy.filter(|node| !liveness.is_silent(fleet, node, now))),
+        drifted: u32::try_from(drifted).unwrap_or(u32::MAX),
+        autoscaler: author.map_or(info.autoscaler, str::to_owned),
+        spares: spares(fleet, liveness, pool, now),
+        ..info
+    }
+}
+
+/// Returns the number of a pool's ready spares whose heartbeat is not overdue.
+pub(crate) fn ready_spares(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    pool: &str,
+    now: LogTime,
+) -> u32 {
+    count(fleet.ready_spares(pool).filter(|node| !liveness.is_silent(fleet, node, now)))
+}
+
+/// Returns the API form of a pool's spares, or `None` if the pool never had any.
+pub(crate) fn spares(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    pool: &Pool,
+    now: LogTime,
+) -> Option<SparesInfo> {
+    let info = fleet.spares_info(pool, now)?;
+    Some(SparesInfo { ready: ready_spares(fleet, liveness, pool.name.as_str(), now), ..info })
+}
+
+fn count(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
+}

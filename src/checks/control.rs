@@ -1,0 +1,76 @@
+//! The control run: before a node is blamed, the same check must pass on other machines of its kind.
+//! Otherwise a wrong minimum or a broken image would have one node after another replaced.
+
+use navarch_fleet::limits::MAX_SWEEP_RUNS;
+use navarch_proto::api::{CheckRun, CheckRunState};
+
+use crate::{
+    search::{Candidate, Search},
+    standing::{ROUNDS, current_runs, has_failed},
+};
+
+#[allow(clippy::cast_possible_truncation, reason = "the constant is small")]
+const CONTROL_ROUND: u32 = ROUNDS as u32 + 1;
+
+impl Search<'_> {
+    /// Returns the runs of the current pass whose machines are all of the same kind as node `id`.
+    fn runs_like(&self, id: &str) -> impl Iterator<Item = &CheckRun> {
+        let kind_of = |id: &str| self.node(id).map(|node| &node.kind);
+        let kind = kind_of(id);
+        current_runs(self.sweep)
+            .filter(move |run| run.node_ids.iter().all(|id| kind_of(id) == kind))
+    }
+
+    /// Returns whether machines of the same kind as node `id` have passed in the current pass.
+    pub(crate) fn can_pass(&self, id: &str) -> bool {
+        self.runs_like(id).any(|run| run.state() == CheckRunState::Passed)
+    }
+
+    fn control(&self, id: &str) -> Option<&CheckRun> {
+        self.runs_like(id).find(|run| run.round == CONTROL_ROUND)
+    }
+
+    /// Returns the members whose verdict depends on a control run that has not started.
+    pub(crate) fn in_need_of_control(&self) -> impl Iterator<Item = &Candidate<'_>> {
+        self.nodes.iter().filter(|node| {
+            self.standings.get(node.id).is_faulty()
+                && self.member(node.id).is_some()
+                && !self.can_pass(node.id)
+                && self.control(node.id).is_none()
+                && self.sweep.runs.len() < MAX_SWEEP_RUNS
+        })
+    }
+
+    /// Returns a control run, if one is needed and enough other nodes are idle.
+    pub(crate) fn control_round(&self) -> Option<CheckRun> {
+        self.in_need_of_control().find_map(|suspect| {
+            let is_fit = |node: &&Candidate<'_>| {
+                node.kind == suspect.kind
+                    && node.is_available()
+                    && !self.standings.get(node.id).is_faulty()
+            };
+            let mut others: Vec<_> = self.nodes.iter().filter(is_fit).collect();
+            others.sort_by_key(|node| (!node.has_passed, node.domain));
+            let chosen = others.get(..self.nodes_per_run() as usize)?;
+            let node_ids = chosen.iter().map(|node| node.id.to_owned()).collect();
+            Some(CheckRun { round: CONTROL_ROUND, node_ids, ..CheckRun::default() })
+        })
+    }
+
+    /// Describes why a node that has failed every run is not blamed.
+    pub(crate) fn why_not_blamed(&self, id: &str) -> String {
+        let why = match self.control(id) {
+            Some(run) if has_failed(run) => format!(
+                "a control run without the node also failed, so the check or the fabric is \
+                 probably at fault: {}",
+                run.message
+            ),
+            Some(run) => format!("a control run without the node had no result: {}", run.message),
+            None => {
+                "no other machine of its kind was idle for a control run, which would show that the check can pass"
+                    .to_owned()
+            }
+        };
+        format!("failed {ROUNDS} runs, but {why}")
+    }
+}

@@ -1,0 +1,145 @@
+//! Tests of scheduler nodes that are ambiguous, missing or unexpected.
+
+use navarch_proto::fleet::{ApplyFleetSpec, FailInstance, FailureKind, FleetSpec, proposal::Kind};
+
+use super::scheduling_test::{Fixture, world};
+
+async fn joined(count: u32) -> Fixture {
+    let mut world = world(count, 0);
+    world.fleet.raise_level_to(2);
+    world.poll().await;
+    world
+}
+
+fn configure(world: &Fixture, change: impl FnOnce(&mut FleetSpec)) {
+    let mut spec = FleetSpec::clone(world.fleet.fleet().spec().unwrap());
+    change(&mut spec);
+    let apply = ApplyFleetSpec { spec: Some(spec), force: true, ..Default::default() };
+    world.fleet.accept(Kind::ApplyFleetSpec(apply));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drain_of_a_renamed_machine_waits_for_its_jobs_despite_a_stale_scheduler_entry() {
+    for (stale, current) in [("n1", "renamed"), ("renamed", "n1")] {
+        let mut world = joined(1).await;
+        world.slurm.join("renamed", "i1");
+        world.slurm.change(stale, |node| node.is_responding = false);
+        world.slurm.run(current, &["job 17"]);
+        world.drain(0);
+        for _ in 0..4 {
+            world.poll().await;
+        }
+        assert_eq!(world.slurm.take_calls(), [format!("hold {current}: fan")]);
+        assert_eq!(world.state("m-i1"), "draining");
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drained_machine_that_rejoins_the_scheduler_under_a_new_name_is_cordoned_again() {
+    let mut world = joined(1).await;
+    world.drain(0);
+    world.poll().await;
+    world.poll().await;
+    world.slurm.take_calls();
+    world.slurm.change("n1", |node| node.is_responding = false);
+    world.slurm.join("renamed", "i1");
+    world.poll().await;
+    assert_eq!(world.state("m-i1"), "drained");
+    assert!(world.slurm.take_calls()[0].starts_with("hold renamed"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drain_does_not_finish_while_the_scheduler_lists_none_of_the_fleet_nodes() {
+    let mut world = joined(2).await;
+    world.fleet.register("standalone", "z1", None);
+    world.slurm.join("n3", "standalone");
+    for name in ["n1", "n2"] {
+        world.slurm.change(name, |node| node.machine_ids = vec!["foreign".to_owned()]);
+    }
+    world.drain(0);
+    for _ in 0..10 {
+        world.poll().await;
+    }
+    assert!(world.poll().await.last_error.starts_with("Slurm knows no node of pool a"));
+    assert!(world.scheduler_status("m-i1").1.contains("Slurm knows no node of pool a"));
+    assert_eq!(world.state("m-i1"), "draining");
+    world.slurm.join("back", "i2");
+    for _ in 0..10 {
+        world.poll().await;
+    }
+    assert_eq!(world.state("m-i1"), "drained");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_whose_launch_timed_out_is_not_removed_from_the_scheduler_while_it_responds() {
+    let mut world = joined(1).await;
+    world.scale(2);
+    world.fleet.order("late", "a");
+    world.fleet.accept(Kind::FailInstance(FailInstance {
+        instance_id: "late".to_owned(),
+        kind: FailureKind::LaunchTimeout.into(),
+        ..FailInstance::default()
+    }));
+    world.slurm.join("n2", "late");
+    world.poll().await;
+    assert_eq!(world.slurm.take_calls(), [""; 0]);
+    world.slurm.change("n2", |node| node.is_responding = false);
+    world.poll().await;
+    assert_eq!(world.slurm.take_calls(), ["remove n2"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drain_still_waits_for_jobs_after_the_pool_and_its_scheduler_are_removed_from_config() {
+    let mut world = joined(1).await;
+    world.slurm.run("n1", &["job 17"]);
+    configure(&world, |spec| {
+        spec.pools.clear();
+        spec.settings.get_or_insert_default().notifier = None;
+    });
+    world.drain(0);
+    world.poll().await;
+    world.poll().await;
+    assert_eq!(world.scheduler_status("m-i1").1, "job 17");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scheduler_cordon_is_cleared_when_the_scheduler_is_removed_from_the_configuration() {
+    let mut world = joined(1).await;
+    world.slurm.change("n1", |node| node.cordoned_by_others = Some("fan".to_owned()));
+    world.poll().await;
+    assert!(world.fleet.node("m-i1").maintenance_since().is_some());
+    configure(&world, |spec| {
+        (spec.pools[0].autoscaling, spec.pools[0].workload) = (None, None);
+        spec.settings.get_or_insert_default().notifier = None;
+    });
+    let node = world.fleet.node("m-i1");
+    assert_eq!((node.maintenance_since(), node.scheduler.is_some()), (None, false));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_keeps_a_busy_machine_whose_agent_has_not_registered() {
+    let mut world = joined(1).await;
+    world.scale(2);
+    world.fleet.launched("i2", "a");
+    world.slurm.join("n2", "i2");
+    world.slurm.run("n2", &["job 17"]);
+    world.scale(0);
+    world.poll().await;
+    world.scale_down();
+    assert!(world.fleet.instance("i2").is_live());
+    let pool = world.fleet.fleet().pool("a").unwrap().clone();
+    assert!(pool.scale_down_held.contains("job 17"), "{}", pool.scale_down_held);
+    assert_eq!(pool.demand.as_ref().unwrap().nodes, Some(1));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn protected_node_that_is_not_ready_still_counts_toward_demand() {
+    let mut world = joined(2).await;
+    world.slurm.run("n1", &["job 17"]);
+    world.slurm.change("n2", |node| {
+        node.protection = Some("it is reserved".to_owned());
+        node.not_ready = Some("it is down".to_owned());
+    });
+    world.poll().await;
+    assert_eq!(world.fleet.fleet().pool("a").unwrap().demand.as_ref().unwrap().nodes, Some(2));
+}

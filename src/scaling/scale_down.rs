@@ -1,0 +1,108 @@
+//! Plans a pool's scale-down. The controller executes this plan, and the API reports it.
+
+use std::collections::BTreeSet;
+
+use navarch_fleet::{FleetState, Instance, InstanceState, LogTime, Node, Pool};
+use navarch_store::liveness::Liveness;
+
+use crate::surplus::{removal_order, surplus};
+
+/// What a scale-down may remove, according to the replicated state and the heartbeats. A scheduler
+/// can still reorder or protect the candidates.
+#[derive(Default)]
+pub struct ScaleDownPlan<'a> {
+    /// The machines that may be removed, in order of preference.
+    pub candidates: Vec<&'a Instance>,
+    /// How many of the candidates the pool does not need.
+    pub count: usize,
+    /// How many surplus machines are already leaving for another cause.
+    pub leaving: usize,
+    /// Whether any machine was excluded from the candidates because it is under maintenance.
+    pub has_protected: bool,
+    /// A node from a restored snapshot that has neither sent a heartbeat since nor been marked as
+    /// lost. Its machine may be gone, and its replacement would then look like a surplus, so nothing
+    /// may be removed yet.
+    pub awaited: Option<&'a Node>,
+    /// The instances whose nodes have sent no heartbeat since a restore.
+    unconfirmed: BTreeSet<&'a str>,
+}
+
+impl<'a> ScaleDownPlan<'a> {
+    /// Plans the scale-down of a pool to its current target.
+    pub fn of(fleet: &'a FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> Self {
+        let is_protected = |node: &Node| fleet.is_protected_from_scale_down(node, now);
+        Self::new(fleet, liveness, pool.name.as_str(), pool.target, is_protected)
+    }
+
+    /// Plans the scale-down to an operator's new `target`. Maintenance protects no node from it.
+    pub fn requested(fleet: &'a FleetState, liveness: &Liveness, pool: &str, target: u32) -> Self {
+        Self::new(fleet, liveness, pool, target, |_| false)
+    }
+
+    fn new(
+        fleet: &'a FleetState,
+        liveness: &Liveness,
+        pool: &str,
+        target: u32,
+        is_protected: impl Fn(&Node) -> bool,
+    ) -> Self {
+        let (mut plan, mut surplus) = (Self::default(), surplus(fleet, pool, target));
+        if surplus == 0 {
+            return plan;
+        }
+        for (instance, node) in unconfirmed(fleet, liveness, pool) {
+            plan.unconfirmed.insert(instance.id.as_str());
+            if !node.is_lost() {
+                plan.awaited.get_or_insert(node);
+            } else if is_protected(node) {
+                // No other machine is removed in place of one that is probably gone.
+                surplus = surplus.saturating_sub(1);
+            }
+        }
+        plan.count = fleet.gate(fleet.log_time()).removable(pool, surplus);
+        plan.leaving = surplus - plan.count;
+        let last_seen = |node: &Node| liveness.last_seen(fleet, node.number);
+        for instance in removal_order(fleet, pool, target, last_seen) {
+            match fleet.node_of_instance(instance.id.as_str()) {
+                Some(node) if fleet.leaves_unreplaced(node) => {}
+                Some(node) if fleet.is_in_outage(node) && !fleet.is_retiring(pool) => {}
+                Some(node) if is_protected(node) => plan.has_protected = true,
+                _ => plan.candidates.push(instance),
+            }
+        }
+        plan
+    }
+
+    /// Returns whether the instance is from a restored snapshot and has been silent since. Such
+    /// machines are removed first.
+    pub fn may_be_gone(&self, instance: &Instance) -> bool {
+        self.unconfirmed.contains(instance.id.as_str())
+    }
+
+    /// Returns the machines that are removed unless a workload system objects.
+    pub fn removals(&self) -> Vec<&'a Instance> {
+        let mut removals = self.candidates.clone();
+        removals.sort_by_key(|one| !self.may_be_gone(one));
+        removals.truncate(self.count);
+        removals
+    }
+}
+
+/// Returns a pool's running instances whose nodes have sent no heartbeat since a restore.
+fn unconfirmed<'a>(
+    fleet: &'a FleetState,
+    liveness: &Liveness,
+    pool: &str,
+) -> Vec<(&'a Instance, &'a Node)> {
+    if fleet.restored_ms() == 0 {
+        return Vec::new();
+    }
+    let running = fleet.instances_in_pool(pool).filter(|one| one.state == InstanceState::Running);
+    let with_nodes =
+        running.filter_map(|one| Some((&**one, &**fleet.node_of_instance(one.id.as_str())?)));
+    let is_silent = |node: &Node| {
+        liveness.last_seen_ms(fleet, node.number).max(node.registered_at.as_ms())
+            < fleet.restored_ms()
+    };
+    with_nodes.filter(|(_, node)| is_silent(node)).collect()
+}

@@ -1,0 +1,25 @@
+//! Decides whether a node is shown as silent. The replicated state marks a node as lost only later,
+//! and an open breaker can delay that indefinitely.
+
+use navarch_fleet::{FleetState, LogTime, Node};
+
+use crate::liveness::{Liveness, interval_hint_ms, timeout_ms};
+
+/// The maximum delay before a follower learns of a heartbeat through a liveness digest.
+const DIGEST_MS: u64 = 10_000;
+
+/// Returns whether a node whose last heartbeat was at `seen` counts as silent, allowing for the
+/// delay until followers learn of a heartbeat.
+pub fn is_silent(fleet: &FleetState, node: &Node, seen: LogTime, now: LogTime) -> bool {
+    let interval_ms = interval_hint_ms(fleet.settings(), fleet.node_count());
+    let limit_ms = timeout_ms(fleet.settings(), interval_ms) + DIGEST_MS;
+    seen.max(node.registered_at).plus_ms(limit_ms) < now
+}
+
+impl Liveness {
+    /// Returns whether the node has sent a heartbeat, and its next one is overdue.
+    #[doc(hidden)]
+    pub fn is_silent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> bool {
+        self.last_seen(fleet, node.number).is_some_and(|seen| is_silent(fleet, node, seen.at, now))
+    }
+}
