@@ -47,9 +47,7 @@ impl Drop for Process {
 
 impl Process {
     async fn start() -> Self {
-        // The port is released before the server binds it, but the system is unlikely to reassign
-        // it this soon.
-        let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let free = || SocketAddr::from(([127, 0, 0, 1], navarch_testing::free_port()));
         let data = tempfile::tempdir().unwrap();
         let (address, peers) = (free(), free());
         let config = data.path().join("r1.yaml");

@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
 };
@@ -35,7 +34,7 @@ struct HostMachine {
 impl HostMachine {
     fn start(folder: PathBuf, authorized: &Path) -> Self {
         fs::create_dir(&folder).unwrap();
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = navarch_testing::free_port();
         let path = |name: &str| folder.join(name).display().to_string();
         run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &path("host_key")]);
         let config = format!(

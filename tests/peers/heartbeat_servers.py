@@ -39,7 +39,6 @@ class Servers(abc.ABC):
     def __init__(self, folder: pathlib.Path, ttl: int) -> None:
         self.folder, self.ttl = folder, ttl
         self.processes: list[subprocess.Popen[bytes]] = []
-        self.used_ports: set[int] = set()
         self.api_ports = self.choose_ports()
         self.certificate, self.key = str(folder / "certificate.pem"), str(folder / "key.pem")
         command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=benchmark"]
@@ -65,11 +64,7 @@ class Servers(abc.ABC):
 
     def choose_ports(self) -> list[int]:
         """Returns an unused port for each server."""
-        ports: set[int] = set()
-        while len(ports) < SERVERS:
-            ports |= {free_port()} - self.used_ports
-        self.used_ports |= ports
-        return sorted(ports)
+        return sorted(free_port() for _ in range(SERVERS))
 
     def spawn(self, arguments: list[str]) -> None:
         """Starts a server that is killed when the calling thread exits. It inherits no settings from the environment."""

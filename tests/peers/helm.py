@@ -149,8 +149,6 @@ def check_command_lines(programs: Programs, objects: Tree) -> None:
     """Runs the replica, the agent and the CLI as rendered, but on loopback and with all paths in the test's folder."""
     root = programs.folder
     public, peers = free_port(), free_port()
-    while peers == public:
-        peers = free_port()
     ports = {"50051": public, "50052": peers}
 
     def localize(text: str) -> str:

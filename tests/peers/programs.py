@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import pathlib
+import random
 import socket
 import subprocess
 import time
@@ -14,12 +15,23 @@ from typing import Any
 PROGRAM = os.environ.get("NAVARCH", "target/debug/navarch")
 SECRET = "a-secret-access-key"
 LIMIT = 90.0
+RESERVATIONS: list[socket.socket] = []
 
 
 def free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
+    """Returns a port below those of outgoing connections, and reserves it in the same way as `tests/support/ports.rs`."""
+    for port in random.sample(range(11000, 18000), 1000):
+        reservation = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        try:
+            reservation.bind(f"\0navarch-test-port-{port}")
+            with socket.socket() as probe:
+                probe.bind(("127.0.0.1", port))
+        except OSError:
+            reservation.close()
+        else:
+            RESERVATIONS.append(reservation)
+            return port
+    raise OSError("no port from 11000 to 17999 is free")
 
 
 def free_dev_port() -> int:

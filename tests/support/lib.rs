@@ -1,6 +1,9 @@
 //! Helpers for the tests of every crate in the workspace.
 
 pub mod issuer;
+mod ports;
+
+pub use ports::free_port;
 
 use std::{
     env,

@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeMap,
     fs,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::Arc,
@@ -37,7 +36,7 @@ pub(super) struct Sshd {
 
 impl Sshd {
     fn new(folder: PathBuf, authorized: &Path) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = navarch_testing::free_port();
         fs::create_dir_all(&folder).unwrap();
         make_key(&folder.join("host_key"));
         let (key, keys, claims) = (folder.join("host_key"), authorized, folder.join("claims"));

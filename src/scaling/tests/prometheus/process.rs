@@ -1,6 +1,5 @@
 use std::{
     fmt::Write as _,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
@@ -45,8 +44,7 @@ impl Process {
         writeln!(config, "    static_configs: [{{targets: ['{target}']}}]").unwrap();
         let file = data.path().join("prometheus.yml");
         std::fs::write(&file, config).unwrap();
-        // The port is released again, but the kernel is unlikely to reuse it so soon.
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = navarch_testing::free_port();
         let child = Command::new("timeout")
             .args(["--signal=TERM", "--kill-after=5", MAX_LIFETIME_S])
             .arg(program)

@@ -1,6 +1,5 @@
 use std::{
     fs,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::atomic::{AtomicUsize, Ordering},
@@ -9,6 +8,7 @@ use std::{
 
 use navarch_host::Clock;
 use navarch_outbound::{client, kubernetes::Access};
+use navarch_testing::free_port;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use reqwest::{Client, Method, header::CONTENT_TYPE};
 use serde_json::{Value, json};
@@ -20,15 +20,6 @@ pub(crate) const ADMIN: &str = "an-admins-token";
 pub(crate) const RBAC_API: &str = "/apis/rbac.authorization.k8s.io/v1";
 const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
 const LOOPBACK: &str = "127.0.0.1";
-
-/// Returns a port below the kernel's ephemeral range, so that no outgoing connection takes it before
-/// the server listens. Each test process starts at its own offset.
-fn free_port() -> u16 {
-    static TRIED: AtomicUsize = AtomicUsize::new(0);
-    let first = 11_000 + std::process::id() as usize % 400 * 20;
-    let next = || u16::try_from(first + TRIED.fetch_add(1, Ordering::Relaxed)).unwrap();
-    std::iter::repeat_with(next).find(|port| TcpListener::bind((LOOPBACK, *port)).is_ok()).unwrap()
-}
 
 /// The paths of the binaries that the test cluster needs.
 pub(crate) struct Binaries {
