@@ -54,6 +54,24 @@ pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str)
         || (class == "infiniband" && files.access(&device.join(class), is_empty) == Ok(true))
 }
 
+/// Counts the physical devices for `/sys/class/CLASS` that [`is_lent`] applies to, except the
+/// `known` addresses. A device that was lent before the first scan can only be found this way.
+pub(super) fn count_lent(files: &mut Files, sys: &Path, class: &str, known: &[&str]) -> u32 {
+    // The PCI classes of NVMe, Ethernet and InfiniBand controllers (include/linux/pci_ids.h).
+    let codes: &[&str] = if class == "nvme" { &["0x0108"] } else { &["0x0200", "0x0207"] };
+    let devices = sys.join("bus/pci/devices");
+    let addresses = files.names(&devices).unwrap_or_default();
+    let lent = addresses.iter().filter(|address| {
+        let device = devices.join(address);
+        let has_code = |text: String| codes.iter().any(|code| text.starts_with(code));
+        !known.contains(&address.as_str())
+            && files.text(&device.join("class")).is_ok_and(has_code)
+            && !files.exists(&device.join("physfn"))
+            && is_lent(files, sys, address, class)
+    });
+    u32::try_from(lent.count()).unwrap_or(u32::MAX)
+}
+
 /// Lists the fabric cards. `known` holds the cards from the last scan, and `ignored` the names of
 /// non-fabric devices. If `refreshes` is set, the ports and interfaces of known cards are listed
 /// again.

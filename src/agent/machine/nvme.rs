@@ -6,9 +6,9 @@ use std::{
 };
 
 use super::{
-    cards::{address, is_lent},
+    cards::{address, count_lent, is_lent},
     files::{Files, Reading},
-    scan::{MACHINE, Scan, State},
+    scan::{Expected, MACHINE, Scan, State},
 };
 
 /// The NVMe model names of cloud network volumes, which can be attached and detached at any time.
@@ -73,12 +73,22 @@ pub(super) fn check(
         scan.note("nvme-missing", (id, name), state, format!("drive {name} {what}"));
     }
     if let Some(expected) = expected.filter(|expected| count < expected.count) {
-        let (state, wanted, source) = (scan.absent(), expected.count, expected.source);
-        let message =
-            format!("{count} local NVMe drives were found, but {wanted} are expected, {source}");
-        scan.note("nvme-missing", MACHINE, state, message);
+        note_shortfall(scan, sys, count, &expected);
     }
     folders
+}
+
+/// Reports that the machine has only `count` local drives.
+fn note_shortfall(scan: &mut Scan<'_>, sys: &Path, count: u32, expected: &Expected) {
+    let (wanted, source) = (expected.count, expected.source);
+    let known: Vec<_> = scan.memory.drives.keys().map(String::as_str).collect();
+    let (state, cause) = match wanted - count <= count_lent(scan.files, sys, "nvme", &known) {
+        true => (State::Unknown, "; a drive is in use by a virtual machine or a program"),
+        false => (scan.absent(), ""),
+    };
+    let message =
+        format!("{count} local NVMe drives were found, but {wanted} are expected, {source}{cause}");
+    scan.note("nvme-missing", MACHINE, state, message);
 }
 
 /// Returns the ID of a local drive, or `None` for a network volume.

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use super::{
-    cards::{Card, is_lent},
+    cards::{Card, count_lent, is_lent},
     memory::KnownPort,
     scan::{MACHINE, Part, Scan, State},
 };
@@ -48,7 +48,7 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
             check_missing(scan, sys, cards, (&id, &known.name));
         }
     }
-    check_expected(scan, &working);
+    check_expected(scan, sys, &working);
 }
 
 fn check_port(
@@ -134,7 +134,7 @@ fn check_rate(
 }
 
 fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&str, &str)) {
-    let address = id.rsplit_once('/').map_or(id, |(address, _)| address);
+    let address = address_of(id);
     let slot = |address: &str| address.split('.').next().map(str::to_owned);
     // The functions of a card merge into one device when their interfaces are bonded.
     let is_bond = |card: &Card| card.name.contains("bond") && slot(&card.address) == slot(address);
@@ -150,7 +150,7 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
     scan.note("port-missing", (id, name), state, format!("port {name} ({address}) {what}"));
 }
 
-fn check_expected(scan: &mut Scan<'_>, working: &Working) {
+fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
     let at_least = |gbps: u32| {
         let fast = working.rates.iter().filter(|rate| rate.is_none_or(|rate| rate >= gbps));
         u32::try_from(fast.count()).unwrap_or(u32::MAX)
@@ -198,10 +198,28 @@ fn check_expected(scan: &mut Scan<'_>, working: &Working) {
         }
         _ => return,
     };
-    if missing <= working.turned_off {
-        let message = format!("{message}; an interface was set down");
-        return scan.note(check, MACHINE, State::TurnedOff, message);
+    let (state, cause) = explain_shortfall(scan, sys, missing, working.turned_off);
+    scan.note(check, MACHINE, state, message + cause);
+}
+
+/// Returns the state of a machine that lacks `missing` ports, and a harmless cause if there is one.
+fn explain_shortfall(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    missing: u32,
+    turned_off: u32,
+) -> (State, &'static str) {
+    if missing <= turned_off {
+        return (State::TurnedOff, "; an interface was set down");
     }
-    let state = scan.absent();
-    scan.note(check, MACHINE, state, message);
+    let known: Vec<_> = scan.memory.ports.keys().map(|id| address_of(id)).collect();
+    if missing - turned_off <= count_lent(scan.files, sys, "infiniband", &known) {
+        return (State::Unknown, "; a network card is in use by a virtual machine or a container");
+    }
+    (scan.absent(), "")
+}
+
+/// Returns the PCI address in a port's ID.
+fn address_of(id: &str) -> &str {
+    id.rsplit_once('/').map_or(id, |(address, _)| address)
 }

@@ -328,3 +328,24 @@ async fn enabling_the_link_flap_check_raises_no_fault_for_flaps_that_occurred_wh
     machine.inspector.as_mut().unwrap().settings.checks = None;
     assert_eq!(machine.after(20 * MINUTE), "port-downed(a/1) warn");
 }
+
+#[tokio::test]
+async fn devices_assigned_to_a_virtual_machine_before_the_first_scan_trigger_no_repair() {
+    for (driver, extra_file, expected) in [
+        ("vfio-pci", "vendor", "nvme-missing() unknown, port-down() unknown"),
+        ("vfio-pci", "physfn", "nvme-missing() reboot, port-down() reboot"),
+        ("other", "vendor", "nvme-missing() reboot, port-down() reboot"),
+    ] {
+        let mut machine = Machine::new();
+        for (address, class) in [("0000:51:00.0", "0x020700"), ("0000:61:00.0", "0x010802")] {
+            let device = format!("sys/bus/pci/devices/{address}");
+            machine.write(&format!("{device}/class"), class);
+            machine.write(&format!("{device}/{extra_file}"), "");
+            std::os::unix::fs::symlink(driver, machine.path(&format!("{device}/driver"))).unwrap();
+        }
+        machine.majority =
+            Some(MachineExpectations { ports: Some(3), nvme: Some(1), ..Default::default() });
+        machine.after(5);
+        assert_eq!(machine.after(60 * MINUTE), expected, "{driver} {extra_file}");
+    }
+}
