@@ -34,7 +34,7 @@ defaults:
     nvlink-down: {hold_for: 0s}, nvlink-fabric: {hold_for: 0s}, pcie-width: {after: 0s}, pcie-speed: {after: 0s}, nvme-down: {after: 0s},
     read-only: {hold_for: 0s}, gpu-slowdown: {limit: 1}},
     custom_checks: {plain: {interval: 2s}, slow: {interval: 2s, timeout: 1s}, nhc: {interval: 2s, nonzero_fails: true, action: reboot},
-      idle: {interval: 2s, idle_only: true}}}
+      idle: {interval: 2s, idle_only: true}, rare: {interval: 1h}}}
 pools:
   alike: {provider: c, instance_type: t, max_nodes: 9}
   common: {provider: c, instance_type: t, max_nodes: 9}
@@ -236,6 +236,8 @@ CUSTOM_CASES = [
     Case("check-killed", write("check", "kill -KILL $$"), "plain=unknown", check="plain"),
     Case("check-hangs", write("check", "sleep 60; exit 2"), "slow=unknown", check="slow"),
     Case("check-nonzero", write("check", "exit 1"), "nhc=reboot", check="nhc"),
+    Case("check-booting", write("check", "exit 1"), "nhc=hold", write("proc/uptime", "60.0 1.0"), check="nhc"),
+    Case("check-repaired", expected="rare=warn", before=write("check", "exit 1"), check="rare"),
     Case("check-busy", before=steps(gpus("busy 0 1"), write("check", "exit 2")), check="idle"),
     Case("check-socket", write("answer", "exit 2"), "plain=hold", serve_check, check="plain"),
 ]
@@ -271,6 +273,7 @@ class Group:
             flags = ["--node-id", case.name, "--pool", case.pool, "--instance-type", "t" if case.pool == "alike" else case.name, *tree.flags()]
             program = tree.folder / "socket" if (tree.folder / "socket").exists() else f"/bin/sh {tree.folder / 'check'}"
             flags += ["--check", f"{case.check}={program}"] if case.check else []
+            flags += ["--diagnostic", "reset-gpu=/bin/true"] if case.name == "check-repaired" else []
             programs.start(case.name, [PROGRAM, "agent", "--server", self.replica.address, *flags], **environment(tree))
 
     def nodes(self) -> dict[str, dict[str, Any]]:
@@ -329,6 +332,11 @@ def check_agents(main: Programs, other: Programs) -> None:
     check_reports(group)
     wait_for("the end of two conditions", lambda: [describe(group.nodes()[name]) for name in ("port-held", "clock-ahead")] == ["port-downed=warn", ""])
     print("ok       conditions end with their causes")
+    group.trees["check-repaired"].write("check", "exit 0")
+    line = "command send check-repaired run-diagnostic name=reset-gpu --wait"
+    subprocess.run([PROGRAM, "--server", group.replica.address, *line.split()], capture_output=True, check=True)
+    wait_for("the result of the custom check after the repair", lambda: not describe(group.nodes()["check-repaired"]))
+    print("ok       a custom check runs again right after a repair")
 
 
 def check_once(tree: Tree) -> None:

@@ -340,6 +340,7 @@ async fn instances_of_terminated_machines_are_marked_failed_despite_a_low_provid
     let mut listed = all_but(&world, 8, &[]);
     listed.iter_mut().for_each(|machine| machine.state = MachineState::Terminated);
     world.cloud().list_from_now(listed);
+    world.clouds["other"].list_from_now(Vec::new());
     world.cloud().script_lookups([Some(MachineState::Terminated); 16]);
     let (mut controller, leader) = (orphans(&world), world.leader("orphans"));
     for expected in [5, 8] {
@@ -348,7 +349,8 @@ async fn instances_of_terminated_machines_are_marked_failed_despite_a_low_provid
                 world.advance(1).await;
             }
         };
-        tokio::join!(controller.reconcile(&leader), seconds);
+        let (report, ()) = tokio::join!(controller.reconcile(&leader), seconds);
+        assert_eq!(report.last_error, "");
         assert_eq!(failed(&world).len(), expected);
     }
 }

@@ -195,7 +195,7 @@ async fn repair_in_progress_drains_its_node_again_after_a_snapshot_restore() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn pausing_the_pool_or_unsetting_drain_deadline_removes_a_scale_down_drains_deadline() {
+async fn scale_down_drain_has_no_deadline_while_paused_in_observe_mode_or_without_the_setting() {
     let workload = Workload { drain_deadline_ms: 60_000, ..Workload::default() };
     let mut fleet = Fixture::with(|pool| pool.workload = Some(workload)).await;
     fleet.scale(4);
@@ -205,6 +205,11 @@ async fn pausing_the_pool_or_unsetting_drain_deadline_removes_a_scale_down_drain
     for (paused, deadline) in [(true, None), (false, Some(60))] {
         let pause = PausePool { pool: "a".to_owned(), paused, ..PausePool::default() };
         fleet.world.accept(Kind::PausePool(pause));
+        fleet.run(0).await;
+        assert_eq!(fleet.deadline(&node), deadline);
+    }
+    for (mode, deadline) in [("observe", None), ("manage", Some(60))] {
+        fleet.configure(|spec| drop(spec.providers[0].options.insert("mode".into(), mode.into())));
         fleet.run(0).await;
         assert_eq!(fleet.deadline(&node), deadline);
     }
