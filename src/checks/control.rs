@@ -9,8 +9,7 @@ use crate::{
     standing::{ROUNDS, current_runs, has_failed},
 };
 
-#[allow(clippy::cast_possible_truncation, reason = "the constant is small")]
-const CONTROL_ROUND: u32 = ROUNDS as u32 + 1;
+const CONTROL_ROUND: u32 = ROUNDS + 1;
 
 impl Search<'_> {
     /// Returns the runs of the current pass whose machines are all of the same kind as node `id`.

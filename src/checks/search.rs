@@ -178,7 +178,8 @@ impl Search<'_> {
     }
 
     fn has_another_pass(&self, now: LogTime) -> bool {
-        let has_room = self.sweep.runs.len() + ROUNDS * self.sweep.nodes.len() <= MAX_SWEEP_RUNS;
+        let has_room =
+            self.sweep.runs.len() + ROUNDS as usize * self.sweep.nodes.len() <= MAX_SWEEP_RUNS;
         has_room
             && self.sweep.until.as_ref().is_some_and(|until| now.as_ms() < to_unix_ms(until))
             && current_runs(self.sweep).any(|run| run.state() == CheckRunState::Passed)

@@ -6,7 +6,7 @@ use navarch_proto::api::{CheckRun, CheckRunState, Sweep};
 
 /// The number of failed runs, each with a different partner, that marks a node as faulty. If 2% of
 /// good runs fail, a threshold of two would blame a good node in one of eight sweeps of 128 nodes.
-pub(crate) const ROUNDS: usize = 3;
+pub(crate) const ROUNDS: u32 = 3;
 /// The number of runs without a result after which a node is no longer retested.
 const ATTEMPTS: usize = 3;
 
@@ -21,7 +21,7 @@ pub(crate) struct Standing<'a> {
 
 impl Standing<'_> {
     pub(crate) fn is_faulty(&self) -> bool {
-        self.passed.is_none() && self.failed.len() >= ROUNDS
+        self.passed.is_none() && self.failed.len() >= ROUNDS as usize
     }
 
     /// Returns whether the node needs another run.

@@ -80,6 +80,7 @@ pub mod user_data;
 
 #[doc(hidden)]
 pub use self::call_counts::CallCounts;
+pub use aws::configured_aws_regions;
 #[doc(hidden)]
 pub use aws::signed_by;
 pub use capacity::{MachineEnd, Reservation};

@@ -10,7 +10,12 @@ use navarch_proto::{
 use navarch_store::View;
 use tonic::{Code, Status};
 
-use super::{config_access, get_config::revision, moved_providers, observe_mode};
+use super::{
+    config_access,
+    get_config::revision,
+    moved_providers::{self, HiddenMachines},
+    observe_mode,
+};
 use crate::call::{Answer, Call};
 
 /// Changes the fleet's configuration. A dry run only reports the changes.
@@ -64,10 +69,10 @@ async fn attempt(
         config_access::check_pool_operator(&present, &wanted)?;
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
-    if let Some(problem) = moved_providers::describe(fleet, &wanted) {
+    if let Some(HiddenMachines { problem, remedy }) = moved_providers::find(fleet, &wanted) {
         match request.force {
             true => warnings.push(problem),
-            false => return Err(Status::failed_precondition(problem)),
+            false => return Err(Status::failed_precondition(format!("{problem}; {remedy}"))),
         }
     }
     let left = |block: &str, name: &str| left(fleet, block, name, request.force);

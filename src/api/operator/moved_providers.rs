@@ -1,14 +1,20 @@
 //! Finds changes to a provider after which it could no longer see its machines. They would count as
 //! gone while they keep running.
 
-use std::collections::BTreeSet;
-
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::{FleetSpec, ProviderSpec};
+use navarch_provider::configured_aws_regions;
 
-/// Describes the first change in `wanted` that would hide a provider's machines from Navarch, and
-/// the remedy. The state machine itself rejects a change of type, URL or project.
-pub(super) fn describe(fleet: &FleetState, wanted: &FleetSpec) -> Option<String> {
+/// A change that would hide a provider's machines from Navarch.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct HiddenMachines {
+    pub(super) problem: String,
+    pub(super) remedy: &'static str,
+}
+
+/// Returns the first such change in `wanted`. The state machine itself rejects a change of type, URL
+/// or project, even with `--force`.
+pub(super) fn find(fleet: &FleetState, wanted: &FleetSpec) -> Option<HiddenMachines> {
     wanted.providers.iter().find_map(|after| {
         let before = fleet.provider_spec(&after.name).filter(|one| one.r#type == after.r#type)?;
         match &*after.r#type {
@@ -23,46 +29,46 @@ fn dropped_region(
     fleet: &FleetState,
     before: &ProviderSpec,
     after: &ProviderSpec,
-) -> Option<String> {
-    let (name, listed, kept) = (&after.name, regions(before), regions(after));
+) -> Option<HiddenMachines> {
+    let (name, [listed, kept]) = (&after.name, [before, after].map(configured_aws_regions));
     // Without a listed region, the provider uses that of its environment.
     let is_dropped = |region: &str| {
-        !kept.contains(region) && (listed.contains(region) || listed.is_empty() && !kept.is_empty())
+        let region = region.to_owned();
+        !kept.contains(&region)
+            && (listed.contains(&region) || listed.is_empty() && !kept.is_empty())
     };
     let machines = || {
         let own = fleet.instances().filter(|one| one.provider.as_str() == name);
         own.filter(|one| !one.is_finished() && !one.region.is_empty())
     };
     let region = &machines().find(|one| is_dropped(&one.region))?.region;
-    Some(format!(
-        "provider {name} could no longer find or terminate its machines in {region} ({}); keep the \
-         region until they are terminated, or apply with --force to abandon them",
-        machines().filter(|one| one.region == *region).count()
-    ))
-}
-
-fn regions(spec: &ProviderSpec) -> BTreeSet<&str> {
-    let all = option(spec, "regions").split(',').chain([spec.region.as_str()]);
-    all.filter(|region| !region.is_empty()).collect()
+    let count = machines().filter(|one| one.region == *region).count();
+    Some(HiddenMachines {
+        problem: format!(
+            "provider {name} could no longer find or terminate its machines in {region} ({count})"
+        ),
+        remedy: "keep the region until they are terminated, or apply with --force to abandon them",
+    })
 }
 
 fn changed_namespace(
     fleet: &FleetState,
     before: &ProviderSpec,
     after: &ProviderSpec,
-) -> Option<String> {
+) -> Option<HiddenMachines> {
     let key = ["context", "namespace"]
         .into_iter()
         .find(|key| option(before, key) != option(after, key))?;
     let (name, machines) = (&after.name, fleet.machines_at(&after.name));
-    (machines > 0).then(|| {
-        format!(
+    (machines > 0).then(|| HiddenMachines {
+        problem: format!(
             "with {key} {:?} instead of {:?}, provider {name} may no longer find or terminate its \
-             machines ({machines}); add a provider with a different name, or apply with --force if \
-             they are in the same cluster and namespace",
+             machines ({machines})",
             option(after, key),
             option(before, key)
-        )
+        ),
+        remedy: "add a provider with a different name, or apply with --force if the machines are \
+                 in the same cluster and namespace",
     })
 }
 
@@ -91,11 +97,11 @@ mod tests {
     #[test]
     fn region_cannot_be_removed_from_a_provider_while_it_has_machines() {
         let fleet = fleet_with(provider("aws", "eu", &[("regions", "us,asia")])).view().fleet;
-        assert_eq!(describe(&fleet, &provider("aws", "us", &[("regions", "eu")])), None);
-        let message = describe(&fleet, &provider("aws", "us", &[("regions", "asia")])).unwrap();
+        assert_eq!(find(&fleet, &provider("aws", "us", &[("regions", "eu")])), None);
+        let message = find(&fleet, &provider("aws", "us", &[("regions", "asia")])).unwrap().problem;
         assert!(message.contains("its machines in eu (2)"), "{message}");
         let fleet = fleet_with(provider("aws", "", &[])).view().fleet;
-        let is_refused = |region| describe(&fleet, &provider("aws", region, &[])).is_some();
+        let is_refused = |region| find(&fleet, &provider("aws", region, &[])).is_some();
         assert_eq!(["", "eu", "us"].map(is_refused), [false, false, true]);
     }
 
@@ -103,9 +109,9 @@ mod tests {
     fn kubernetes_provider_cannot_change_namespace_or_context_while_it_has_machines() {
         let pods = |options: &[(&str, &str)]| provider("kubernetes", "eu", options);
         let fleet = fleet_with(pods(&[("namespace", "a")])).view().fleet;
-        assert_eq!(describe(&fleet, &pods(&[("namespace", "a"), ("image", "new")])), None);
-        let message = describe(&fleet, &pods(&[("namespace", "b")])).unwrap();
+        assert_eq!(find(&fleet, &pods(&[("namespace", "a"), ("image", "new")])), None);
+        let message = find(&fleet, &pods(&[("namespace", "b")])).unwrap().problem;
         assert!(message.starts_with(r#"with namespace "b" instead of "a""#), "{message}");
-        assert!(describe(&fleet, &pods(&[("namespace", "a"), ("context", "other")])).is_some());
+        assert!(find(&fleet, &pods(&[("namespace", "a"), ("context", "other")])).is_some());
     }
 }

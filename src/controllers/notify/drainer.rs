@@ -1,9 +1,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{
-    Drain, EventKind, FleetState, LogTime, Node, SchedulerStatus, SchedulingState,
-};
+use navarch_fleet::{EventKind, FleetState, LogTime, Node, SchedulerStatus};
 use navarch_host::Instant;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
 use navarch_proto::fleet::{
@@ -58,7 +56,7 @@ impl Drainer {
     fn due(&self, fleet: &FleetState, now: Instant) -> VecDeque<Arc<Node>> {
         let nodes = fleet.inactive_nodes().filter(|node| {
             let id = node.id.as_str().to_owned();
-            under_way(node).is_some()
+            node.administrative.unfinished_drain().is_some()
                 && !is_presumed_dead(node)
                 && Workloads::of(fleet, node.pool.as_ref()) == Workloads::Notified
                 && !self.calls.is_busy(&id)
@@ -121,14 +119,6 @@ impl Drainer {
     }
 }
 
-/// Returns the node's drain if it is still in progress.
-fn under_way(node: &Node) -> Option<Drain> {
-    match node.administrative {
-        SchedulingState::Draining(drain) => (!drain.drained).then_some(drain),
-        SchedulingState::Active | SchedulingState::Cordoned | SchedulingState::Terminated => None,
-    }
-}
-
 /// Returns whether a lost node's drain has nothing to wait for. A drain that is part of an
 /// operation precedes a disruptive step, so it still queries the workload system: jobs may outlive
 /// the agent.
@@ -137,7 +127,7 @@ fn is_presumed_dead(node: &Node) -> bool {
 }
 
 fn is_accepted(node: &Node) -> bool {
-    under_way(node).is_some_and(|drain| drain.accepted)
+    node.administrative.unfinished_drain().is_some_and(|drain| drain.accepted)
 }
 
 /// Returns proposals that finish the drains that no longer wait for the workload system.
@@ -150,7 +140,8 @@ fn plan(fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
 }
 
 fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static str> {
-    let drain = under_way(node).filter(|_| workloads != Workloads::Scheduler)?;
+    let drain =
+        node.administrative.unfinished_drain().filter(|_| workloads != Workloads::Scheduler)?;
     if is_presumed_dead(node) {
         return Some("the node is lost, so the drain has nothing to wait for");
     }
@@ -231,7 +222,8 @@ impl Controller for Drainer {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        let waits = fleet.inactive_nodes().any(|node| under_way(node).is_some());
+        let waits =
+            fleet.inactive_nodes().any(|node| node.administrative.unfinished_drain().is_some());
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
@@ -257,7 +249,9 @@ impl Controller for Drainer {
             self.conclude(leader, &node, answer, &mut report).await;
             self.begin(leader, &fleet, &mut due);
         }
-        self.retries.retain(|id| fleet.node(id).is_some_and(|node| under_way(node).is_some()));
+        self.retries.retain(|id| {
+            fleet.node(id).is_some_and(|node| node.administrative.unfinished_drain().is_some())
+        });
         report
     }
 }

@@ -1,4 +1,4 @@
-use navarch_fleet::EventKind;
+use navarch_fleet::{EventKind, SchedulingState};
 use navarch_proto::fleet::{ApplyFleetSpec, DeclareLost, DrainNode, NotifierSpec, UncordonNode};
 
 use super::*;

@@ -46,7 +46,7 @@ pub(super) fn plan(
         SchedulingState::Active => node.health.latched,
         SchedulingState::Terminated => false,
     };
-    let drain = under_way(node);
+    let drain = node.administrative.unfinished_drain();
     let waits_for = match drain.is_some() || node.is_lost() {
         true => describe_work(&seen.work),
         false => String::new(),
@@ -83,13 +83,6 @@ pub(super) fn plan(
         (true, true) => drain.map_or((None, None), |drain| drained(node, seen, drain, now_ms)),
     };
     NodePlan { call, step, record }
-}
-
-pub(super) fn under_way(node: &Node) -> Option<Drain> {
-    match node.administrative {
-        SchedulingState::Draining(drain) => (!drain.drained).then_some(drain),
-        SchedulingState::Active | SchedulingState::Cordoned | SchedulingState::Terminated => None,
-    }
 }
 
 /// Plans the next drain step for a node that is already cordoned in the scheduler, so the snapshot

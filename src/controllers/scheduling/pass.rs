@@ -19,7 +19,7 @@ use super::{
     demand::PoolMemories,
     health_conditions::HealthConditions,
     matching,
-    node_steps::{Call, NodePlan, plan, under_way},
+    node_steps::{Call, NodePlan, plan},
     readiness::Observed,
     schedulers::{SchedulerView, Schedulers},
 };
@@ -195,7 +195,7 @@ impl Pass {
         let mut before = std::mem::take(&mut self.memory.unknown);
         let mut steps = Vec::new();
         for node in fleet.inactive_nodes().filter(is_unknown) {
-            let Some(drain) = under_way(node) else { continue };
+            let Some(drain) = node.administrative.unfinished_drain() else { continue };
             let is_overdue = drain.deadline.is_some_and(|at| at.as_ms() <= self.leader.now_ms());
             let id = node.id.as_str();
             let since = before.remove(id).unwrap_or(now);

@@ -71,6 +71,11 @@ impl InvalidSchedulingStep {
 }
 
 impl SchedulingState {
+    /// Returns the drain that has started and not yet finished, if there is one.
+    pub fn unfinished_drain(self) -> Option<Drain> {
+        self.draining().ok().filter(|drain| !drain.drained)
+    }
+
     /// The transition table. Returns the state after `step`, which may be unchanged, or the reason
     /// that the step is invalid.
     pub(crate) fn next(self, step: SchedulingStep) -> Result<Self, InvalidSchedulingStep> {

@@ -37,5 +37,6 @@ mod topology;
 mod wire;
 
 pub(super) use provider::AwsProvider;
+pub use provider::configured_aws_regions;
 #[doc(hidden)]
 pub use signature::signed_by;

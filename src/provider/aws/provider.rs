@@ -55,6 +55,16 @@ pub(crate) struct AwsProvider {
     locations: Mutex<HashMap<String, String>>,
 }
 
+/// Returns the regions that an `aws` provider's `regions` and `region` name. If there are none, the
+/// provider uses the region of its environment.
+pub fn configured_aws_regions(spec: &ProviderSpec) -> Vec<String> {
+    let mut regions = CloudOptions(spec).list("regions");
+    if !spec.region.is_empty() && !regions.contains(&spec.region) {
+        regions.push(spec.region.clone());
+    }
+    regions
+}
+
 impl AwsProvider {
     pub(crate) fn new(
         spec: &ProviderSpec,
@@ -62,10 +72,7 @@ impl AwsProvider {
         caller: Caller<'_>,
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
-        let mut regions = options.list("regions");
-        if !spec.region.is_empty() && !regions.contains(&spec.region) {
-            regions.push(spec.region.clone());
-        }
+        let mut regions = configured_aws_regions(spec);
         let environment_region =
             environment("AWS_REGION").or_else(|| environment("AWS_DEFAULT_REGION"));
         if regions.is_empty() {
