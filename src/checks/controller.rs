@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, LogTime};
+use navarch_fleet::{EventKind, FleetState, LogTime, Node};
 use navarch_proto::{
     api::{CheckVerdict, Sweep, SweepState},
     fleet::{AdvanceSweep, proposal::Kind},
@@ -25,6 +25,12 @@ pub struct Checks(Box<dyn Workload>);
 
 fn running(fleet: &FleetState) -> impl Iterator<Item = &Sweep> {
     fleet.sweeps().map(|one| &**one).filter(|one| one.state() == SweepState::Running)
+}
+
+/// Identifies the machines that should be equally fast.
+fn kind(fleet: &FleetState, node: &Node) -> String {
+    let settings = fleet.instance_of(node).and_then(|instance| fleet.settings_of(instance));
+    format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
 }
 
 impl Checks {
@@ -95,7 +101,7 @@ impl Checks {
             let last = node.last_check(&check.name);
             Candidate {
                 id: node.id.as_str(),
-                kind: fleet.machine_kind(node),
+                kind: kind(fleet, node),
                 domain: node.nearest_domain(),
                 obstacle: fleet.check_obstacle(node, check, now),
                 is_idle: self.0.is_idle(fleet, node, now),

@@ -7,10 +7,7 @@ use navarch_proto::fleet::{
     BootDisk, FleetSpec, MachineSettings, PoolProvider, PoolSpec, ProviderSpec,
 };
 
-use crate::{
-    model::{Instance, Node},
-    state::FleetState,
-};
+use crate::{model::Instance, state::FleetState};
 
 /// The options that a provider, a pool and a pool's entry for a provider can all set.
 pub const LAUNCH_OPTIONS: [&str; 9] = [
@@ -109,13 +106,6 @@ impl FleetState {
     pub fn settings_of(&self, instance: &Instance) -> Option<Arc<MachineSettings>> {
         let configured = || machine_settings(self.spec.as_ref()?, instance).map(Arc::new);
         instance.launched_with.clone().or_else(configured)
-    }
-
-    /// Returns a key that is equal for nodes that should have the same hardware and speed. A machine
-    /// that was launched with other settings, such as without EFA, has a different key.
-    pub fn machine_kind(&self, node: &Node) -> String {
-        let settings = self.instance_of(node).and_then(|instance| self.settings_of(instance));
-        format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
     }
 
     /// Saves the current settings of each machine that the configuration `next` would change.

@@ -25,7 +25,7 @@ const REUSE_MS: u64 = 10_000;
 const MAJORITY_PERCENT: usize = 80;
 const LEAST_PEERS: usize = 5;
 
-/// The hardware counts that most nodes have, by pool and [`FleetState::machine_kind`], with the time at
+/// The hardware counts that most nodes have, by pool and [`kind`] of machine, with the time at
 /// which they were computed.
 #[derive(Default)]
 pub(crate) struct Majorities(Mutex<BTreeMap<String, (u64, ByKind)>>);
@@ -116,14 +116,22 @@ impl Majorities {
             pools.retain(|_, (at_ms, _)| now_ms.abs_diff(*at_ms) < REUSE_MS);
             pools.insert(pool.to_owned(), (now_ms, count(fleet, pool)));
         }
-        pools.get(pool)?.1.get(&fleet.machine_kind(node)).cloned()
+        pools.get(pool)?.1.get(&kind(fleet, node)).cloned()
     }
+}
+
+/// Identifies the nodes of a pool that should have the same parts. A machine that was launched with
+/// other settings, such as without EFA, is of another kind. Every heartbeat calls this, so it avoids
+/// `FleetState::settings_of`, which hashes the pool's user data.
+fn kind(fleet: &FleetState, node: &Node) -> String {
+    let settings = fleet.instance_of(node).and_then(|one| one.launched_with.as_deref());
+    format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
 }
 
 fn count(fleet: &FleetState, pool: &str) -> ByKind {
     let mut kinds: BTreeMap<String, Vec<&Node>> = BTreeMap::new();
     for node in fleet.nodes_in_pool(pool).filter(|node| !node.is_gone()) {
-        kinds.entry(fleet.machine_kind(node)).or_default().push(node);
+        kinds.entry(kind(fleet, node)).or_default().push(node);
     }
     let of_kind = |(kind, nodes): (String, Vec<&Node>)| {
         let values = |name: &str| -> Vec<u32> {
