@@ -83,7 +83,9 @@ fn note_shortfall(scan: &mut Scan<'_>, sys: &Path, count: u32, expected: &Expect
     let (wanted, source) = (expected.count, expected.source);
     let known: Vec<_> = scan.memory.drives.keys().map(String::as_str).collect();
     let (state, cause) = match wanted - count <= count_lent(scan.files, sys, "nvme", &known) {
-        true => (State::Unknown, "; a drive is in use by a virtual machine or a program"),
+        true => {
+            (State::Warning, "; a drive that a virtual machine or a program uses may be the cause")
+        }
         false => (scan.absent(), ""),
     };
     let message =

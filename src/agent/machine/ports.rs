@@ -214,7 +214,10 @@ fn explain_shortfall(
     }
     let known: Vec<_> = scan.memory.ports.keys().map(|id| address_of(id)).collect();
     if missing - turned_off <= count_lent(scan.files, sys, "infiniband", &known) {
-        return (State::Unknown, "; a network card is in use by a virtual machine or a container");
+        return (
+            State::Warning,
+            "; a card that a virtual machine or a container uses may be the cause",
+        );
     }
     (scan.absent(), "")
 }

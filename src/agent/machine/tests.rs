@@ -332,7 +332,7 @@ async fn enabling_the_link_flap_check_raises_no_fault_for_flaps_that_occurred_wh
 #[tokio::test]
 async fn devices_assigned_to_a_virtual_machine_before_the_first_scan_trigger_no_repair() {
     for (driver, extra_file, expected) in [
-        ("vfio-pci", "vendor", "nvme-missing() unknown, port-down() unknown"),
+        ("vfio-pci", "vendor", "nvme-missing() warn, port-down() warn"),
         ("vfio-pci", "physfn", "nvme-missing() reboot, port-down() reboot"),
         ("other", "vendor", "nvme-missing() reboot, port-down() reboot"),
     ] {
@@ -345,6 +345,11 @@ async fn devices_assigned_to_a_virtual_machine_before_the_first_scan_trigger_no_
         }
         machine.majority =
             Some(MachineExpectations { ports: Some(3), nvme: Some(1), ..Default::default() });
+        machine.port("a", "state", "2: INIT");
+        machine.boot("second", 60);
+        assert!(machine.after(5).ends_with("port-down() hold"));
+        machine.port("a", "state", "4: ACTIVE");
+        machine.boot("second", 1_000);
         machine.after(5);
         assert_eq!(machine.after(60 * MINUTE), expected, "{driver} {extra_file}");
     }
