@@ -126,7 +126,10 @@ impl<'a> Baseline<'a> {
                     };
                     (
                         state,
-                        format!("{shown}, where the pool's median is {}", bandwidth(norm.median)),
+                        format!(
+                            "{shown}, where the median of similar machines is {}",
+                            bandwidth(norm.median)
+                        ),
                     )
                 }
                 // A low rate is inconclusive here, because a more distant partner node may be the

@@ -12,17 +12,32 @@ use crate::{
 const CONTROL_ROUND: u32 = ROUNDS + 1;
 
 impl Search<'_> {
+    /// Returns whether all machines of a run are of the same kind as node `id`.
+    fn is_alike(&self, run: &CheckRun, id: &str) -> bool {
+        let kind_of = |id: &str| self.node(id).map(|node| &node.kind);
+        run.node_ids.iter().all(|other| kind_of(other) == kind_of(id))
+    }
+
     /// Returns the runs of the current pass whose machines are all of the same kind as node `id`.
     fn runs_like(&self, id: &str) -> impl Iterator<Item = &CheckRun> {
-        let kind_of = |id: &str| self.node(id).map(|node| &node.kind);
-        let kind = kind_of(id);
-        current_runs(self.sweep)
-            .filter(move |run| run.node_ids.iter().all(|id| kind_of(id) == kind))
+        current_runs(self.sweep).filter(move |run| self.is_alike(run, id))
     }
 
     /// Returns whether machines of the same kind as node `id` have passed in the current pass.
-    pub(crate) fn can_pass(&self, id: &str) -> bool {
+    fn can_pass(&self, id: &str) -> bool {
         self.runs_like(id).any(|run| run.state() == CheckRunState::Passed)
+    }
+
+    /// Returns whether a node has failed every round, always with partners of its own kind.
+    /// Machines of different kinds may be unable to run together.
+    fn is_suspect(&self, id: &str) -> bool {
+        let standing = self.standings.get(id);
+        standing.is_faulty() && standing.failed.iter().all(|run| self.is_alike(run, id))
+    }
+
+    /// Returns whether a node's failures can only be explained by a fault of the node.
+    pub(crate) fn is_to_blame(&self, id: &str) -> bool {
+        self.is_suspect(id) && self.can_pass(id)
     }
 
     fn control(&self, id: &str) -> Option<&CheckRun> {
@@ -32,7 +47,7 @@ impl Search<'_> {
     /// Returns the members whose verdict depends on a control run that has not started.
     pub(crate) fn in_need_of_control(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.nodes.iter().filter(|node| {
-            self.standings.get(node.id).is_faulty()
+            self.is_suspect(node.id)
                 && self.member(node.id).is_some()
                 && !self.can_pass(node.id)
                 && self.control(node.id).is_none()
@@ -59,6 +74,7 @@ impl Search<'_> {
     /// Describes why a node that has failed every run is not blamed.
     pub(crate) fn why_not_blamed(&self, id: &str) -> String {
         let why = match self.control(id) {
+            _ if !self.is_suspect(id) => "a partner was a different kind of machine".to_owned(),
             Some(run) if has_failed(run) => format!(
                 "a control run without the node also failed, so the check or the fabric is \
                  probably at fault: {}",
@@ -66,7 +82,7 @@ impl Search<'_> {
             ),
             Some(run) => format!("a control run without the node had no result: {}", run.message),
             None => {
-                "no other machine of its kind was idle for a control run, which would show that the check can pass"
+                "too few machines of its kind were idle for a control run, which would show that the check can pass"
                     .to_owned()
             }
         };

@@ -43,11 +43,12 @@ fn trigger(
         conditions.any(|one| one.class == ConditionClass::Advisory && one.rule.starts_with("port-"))
     };
     // Only the check that found a fault can show that the repair has helped.
-    if verdict == CheckVerdict::Faulty && is_repaired {
+    let is_unproven = is_retry && node.repaired_at().is_some() && check.when().next().is_some();
+    if (verdict == CheckVerdict::Faulty && is_repaired) || is_unproven {
         return Some(SweepTrigger::Repair);
     }
     let is_due = |trigger: &SweepTrigger| match trigger {
-        SweepTrigger::Repair => is_repaired || (is_retry && node.repaired_at().is_some()),
+        SweepTrigger::Repair => is_repaired,
         SweepTrigger::Launch => last.is_none(),
         SweepTrigger::Suspicion => is_older(SUSPECT_MS) && (is_suspect || has_weak_port()),
         SweepTrigger::Weekly => is_older(WEEK_MS) || is_retry,

@@ -147,7 +147,7 @@ impl Search<'_> {
             let (verdict, run, reason) = match (standing.passed, standing.failed.last()) {
                 _ if member.verdict() == CheckVerdict::Faulty => return None,
                 (Some(run), _) => (CheckVerdict::Passed, run, run.message.clone()),
-                (None, Some(run)) if standing.is_faulty() && self.can_pass(&member.node_id) => {
+                (None, Some(run)) if self.is_to_blame(&member.node_id) => {
                     let how = if self.nodes_per_run() == 1 {
                         "runs"
                     } else {

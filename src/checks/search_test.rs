@@ -227,3 +227,12 @@ fn node_bandwidth_is_compared_only_with_nodes_of_the_same_machine_type() {
         assert_eq!(with_verdict(&sweep, CheckVerdict::Faulty), [3]);
     }
 }
+
+#[test]
+fn node_is_not_marked_faulty_for_failing_with_partners_of_another_machine_type() {
+    let rate =
+        |nodes: &[usize]| if nodes.contains(&0) { Err(CheckRunState::Failed) } else { Ok(300) };
+    let node = play_in_pool(sweep(1, 2), "aaabbb", rate).0.nodes.remove(0);
+    assert_eq!(node.verdict(), CheckVerdict::Unknown);
+    assert_eq!(node.reason, "failed 3 runs, but a partner was a different kind of machine");
+}
