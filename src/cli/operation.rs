@@ -121,7 +121,8 @@ async fn cancel(id: String, reason: String, invocation: &mut Invocation) -> Resu
         }
         "scale-down" => format!(
             "operation {id} is canceled, and node {node_id} is in maintenance: {message}; the pool \
-             removes another machine instead, unless you raise its target with `navarch pool scale`"
+             is still above its target, so it removes another machine if it can; `navarch pool \
+             scale` raises the target"
         ),
         _ => format!(
             "operation {id} is canceled, and node {node_id} is in maintenance: {message}; \

@@ -73,7 +73,10 @@ async fn scale_down_warns_if_it_is_blocked_or_if_the_scheduler_may_choose_other_
     apply(&store, spec(", mode: observe"));
     assert_eq!(warning(), "provider cloud is in observe mode, in which nothing is terminated");
     restore(&store);
-    assert_eq!(warning(), "the fleet is in adopt mode, in which nothing is terminated");
+    assert_eq!(
+        warning(),
+        "the fleet is in adopt mode after a snapshot restore: no instances are launched or terminated"
+    );
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
     accept(&store, Kind::PausePool(pause));
     assert_eq!(warning(), "a paused pool does not shrink; run `navarch pool resume a`");

@@ -79,8 +79,8 @@ fn removal_caveat(fleet: &FleetState, name: &str, plan: &ScaleDownPlan<'_>) -> O
     let pool = fleet.pool(name).filter(|_| !removals.is_empty())?;
     if pool.paused {
         Some(format!("a paused pool does not shrink; run `navarch pool resume {name}`"))
-    } else if fleet.adoption().is_some() {
-        Some("the fleet is in adopt mode, in which nothing is terminated".to_owned())
+    } else if let Some(suspension) = super::adopt_mode::suspension(fleet) {
+        Some(suspension)
     } else if let Some(node) = plan.awaited {
         Some(awaited_node(node))
     } else if let Some(one) = removals.iter().find(|one| fleet.is_observed(one)) {
@@ -115,7 +115,8 @@ fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime)
                 .to_string(),
         ),
         _ if pool.paused => Some(format!("it is paused; run `navarch pool resume {name}`")),
-        _ => (!pool.held_reason.is_empty()).then(|| pool.held_reason.to_string()),
+        _ => super::adopt_mode::suspension(fleet)
+            .or_else(|| (!pool.held_reason.is_empty()).then(|| pool.held_reason.to_string())),
     }
 }
 

@@ -101,7 +101,7 @@ impl MetricsSource for Heartbeats {
                     ..PoolMetricValues::default()
                 }
             }
-            None if self.utilization_ceiling(query).is_some() => PoolMetricValues {
+            None if self.read(query, UtilizationMeans::has_unreporting_gpus) => PoolMetricValues {
                 utilization: MetricValue::missing(
                     "the GPUs do not report utilization (for example, because MIG is enabled)",
                 ),

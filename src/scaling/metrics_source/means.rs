@@ -26,6 +26,8 @@ struct Mean {
     /// The number of nodes outside the mean whose GPUs may be busy: those without a recent
     /// utilization, and unhealthy ones that are not idle.
     unknown: u32,
+    /// Whether a node in service sends heartbeats that lack its GPUs' utilization.
+    has_unreporting_gpus: bool,
 }
 
 /// Returns whether a node is in service: active or cordoned, and not a spare, lost or unhealthy.
@@ -83,6 +85,11 @@ impl UtilizationMeans {
         Some(TimedValue { value, at_ms: mean.oldest_ms })
     }
 
+    /// Returns whether a node of the pool sends heartbeats that lack its GPUs' utilization.
+    pub(super) fn has_unreporting_gpus(&self, pool: &PoolSpec) -> bool {
+        self.by_pool.get(&pool.name).is_some_and(|mean| mean.has_unreporting_gpus)
+    }
+
     /// Returns the pool's mean assuming that nodes of unknown utilization are fully busy, or `None`
     /// if it has no such nodes.
     pub(super) fn ceiling(&self, pool: &PoolSpec) -> Option<f64> {
@@ -98,11 +105,12 @@ impl Mean {
         if node.instance_id.is_none() || !may_run_work(node) {
             return;
         }
-        let (at_ms, percent) =
-            last_heartbeat(fleet, node, heartbeat, now_ms).unwrap_or((0, UTILIZATION_UNKNOWN));
+        let last = last_heartbeat(fleet, node, heartbeat, now_ms);
+        let (at_ms, percent) = last.unwrap_or((0, UTILIZATION_UNKNOWN));
         // An unhealthy node keeps its jobs, and scale-down would remove it first.
         if percent == UTILIZATION_UNKNOWN || !in_service(node) {
             self.unknown += u32::from(node.gpu_count > 0 && percent > 0);
+            self.has_unreporting_gpus |= node.gpu_count > 0 && last.is_some() && in_service(node);
             return;
         }
         self.sum += u64::from(percent);

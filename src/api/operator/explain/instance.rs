@@ -65,7 +65,7 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
             if instance.may_have_machine()
                 && let Some(suspension) = crate::operator::adopt_mode::suspension(fleet) =>
         {
-            format!("the group to resume, because {suspension}")
+            format!("an operator, because {suspension}")
         }
         InstanceState::Provisioning => {
             let pool = fleet.pool(instance.pool.as_str());
