@@ -13,7 +13,7 @@ pub(super) struct HiddenMachines {
 }
 
 /// Returns the first such change in `wanted`. The state machine itself rejects a change of type, URL
-/// or project, even with `--force`.
+/// or project without `--force`.
 pub(super) fn find(fleet: &FleetState, wanted: &FleetSpec) -> Option<HiddenMachines> {
     wanted.providers.iter().find_map(|after| {
         let before = fleet.provider_spec(&after.name).filter(|one| one.r#type == after.r#type)?;
@@ -45,9 +45,14 @@ fn dropped_region(
     let count = machines().filter(|one| one.region == *region).count();
     Some(HiddenMachines {
         problem: format!(
-            "provider {name} could no longer find or terminate its machines in {region} ({count})"
+            "provider {name} may no longer find or terminate its machines in {region} ({count})"
         ),
-        remedy: "keep the region until they are terminated, or apply with --force to abandon them",
+        remedy: match kept.is_empty() {
+            true => "keep the region, or apply with --force if it is the replicas' AWS_REGION",
+            false => {
+                "keep the region until they are terminated, or apply with --force to abandon them"
+            }
+        },
     })
 }
 
@@ -56,7 +61,7 @@ fn changed_namespace(
     before: &ProviderSpec,
     after: &ProviderSpec,
 ) -> Option<HiddenMachines> {
-    let key = ["context", "namespace"]
+    let key = ["kubeconfig", "context", "namespace"]
         .into_iter()
         .find(|key| option(before, key) != option(after, key))?;
     let (name, machines) = (&after.name, fleet.machines_at(&after.name));
@@ -106,12 +111,14 @@ mod tests {
     }
 
     #[test]
-    fn kubernetes_provider_cannot_change_namespace_or_context_while_it_has_machines() {
+    fn kubernetes_provider_cannot_change_its_cluster_or_namespace_while_it_has_machines() {
         let pods = |options: &[(&str, &str)]| provider("kubernetes", "eu", options);
         let fleet = fleet_with(pods(&[("namespace", "a")])).view().fleet;
         assert_eq!(find(&fleet, &pods(&[("namespace", "a"), ("image", "new")])), None);
         let message = find(&fleet, &pods(&[("namespace", "b")])).unwrap().problem;
         assert!(message.starts_with(r#"with namespace "b" instead of "a""#), "{message}");
-        assert!(find(&fleet, &pods(&[("namespace", "a"), ("context", "other")])).is_some());
+        for key in ["context", "kubeconfig"] {
+            assert!(find(&fleet, &pods(&[("namespace", "a"), (key, "other")])).is_some());
+        }
     }
 }
