@@ -142,7 +142,8 @@ impl Api {
 
     /// Returns the current mean GPU utilization of a pool, in percent.
     pub(super) fn pool_utilization(&self, pool: &str) -> Option<u8> {
-        mean_utilization(&self.store.view().fleet, &self.liveness, pool)
+        let now = LogTime::from_ms(self.store.log_time_ms());
+        mean_utilization(&self.store.view().fleet, &self.liveness, pool, now)
     }
 
     /// Returns the counters of provider calls.

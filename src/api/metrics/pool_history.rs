@@ -46,7 +46,8 @@ impl PoolHistory {
         pool: &str,
     ) -> Vec<Option<Sample>> {
         let (fleet, current) = (store.view().fleet, store.clock().wall_ms() / INTERVAL_MS);
-        let now = fleet.pool(pool).map(|pool| sample(&fleet, liveness, pool));
+        let time = LogTime::from_ms(store.log_time_ms());
+        let now = fleet.pool(pool).map(|pool| sample(&fleet, liveness, pool, time));
         let pools = self.lock();
         let earlier = |ago| pools.get(pool)?.get(&current.checked_sub(ago)?).copied();
         (1..SAMPLES as u64).rev().map(earlier).chain([now]).collect()
@@ -70,8 +71,9 @@ impl PoolHistory {
                 .sleep(Duration::from_millis(INTERVAL_MS - store.clock().wall_ms() % INTERVAL_MS))
                 .await;
             gpus.forget_gone(&store.view().fleet);
-            let samples =
-                self.take(&store.view().fleet, liveness, store.clock().wall_ms() / INTERVAL_MS);
+            let (now, interval) =
+                (LogTime::from_ms(store.log_time_ms()), store.clock().wall_ms() / INTERVAL_MS);
+            let samples = self.take(&store.view().fleet, liveness, now, interval);
             if let Some(file) = file.clone().filter(|_| !samples.is_empty())
                 && let Ok(saved) = spawner.on_thread("pool-history", move || save(&file, &samples))
                 && let Ok(Err(error)) = saved.await
@@ -81,13 +83,13 @@ impl PoolHistory {
         }
     }
 
-    fn take(&self, fleet: &FleetState, liveness: &Liveness, current: u64) -> Samples {
+    fn take(&self, fleet: &FleetState, liveness: &Liveness, now: LogTime, current: u64) -> Samples {
         let mut pools = self.lock();
         for pool in fleet.pools() {
             pools
                 .entry(pool.name.to_string())
                 .or_default()
-                .insert(current, sample(fleet, liveness, pool));
+                .insert(current, sample(fleet, liveness, pool, now));
         }
         pools.retain(|_, samples| {
             samples.retain(|interval, _| interval.abs_diff(current) < SAMPLES as u64);
@@ -119,10 +121,14 @@ fn save(file: &Path, samples: &Samples) -> io::Result<()> {
     fs::rename(staged, file)
 }
 
-fn sample(fleet: &FleetState, liveness: &Liveness, pool: &Pool) -> Sample {
+fn sample(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> Sample {
     let name = pool.name.as_str();
     let size = fleet.pool_counts(name).size();
-    Sample { target: fleet.wanted_size(pool), size, busy: mean_utilization(fleet, liveness, name) }
+    Sample {
+        target: fleet.wanted_size(pool),
+        size,
+        busy: mean_utilization(fleet, liveness, name, now),
+    }
 }
 
 /// Returns a node's GPU utilization in percent, unless its last heartbeat is too old to trust.
@@ -140,10 +146,14 @@ pub(crate) fn utilization(
 }
 
 /// Returns the current mean GPU utilization of a pool, in percent.
-pub(crate) fn mean_utilization(fleet: &FleetState, liveness: &Liveness, pool: &str) -> Option<u8> {
-    let reported = fleet
-        .nodes_in_pool(pool)
-        .filter_map(|node| utilization(fleet, liveness, node, fleet.log_time()));
+pub(crate) fn mean_utilization(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    pool: &str,
+    now: LogTime,
+) -> Option<u8> {
+    let reported =
+        fleet.nodes_in_pool(pool).filter_map(|node| utilization(fleet, liveness, node, now));
     let (sum, count) =
         reported.fold((0_u64, 0_u64), |(sum, count), one| (sum + u64::from(one), count + 1));
     u8::try_from(sum.checked_div(count)?).ok()
@@ -187,8 +197,14 @@ mod tests {
         )]);
         save(&file, &samples).unwrap();
         let restarted = PoolHistory(Mutex::new(load(&file)));
-        let take =
-            |interval| restarted.take(&FleetState::default(), &Liveness::default(), interval);
+        let take = |interval| {
+            restarted.take(
+                &FleetState::default(),
+                &Liveness::default(),
+                LogTime::from_ms(0),
+                interval,
+            )
+        };
         assert_eq!([take(1_287), take(1_288)], [samples, Samples::new()]);
         fs::write(&file, "{").unwrap();
         assert!(load(&file).is_empty());
