@@ -11,7 +11,7 @@ use super::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
     level,
-    output::{Record as _, message_value},
+    output::{Record as _, counted, message_value},
 };
 
 /// `navarch pool ...`
@@ -164,11 +164,12 @@ fn scaled(
     is_certain: bool,
 ) -> String {
     let api::PoolInfo { name, size, target, .. } = pool;
+    let count = |nodes: u32| counted(nodes as usize, "node");
     let mut text = match planned {
         Some(nodes) => {
-            format!("pool {name} would have a target of {nodes} nodes (current size {size})")
+            format!("pool {name} would have a target of {} (current size {size})", count(nodes))
         }
-        None => format!("pool {name} has a target of {target} nodes (current size {size})"),
+        None => format!("pool {name} has a target of {} (current size {size})", count(*target)),
     };
     if let (None, Some(until)) = (planned, &pool.hold_until) {
         text += &format!("; its autoscaler is suspended until {until}");

@@ -33,7 +33,8 @@ impl Suspension {
 pub(crate) async fn warn(invocation: &Invocation) {
     if let Some(Suspension { cause, end }) = Suspension::read(invocation).await {
         message(&format!(
-            "warning: this change is not applied in Slurm or Kubernetes now, because {cause}; {end}"
+            "warning: this change is not applied in Slurm or Kubernetes now, because {cause}; \
+             {end}. A webhook may still be called"
         ));
     }
 }

@@ -71,8 +71,9 @@ impl TerminateArguments {
         self.confirmation.ask(&what, &ids).await?;
         let (mut draining, mut done, mut failures) = (Vec::new(), Vec::new(), Vec::new());
         for instance in &instances {
+            let reason = self.reason.as_deref().unwrap_or("an operator ran `instance terminate`");
             let request =
-                drain::drain_request(&instance.node_id, self.deadline, self.reason.clone());
+                drain::drain_request(&instance.node_id, self.deadline, Some(reason.to_owned()));
             match self.drains(instance) {
                 true if let Err(failure) = request.send(invocation).await => failures.push(failure),
                 _ => draining.push(instance),
@@ -123,7 +124,8 @@ impl TerminateArguments {
             drained.map_err(|failure| match failure.kind() {
                 FailureKind::TimedOut => failure.help(
                     "the drain continues, but the instance is not terminated when it completes; \
-                     run this command again",
+                     run this command again, with --force to end the jobs now, or stop the drain \
+                     with `navarch uncordon`",
                 ),
                 _ => failure,
             })?;

@@ -72,6 +72,9 @@ async fn scale_down_warns_if_it_is_blocked_or_if_the_scheduler_may_choose_other_
     assert!(warning().starts_with("other machines may be chosen"));
     apply(&store, spec(", mode: observe"));
     assert_eq!(warning(), "provider cloud is in observe mode, in which nothing is terminated");
+    let growth = ScalePoolRequest { name: "a".to_owned(), nodes: 3, ..Default::default() };
+    let growth = outlook(&store.view().fleet, &liveness, &growth, now(&store)).warning;
+    assert_eq!(growth, "the pool cannot add machines now: its providers are in observe mode");
     restore(&store);
     assert_eq!(
         warning(),

@@ -2,7 +2,7 @@ use bytes::Bytes;
 use navarch_fleet::{FleetState, Instance, LogTime, Node};
 use navarch_proto::{
     api::{ScalePoolRequest, ScalePoolResponse, SurplusInstance},
-    fleet::{ScalePool, proposal::Kind},
+    fleet::{ProviderSpec, ScalePool, proposal::Kind},
     frame,
 };
 use navarch_scaling::ScaleDownPlan;
@@ -108,13 +108,18 @@ fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime)
     let pool = fleet.pool(name).filter(|_| {
         fleet.pool_counts(name).size() < request.nodes + fleet.wanted_spares(name, request.nodes)
     })?;
-    let budget = fleet.pool_spec(name)?.budget.as_ref().filter(|budget| budget.hold);
+    let spec = fleet.pool_spec(name)?;
+    let observes = |name| fleet.provider_spec(name).is_some_and(ProviderSpec::observes);
+    let budget = spec.budget.as_ref().filter(|budget| budget.hold);
     match budget.map(|budget| budget.dollars_a_month) {
         Some(dollars) if fleet.spent_this_month(name, now) >= dollars => Some(
             navarch_scaling::LaunchHold::CostBudgetSpent { pool: name.clone(), dollars }
                 .to_string(),
         ),
         _ if pool.paused => Some(format!("it is paused; run `navarch pool resume {name}`")),
+        _ if spec.providers.iter().all(|entry| observes(&entry.name)) => {
+            Some("its providers are in observe mode".to_owned())
+        }
         _ => super::adopt_mode::suspension(fleet)
             .or_else(|| (!pool.held_reason.is_empty()).then(|| pool.held_reason.to_string())),
     }

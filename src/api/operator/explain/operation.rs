@@ -65,7 +65,11 @@ fn later_steps(info: &OperationInfo) -> Option<String> {
 
 /// Describes in one line what an operation is doing and what follows, or how it ended.
 pub(crate) fn outlook(info: &OperationInfo) -> String {
+    let has_started = info.steps.iter().any(|step| step.state == "running");
     match later_steps(info) {
+        Some(steps) if !has_started && !info.message.contains(&info.step) => {
+            format!("{}: {}; then {steps}", info.step, info.message)
+        }
         Some(steps) => format!("{}; then {steps}", info.message),
         None => info.message.clone(),
     }
