@@ -40,6 +40,10 @@ pub(crate) async fn transfer_leadership(
         let other = |leader: Option<u64>| leader.filter(|&id| id != own_id.0);
         let taken = metrics.wait_until(|metrics| other(metrics.current_leader).is_some());
         let taken = taken.await.map_err(|_| MembershipError::Stopping)?;
+        // Another task publishes this replica's leadership. Until it has run, a caller that retries
+        // would still take this replica for the leader.
+        let mut published = context.leadership.subscribe();
+        let _ = published.wait_for(|leadership| !leadership.local).await;
         Ok(other(taken.current_leader).map_or(target, ReplicaId))
     };
     let limit = deadline.min(context.clock.now() + context.config.timings.hand_over);
