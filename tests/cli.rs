@@ -7,7 +7,6 @@ use std::{
     net::TcpListener,
     path::Path,
     process::{Child, Command, Output, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
     time::Duration,
 };
 
@@ -242,17 +241,9 @@ async fn exit_with_parent_flag_stops_the_process_when_stdin_closes() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// Returns a base port for which all ports of a three-replica dev group are currently free. Each
-/// call returns a different port.
+/// Reserves the ports of a three-replica dev group, and returns the first.
 fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(20_000);
-    loop {
-        let port = NEXT.fetch_add(211, Ordering::Relaxed);
-        let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-        if [0, 1, 2, 50, 100, 101, 102].iter().all(|offset| free(port + offset)) {
-            return port;
-        }
-    }
+    navarch_chaos::proc::free_base_port(&[0, 1, 2, 50, 100, 101, 102]).unwrap()
 }
 
 /// Starts `navarch dev` in `directory` with piped stdout and stderr.

@@ -35,7 +35,7 @@ pub use agents::{Agent, Agents};
 pub use cloud_api::CloudApi;
 pub use group::Group;
 pub use options::{FleetFile, GroupOptions};
-pub use ports::free_ports;
+pub use ports::{free_base_port, free_ports};
 pub use process::{Process, log_tail};
 pub use program::{named_program, navarch_program};
 pub use proxy::{CallObserver, Exchange, Proxy};

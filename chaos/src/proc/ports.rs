@@ -13,8 +13,8 @@ use std::{
 use rand::RngExt as _;
 
 /// Ports below the kernel's ephemeral range, so that an outgoing connection cannot take a stopped
-/// replica's port.
-const RANGE: Range<u16> = 20_000..32_000;
+/// replica's port. They are also below those of `navarch sim`, which ignores the reservations.
+const RANGE: Range<u16> = 11_000..18_000;
 
 /// Maximum number of ports to try.
 const TRIES: usize = 1_000;
@@ -45,10 +45,25 @@ pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     Ok(ports)
 }
 
+/// Returns a random base port for a program that listens at the given `offsets` from it, and
+/// reserves those ports.
+///
+/// # Errors
+///
+/// Fails if no such port is found.
+pub fn free_base_port(offsets: &[u16]) -> io::Result<u16> {
+    let mut random = rand::rng();
+    let mut candidates = (0..TRIES).map(|_| random.random_range(RANGE));
+    candidates
+        .find(|base| offsets.iter().all(|offset| reserve(base + offset).is_ok()))
+        .ok_or_else(|| io::Error::other(format!("no free base port found in {TRIES} tries")))
+}
+
 /// Reserves a free port by binding an abstract Unix socket that is named after it. Like the port,
 /// the name belongs to the network namespace and is released when the process exits.
+/// `tests/support/ports.rs` uses the same names.
 fn reserve(port: u16) -> io::Result<()> {
-    let name = SocketAddr::from_abstract_name(format!("navarch-chaos-port-{port}"))?;
+    let name = SocketAddr::from_abstract_name(format!("navarch-test-port-{port}"))?;
     let reservation = UnixDatagram::bind_addr(&name)?;
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     let mut reservations = RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,8 +1,8 @@
 //! Tests the CLI commands that work without a running control plane.
 
-use std::{fs, net::TcpListener};
+use std::fs;
 
-use navarch_chaos::proc::free_ports;
+use navarch_chaos::proc::free_base_port;
 use serde_json::json;
 
 use super::cli::{Cli, text};
@@ -59,9 +59,7 @@ async fn scenarios(cli: &Cli<'_>) {
 async fn dev(cli: &Cli<'_>) {
     // `navarch dev` also uses the replica's port plus 50 for the fake cloud and plus 100 for the
     // peer port.
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let mut ports = free_ports(8).unwrap().into_iter();
-    let port = ports.find(|port| is_free(port + 50) && is_free(port + 100)).unwrap().to_string();
+    let port = free_base_port(&[0, 50, 100]).unwrap().to_string();
     let data = cli.folder().join("dev").display().to_string();
     let dev = ["dev", "--replicas", "1", "--nodes", "2", "--port", &port, "--data-dir", &data];
     let dev = cli.start(&dev);
