@@ -178,7 +178,11 @@ stop)
     for file in "$folder"/machines/*.pid "$folder/cluster.pid"; do
         pid=$(cat "$file" 2>/dev/null) || continue
         # The PID may have been reused by another process.
-        if grep -qsF "$folder" "/proc/$pid/cmdline"; then kill -KILL "$pid"; fi
+        if grep -qsF "$folder" "/proc/$pid/cmdline"; then
+            # After `scontrol reconfigure`, slurmd no longer dies with its parent, so it is killed explicitly.
+            # shellcheck disable=SC2046
+            kill -KILL "$pid" $(cat "/proc/$pid/task/$pid/children" 2>/dev/null) 2>/dev/null || true
+        fi
         rm "$file"
     done
     ;;
