@@ -24,6 +24,8 @@ mod checks_test;
 #[cfg(test)]
 mod conversion_test;
 #[cfg(test)]
+mod deadlines_test;
+#[cfg(test)]
 mod domains_test;
 #[cfg(test)]
 mod drift_test;

@@ -6,7 +6,7 @@ use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::NodeStatus,
     fleet::{
-        FailureKind, NotifierSpec, PausePool, RefuseDrain, RetryOperation, Workload, proposal::Kind,
+        FailureKind, NotifierSpec, RefuseDrain, RetryOperation, proposal::Kind,
     },
 };
 use navarch_provider::ProviderError;
@@ -192,30 +192,6 @@ async fn repair_in_progress_drains_its_node_again_after_a_snapshot_restore() {
     fleet.world.accept(Kind::EndAdoption(EndAdoption {}));
     fleet.run(1).await;
     assert_eq!((fleet.progress(NODE), fleet.command(NODE)), ("fault drain running".into(), None));
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn scale_down_drain_has_no_deadline_while_paused_in_observe_mode_or_without_the_setting() {
-    let workload = Workload { drain_deadline_ms: 60_000, ..Workload::default() };
-    let mut fleet = Fixture::with(|pool| pool.workload = Some(workload)).await;
-    fleet.scale(4);
-    fleet.run(0).await;
-    let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
-    assert_eq!(fleet.deadline(&node), Some(60));
-    for (paused, deadline) in [(true, None), (false, Some(60))] {
-        let pause = PausePool { pool: "a".to_owned(), paused, ..PausePool::default() };
-        fleet.world.accept(Kind::PausePool(pause));
-        fleet.run(0).await;
-        assert_eq!(fleet.deadline(&node), deadline);
-    }
-    for (mode, deadline) in [("observe", None), ("manage", Some(60))] {
-        fleet.configure(|spec| drop(spec.providers[0].options.insert("mode".into(), mode.into())));
-        fleet.run(0).await;
-        assert_eq!(fleet.deadline(&node), deadline);
-    }
-    fleet.configure(|spec| spec.pools[0].workload = None);
-    fleet.run(0).await;
-    assert_eq!(fleet.deadline(&node), None);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -86,12 +86,13 @@ impl FleetState {
     }
 
     /// Returns the deadline of an operation's drain. Jobs are killed at the deadline, so it applies
-    /// only while the reason for it, such as a fault, still exists.
+    /// only while the reason for it, such as a fault, still exists and the operation may continue.
     fn drain_deadline(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<LogTime> {
         let own = operation.drain?.deadline;
         let fault = node.faults().find(|fault| self.is_confirmed(node, fault, now));
         match operation.cause {
             Cause::Interruption => node.interruption(&self.settings, now)?.interrupts_at(),
+            _ if self.stop_reason(node, now).is_some() => None,
             Cause::Fault => own.filter(|_| node.faults().next().is_some()),
             Cause::Unreachable => {
                 let is_limited = !self.has_scheduler(node) && self.drain_limit_ms(node).is_some();
@@ -102,7 +103,7 @@ impl FleetState {
                     || self.drain_limit_ms(node).is_some();
                 let fault = fault.filter(|_| self.offers(node, Step::Terminate));
                 let of_fault = fault.map(|fault| fault.first_seen.plus_ms(DRAIN_LIMIT_MS));
-                own.filter(|_| is_limited).or(of_fault).filter(|_| !self.is_frozen(node))
+                own.filter(|_| is_limited).or(of_fault)
             }
             Cause::Planned => own.filter(|_| {
                 self.rollout_of(operation).is_some_and(|one| one.state == RolloutState::Running)
@@ -110,12 +111,6 @@ impl FleetState {
             Cause::NotJoined | Cause::Check => None,
             Cause::Operator | Cause::Orphan | Cause::Preflight => own,
         }
-    }
-
-    /// Returns whether a pause or observe mode keeps the node's machine from being terminated.
-    fn is_frozen(&self, node: &Node) -> bool {
-        node.pool.as_ref().and_then(|pool| self.pool(pool.as_str())).is_some_and(|pool| pool.paused)
-            || self.instance_of(node).is_some_and(|one| self.is_observed(one))
     }
 
     /// Returns the deadline for a drain that starts now. An interruption's drain has one only if the

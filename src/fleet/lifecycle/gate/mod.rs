@@ -119,6 +119,17 @@ impl FleetState {
         Gate { fleet: self, now, usage: BTreeMap::new(), loads: BTreeMap::new(), turns: 0 }
     }
 
+    /// Returns the reason if observe mode, a pause or a breaker stops the node's operation. A step
+    /// that has already started must then end no jobs.
+    #[doc(hidden)]
+    pub fn stop_reason(&self, node: &Node, now: LogTime) -> Option<String> {
+        let (operation, step, witness) = (node.operation()?, Step::Drain, Witness::Unspecified);
+        let (usage, planned) = (None, None);
+        let request = Request { fleet: self, now, node, operation, step, witness, usage, planned };
+        let stops = [GateRule::Observe, GateRule::Pause, GateRule::Breaker];
+        Some(stops.into_iter().find_map(|rule| rules::check(rule, &request))?.reason)
+    }
+
     /// Returns whether the instance's provider is in observe mode.
     pub fn is_observed(&self, instance: &Instance) -> bool {
         self.observes(instance.provider.as_str())

@@ -1,0 +1,97 @@
+//! Tests that a drain's deadline ends no jobs while the operation is stopped.
+
+use navarch_proto::{
+    api::StartRolloutRequest,
+    fleet::{
+        BreakerForce, BreakerScope, CreateOperation, OverrideBreaker, PausePool, Workload,
+        proposal::Kind,
+    },
+};
+
+use super::{
+    fixture::{Fixture, NODE, xid},
+    rollouts_test::request,
+};
+
+async fn fleet_with_deadline() -> Fixture {
+    let workload = Workload { drain_deadline_ms: 60_000, ..Workload::default() };
+    Fixture::for_rollouts(|pool| pool.workload = Some(workload)).await
+}
+
+fn set_stop(fleet: &Fixture, stop: &str, is_on: bool) {
+    let pool = "a".to_owned();
+    let proposal = match stop {
+        "pause" => Kind::PausePool(PausePool { pool, paused: is_on, ..PausePool::default() }),
+        "breaker" => Kind::OverrideBreaker(OverrideBreaker {
+            scope: BreakerScope::Pool.into(),
+            name: pool,
+            force: if is_on { BreakerForce::Open } else { BreakerForce::Closed }.into(),
+            duration_ms: 600_000,
+            reason: "bad rule".to_owned(),
+            ..OverrideBreaker::default()
+        }),
+        _ => {
+            let mode = is_on.then(|| ("mode".to_owned(), "observe".to_owned()));
+            return fleet.configure(|spec| spec.providers[0].options = mode.into_iter().collect());
+        }
+    };
+    fleet.world.accept(proposal);
+}
+
+/// Returns the stops that suspend the node's deadline, and checks that it returns after each.
+async fn suspended_by(fleet: &mut Fixture, node: &str) -> Vec<&'static str> {
+    let mut stops = Vec::new();
+    for stop in ["pause", "observe", "breaker"] {
+        set_stop(fleet, stop, true);
+        fleet.run(0).await;
+        stops.extend(fleet.deadline(node).is_none().then_some(stop));
+        set_stop(fleet, stop, false);
+        fleet.run(0).await;
+        assert_eq!(fleet.deadline(node), Some(60), "after {stop}");
+    }
+    stops
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn pause_observe_mode_and_breaker_suspend_the_drain_deadline_of_a_faulty_node() {
+    let mut fleet = fleet_with_deadline().await;
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    assert_eq!(suspended_by(&mut fleet, NODE).await, ["pause", "observe", "breaker"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn pause_observe_mode_and_breaker_suspend_the_drain_deadline_of_a_rollout() {
+    let mut fleet = fleet_with_deadline().await;
+    let rollout = StartRolloutRequest { drain_deadline_ms: 60_000, ..request("reboot", 1) };
+    fleet.start(rollout).await.unwrap();
+    assert_eq!(suspended_by(&mut fleet, NODE).await, ["pause", "observe", "breaker"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn pause_and_observe_mode_suspend_the_drain_deadline_of_a_manual_repair() {
+    let mut fleet = fleet_with_deadline().await;
+    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
+    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+    fleet.run(0).await;
+    assert_eq!(suspended_by(&mut fleet, NODE).await, ["pause", "observe"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_drain_has_no_deadline_while_paused_in_observe_mode_or_without_the_setting() {
+    let mut fleet = fleet_with_deadline().await;
+    fleet.scale(4);
+    fleet.run(0).await;
+    let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
+    assert_eq!(suspended_by(&mut fleet, &node).await, ["pause", "observe"]);
+    fleet.configure(|spec| spec.pools[0].workload = None);
+    fleet.run(0).await;
+    assert_eq!(fleet.deadline(&node), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn nothing_suspends_the_drain_deadline_of_a_cloud_interruption() {
+    let mut fleet = fleet_with_deadline().await;
+    let notice = fleet.notice(60);
+    fleet.report(NODE, vec![notice]).await;
+    assert_eq!(suspended_by(&mut fleet, NODE).await, [""; 0]);
+}
