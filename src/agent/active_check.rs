@@ -55,7 +55,7 @@ pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagno
     let own_limit = shared.config.diagnostic_timeout;
     let canceled = async {
         shared.clock.sleep(POLL_INTERVAL).await;
-        while repair::is_pending(shared, command).await {
+        while repair::pending(shared, command).await.is_some() {
             shared.clock.sleep(POLL_INTERVAL).await;
         }
     };

@@ -3,7 +3,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use navarch_client::{CallOptions, rpc::PollCommands};
 use navarch_fleet::{BY_PROVIDER, RepairAction};
 use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
-use navarch_reports::driver_report::DRIVER_GRACE;
+use navarch_reports::{STOP_REASON, driver_report::DRIVER_GRACE};
 
 use super::{
     Diagnostic,
@@ -85,10 +85,8 @@ pub(super) async fn execute(
     {
         return Outcome::could_not_run(why);
     }
-    if !until_idle(shared, command, elapsed).await {
-        return Outcome::could_not_run(
-            "the repair was canceled because the node is back in service",
-        );
+    if let Err(why) = until_idle(shared, command, elapsed).await {
+        return Outcome::could_not_run(format!("the repair was not started: {why}"));
     }
     release_driver(shared).await;
     let limit = shared.config.diagnostic_timeout;
@@ -154,27 +152,30 @@ pub(super) fn report_state(shared: &Shared) {
     }
 }
 
-/// Waits until no process uses the GPUs or the command's idle timeout expires, and returns whether
-/// the repair is still pending. GPUs whose processes are unknown count as in use. Time spent
-/// waiting by an earlier agent process counts toward the timeout, because the command would
+/// Waits until no process uses the GPUs or the command's idle timeout expires. Fails with the reason
+/// if the command is canceled or stopped. GPUs whose processes are unknown count as in use. Time
+/// spent waiting by an earlier agent process counts toward the timeout, because the command would
 /// otherwise expire and fail.
-pub(super) async fn until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> bool {
-    let is_pending = poll_until_idle(shared, command, elapsed).await;
+pub(super) async fn until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> Result<(), String> {
+    let result = poll_until_idle(shared, command, elapsed).await;
     shared.set_repair_wait(None);
-    is_pending
+    result
 }
 
-async fn poll_until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> bool {
+async fn poll_until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> Result<(), String> {
     let limit = Duration::from_secs(number(command, "idle_seconds").unwrap_or(0));
     let until = shared.clock.now() + limit.saturating_sub(elapsed);
     let (id, mut last) = (&command.command_id, Ok(0));
-    while is_pending(shared, command).await {
+    while let Some(mut current) = pending(shared, command).await {
+        if let Some(reason) = current.parameters.remove(STOP_REASON) {
+            return Err(reason);
+        }
         let processes = match shared.probe.processes().await {
             Err(_) if has_no_gpus(shared, command) => Ok(0),
             processes => processes,
         };
         if processes == Ok(0) || shared.clock.now() >= until {
-            return true;
+            return Ok(());
         }
         match &processes {
             _ if processes == last => {}
@@ -194,7 +195,7 @@ async fn poll_until_idle(shared: &Shared, command: &NodeCommand, elapsed: Durati
         last = processes;
         shared.clock.sleep(POLL_INTERVAL).await;
     }
-    false
+    Err("the command was canceled".to_owned())
 }
 
 /// Returns whether the driver is not running and nothing indicates that the machine has GPUs.
@@ -211,16 +212,16 @@ fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
     shared.config.expected_gpus.unwrap_or(expected) == 0
 }
 
-/// Returns whether the command is still pending, once the group responds. Returning the node to
-/// service cancels a repair, which must then not kill newly started workloads.
-pub(super) async fn is_pending(shared: &Shared, command: &NodeCommand) -> bool {
+/// Reads the command again, once the group responds, or returns `None` if it is no longer pending.
+/// Returning the node to service cancels a repair, which must then not kill newly started workloads.
+pub(super) async fn pending(shared: &Shared, command: &NodeCommand) -> Option<NodeCommand> {
     let (id, mut has_warned) = (&command.command_id, false);
     let options = CallOptions { tries: 1, ..CallOptions::within(PENDING_CHECK_TIMEOUT) };
     loop {
         let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
         match shared.client().call::<PollCommands>(request, &options).await {
-            Ok(answer) => return answer.message.commands.iter().any(|one| one.command_id == *id),
-            Err(error) if error.failure() == navarch_client::Failure::NotFound => return false,
+            Ok(answer) => return answer.message.commands.into_iter().find(|one| one.command_id == *id),
+            Err(error) if error.failure() == navarch_client::Failure::NotFound => return None,
             Err(error) if !std::mem::replace(&mut has_warned, true) => {
                 tracing::warn!(command = id, %error, "cannot check whether the command was canceled; retrying");
             }

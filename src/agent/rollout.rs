@@ -33,8 +33,8 @@ pub(super) async fn await_idle(
         return Outcome::succeeded("the node is drained; its GPU processes cannot be listed");
     }
     match repair::until_idle(shared, command, elapsed).await {
-        true => Outcome::succeeded("the GPUs are idle, or the drain's deadline has passed"),
-        false => Outcome::could_not_run("the wait was canceled"),
+        Ok(()) => Outcome::succeeded("the GPUs are idle, or the drain's deadline has passed"),
+        Err(why) => Outcome::could_not_run(why),
     }
 }
 
@@ -45,8 +45,8 @@ pub(super) async fn run(
     name: &str,
     program: &Diagnostic,
 ) -> Outcome {
-    if !repair::until_idle(shared, command, Duration::ZERO).await {
-        return Outcome::could_not_run("the program was canceled before it started");
+    if let Err(why) = repair::until_idle(shared, command, Duration::ZERO).await {
+        return Outcome::could_not_run(format!("the program was not started: {why}"));
     }
     repair::release_driver(shared).await;
     let limit = shared.config.diagnostic_timeout;

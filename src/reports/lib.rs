@@ -11,3 +11,7 @@ pub mod machine_checks;
 /// policy still evaluates an event that has this metric, but the node's event history counts both
 /// events as one.
 pub const REPEAT_OF: &str = "repeat_of";
+
+/// Name of the command parameter that says why a repair must not start, such as a paused pool.
+/// Replicas add it to the response of a poll, so it reaches an agent that waits for idle GPUs.
+pub const STOP_REASON: &str = "stop_reason";

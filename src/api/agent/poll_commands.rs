@@ -1,7 +1,8 @@
 use std::time::Duration;
 
-use navarch_fleet::{CommandState, FleetState};
-use navarch_proto::api::{PollCommandsRequest, PollCommandsResponse};
+use navarch_fleet::{CommandState, FleetState, LogTime, NodeCommand};
+use navarch_proto::api::{self, PollCommandsRequest, PollCommandsResponse};
+use navarch_reports::STOP_REASON;
 use tonic::Status;
 
 use crate::call::{Answer, Call, Consistency, require_node_id, unknown_node};
@@ -82,10 +83,24 @@ async fn confirmed_commands(
         return Err(Status::aborted("the node's secret changed during the poll; poll again"));
     }
     let open = || view.fleet.commands_for_agent(node_id);
-    let commands: Vec<_> = open().map(|command| command.to_message()).collect();
+    let commands: Vec<_> = open().map(|command| to_message(&view.fleet, command, call.now())).collect();
     if !commands.is_empty() {
         let queued = open().filter(|command| command.state == CommandState::Queued);
         call.api.dispatch.deliveries.note(node_id, queued.map(|command| &command.id));
     }
     Ok(Answer { message: PollCommandsResponse { commands }, index: view.index })
+}
+
+/// Converts a command to its API message, and marks a repair whose operation is stopped. Such a
+/// command is not withheld, because the agent may have run it and still has to report the result.
+fn to_message(fleet: &FleetState, command: &NodeCommand, now: LogTime) -> api::NodeCommand {
+    let mut message = command.to_message();
+    if command.repair().is_some()
+        && let Some(node) = fleet.node(command.node_id.as_str())
+        && node.operation().is_some_and(|one| one.command.as_ref() == Some(&command.id))
+        && let Some(reason) = fleet.stop_reason(node, now)
+    {
+        message.parameters.insert(STOP_REASON.to_owned(), reason);
+    }
+    message
 }

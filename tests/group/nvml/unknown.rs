@@ -113,3 +113,26 @@ async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_waits_until_processes_
     assert!(trace.exists());
     assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was launched");
 }
+
+#[tokio::test]
+async fn pausing_the_pool_stops_a_gpu_reset_that_is_waiting_on_the_agent() {
+    let turn = Turn::take().await;
+    let (group, client, program, id) = one_machine(&turn).await;
+    let folder = prepare(&group, "hidden 0\n");
+    let allowed = format!("reset-gpu={}", repair_socket(&folder, &folder.join("gpus")).display());
+    let more = ["--provider", "cloud", "--diagnostic", allowed.as_str()];
+    let (gpus, _agent) = agent(&group, &program, (&id, &more));
+    until_healthy(&turn, &client, &id, 3).await;
+    fs::write(&gpus, "hidden 0\nxid 2 95\n").unwrap();
+    let explain = format!("explain node {id}");
+    until_printed(&turn, &group, &explain, &["reset-gpu waits"]).await;
+
+    until_printed(&turn, &group, "pool pause lab", &["paused"]).await;
+    until_printed(&turn, &group, &explain, &["reset-gpu: pool lab is paused"]).await;
+    fs::write(&gpus, "xid 2 95\n").unwrap();
+    assert!(!folder.join("gpus.reset").exists());
+
+    until_printed(&turn, &group, "pool resume lab", &["lab"]).await;
+    until_printed(&turn, &group, "gpu history GPU-test-2", &["repaired"]).await;
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was launched");
+}
