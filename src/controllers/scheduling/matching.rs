@@ -27,6 +27,7 @@ pub(super) fn view(
     spec: &NotifierSpec,
     name: &'static str,
     mut snapshot: Snapshot,
+    cordoned_before: &BTreeSet<String>,
 ) -> SchedulerView {
     let mut view = SchedulerView { name, ..SchedulerView::default() };
     let (mut matches, mut unknown) = (Vec::new(), Vec::new());
@@ -37,7 +38,7 @@ pub(super) fn view(
             Match::Unknown => unknown.push(index),
         }
     }
-    keep_best(matches, &mut view.indexes, &mut snapshot.nodes);
+    keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
     let hosts = hosts(fleet, spec, &view);
     let by_host = |seen: &SchedulerNode| {
         let mut names = seen.hosts.iter().chain([&seen.name]);
@@ -46,7 +47,7 @@ pub(super) fn view(
     unknown.extend(view.gone.iter().filter(|index| snapshot.nodes[**index].is_responding));
     let named = |index: usize| Some((by_host(&snapshot.nodes[index])?.to_owned(), index));
     let matches = unknown.into_iter().filter_map(named).collect();
-    keep_best(matches, &mut view.indexes, &mut snapshot.nodes);
+    keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
     let known: BTreeSet<usize> = view.indexes.values().copied().collect();
     view.gone.retain(|index| !known.contains(index));
     let nodes = snapshot.nodes.iter_mut().enumerate();
@@ -69,20 +70,22 @@ pub(super) fn view(
 fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut SchedulerView) {
     let has_joined = |node: &&Arc<Node>| {
         fleet.instance_of(node).is_some_and(|instance| instance.is_live())
-            && !node.is_lost()
             && fleet.join_timeout_ms(node).is_some()
             && fleet.not_ready(node).is_none_or(|one| !one.is_joining)
     };
-    let mut missing = 0;
+    // A scheduler may have removed dead machines, so at least one missing node must be alive.
+    let is_suspicious =
+        |missing: &[&Arc<Node>]| missing.len() > 1 && missing.iter().any(|node| !node.is_lost());
+    let mut all_missing = Vec::new();
     for pool in fleet.pools().filter(|pool| fleet.notifier_of(Some(&pool.name)) == Some(spec)) {
         let nodes = || fleet.nodes_in_pool(pool.name.as_str());
         if !nodes().any(|node| view.indexes.contains_key(node.id.as_str())) {
-            let count = nodes().filter(has_joined).count();
-            view.unknown_pools.extend((count > 1).then(|| pool.name.to_string()));
-            missing += count;
+            let missing: Vec<_> = nodes().filter(has_joined).collect();
+            view.unknown_pools.extend(is_suspicious(&missing).then(|| pool.name.to_string()));
+            all_missing.extend(missing);
         }
     }
-    view.knows_no_node = view.indexes.is_empty() && missing > 1;
+    view.knows_no_node = view.indexes.is_empty() && is_suspicious(&all_missing);
 }
 
 /// Matches each fleet node to the best of its scheduler nodes. A renamed machine leaves a stale node
@@ -91,6 +94,7 @@ fn keep_best(
     matches: Vec<(String, usize)>,
     indexes: &mut BTreeMap<String, usize>,
     nodes: &mut [SchedulerNode],
+    cordoned_before: &BTreeSet<String>,
 ) {
     let rank = |seen: &SchedulerNode| (seen.is_responding, !seen.work.is_empty());
     for (id, mut other) in matches {
@@ -98,8 +102,10 @@ fn keep_best(
         if rank(&nodes[other]) > rank(&nodes[*best]) {
             std::mem::swap(best, &mut other);
         }
-        // Navarch's cordon is still on the other node, so no operator has lifted it.
-        nodes[*best].was_never_cordoned |= other != *best && nodes[other].cordoned_by_us.is_some();
+        // If Navarch's cordon was only ever on the stale node, no operator has lifted it.
+        nodes[*best].was_never_cordoned |= other != *best
+            && nodes[other].cordoned_by_us.is_some()
+            && !cordoned_before.contains(&nodes[*best].name);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests of scheduler nodes that are ambiguous, missing or unexpected.
 
-use navarch_proto::fleet::{ApplyFleetSpec, FailInstance, FailureKind, FleetSpec, proposal::Kind};
+use navarch_proto::fleet::{ApplyFleetSpec, DeclareLost, FailInstance, FailureKind, FleetSpec, proposal::Kind};
 
 use super::scheduling_test::{Fixture, world};
 
@@ -46,6 +46,29 @@ async fn drained_machine_that_rejoins_the_scheduler_under_a_new_name_is_cordoned
     world.poll().await;
     assert_eq!(world.state("m-i1"), "drained");
     assert!(world.slurm.take_calls()[0].starts_with("hold renamed"));
+
+    // An operator resumes the node under its new name.
+    world.poll().await;
+    world.slurm.change("renamed", |node| node.cordoned_by_us = None);
+    world.poll().await;
+    assert_eq!(world.state("m-i1"), "active");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scheduler_that_lists_no_node_of_a_pool_is_distrusted_until_all_of_them_are_lost() {
+    let mut world = joined(2).await;
+    for name in ["n1", "n2"] {
+        world.slurm.change(name, |node| node.machine_ids = vec!["foreign".to_owned()]);
+    }
+    for (node, is_distrusted) in [("m-i1", true), ("m-i2", false)] {
+        world.fleet.accept(Kind::DeclareLost(DeclareLost {
+            node_id: node.to_owned(),
+            node_revision: world.fleet.node(node).revision.0,
+            reason: "no heartbeat".to_owned(),
+            ..DeclareLost::default()
+        }));
+        assert_eq!(world.poll().await.last_error.contains("of pool a"), is_distrusted, "{node}");
+    }
 }
 
 #[tokio::test(flavor = "current_thread")]

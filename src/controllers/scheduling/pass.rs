@@ -45,6 +45,8 @@ pub(super) struct Memory {
     unknown: BTreeMap<String, Instant>,
     /// See [`SchedulerView::note_unresponsive`].
     unresponsive_since_ms: BTreeMap<String, u64>,
+    /// The names of the scheduler nodes that had Navarch's cordon in the last poll.
+    cordoned: BTreeSet<String>,
     health: HealthConditions,
     /// The index of the latest fleet event at the time of the last poll.
     pub(super) event_index: u64,
@@ -111,7 +113,9 @@ impl Pass {
         snapshot: Snapshot,
         at_ms: u64,
     ) -> Arc<SchedulerView> {
-        let view = matching::view(fleet, &self.spec, scheduler.name(), snapshot);
+        let view = matching::view(fleet, &self.spec, scheduler.name(), snapshot, &self.memory.cordoned);
+        let cordoned = view.snapshot.nodes.iter().filter(|seen| seen.cordoned_by_us.is_some());
+        self.memory.cordoned = cordoned.map(|seen| seen.name.clone()).collect();
         let mut view = SchedulerView { at_ms, ..view };
         view.note_unresponsive(fleet, &self.memory.unresponsive_since_ms);
         self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
