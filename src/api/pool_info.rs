@@ -8,6 +8,11 @@ use navarch_provider::drift::Drift;
 use navarch_scaling::Autoscalers;
 use navarch_store::liveness::Liveness;
 
+use crate::durations::relative;
+
+/// The age in milliseconds from which the metrics in a scaling decision no longer count as current.
+const CURRENT_FOR_MS: u64 = 60_000;
+
 /// Converts a pool to its API message. Adds the number of drifted instances and the name of the
 /// autoscaler that made the last decision, which may be a custom one.
 pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> PoolInfo {
@@ -19,9 +24,23 @@ pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: Lo
         healthy_nodes: count(healthy.filter(|node| !liveness.is_silent(fleet, node, now))),
         drifted: u32::try_from(drifted).unwrap_or(u32::MAX),
         autoscaler: author.map_or(info.autoscaler, str::to_owned),
+        reason: target_reason(pool, now),
         spares: spares(fleet, liveness, pool, now),
         ..info
     }
+}
+
+/// Returns the reason for a pool's target. An unchanged decision is not logged again, so a reason
+/// that quotes old metrics states its age.
+pub(crate) fn target_reason(pool: &Pool, now: LogTime) -> String {
+    if let Some(last) = pool.decision.as_ref().filter(|last| *last.reason == *pool.reason)
+        && let Some(inputs) = &last.inputs
+        && (inputs.utilization.is_some() || inputs.queue_depth.or(inputs.pending_jobs).is_some())
+        && now.as_ms().saturating_sub(last.at_ms) >= CURRENT_FOR_MS
+    {
+        return format!("as of {}: {}", relative(LogTime::from_ms(last.at_ms), now), pool.reason);
+    }
+    pool.reason.to_string()
 }
 
 /// Returns the number of a pool's ready spares whose heartbeat is not overdue.

@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 use super::{
     config_access,
     get_config::revision,
-    moved_providers::{self, HiddenMachines},
+    moved_providers,
     observe_mode,
 };
 use crate::call::{Answer, Call};
@@ -69,12 +69,7 @@ async fn attempt(
         config_access::check_pool_operator(&present, &wanted)?;
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
-    if let Some(HiddenMachines { problem, remedy }) = moved_providers::find(fleet, &wanted) {
-        match request.force {
-            true => warnings.push(problem),
-            false => return Err(Status::failed_precondition(format!("{problem}; {remedy}"))),
-        }
-    }
+    warnings.extend(moved_providers::check(fleet, &wanted, request.force)?);
     let left = |block: &str, name: &str| left(fleet, block, name, request.force);
     let added = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name).is_none());
     let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));

@@ -1,11 +1,11 @@
 use std::collections::HashMap;
 
-use navarch_fleet::{FleetState, LogTime, OperationState};
+use navarch_fleet::{FleetState, LogTime, Node, OperationState};
 use navarch_proto::{
     api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
     fleet::RuleRemarkKind,
 };
-use navarch_store::View;
+use navarch_store::{View, liveness::Liveness};
 use tonic::Status;
 
 use super::{
@@ -98,19 +98,24 @@ fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
     })
 }
 
+/// Returns the nodes that are out of service, and then those whose heartbeat is overdue.
+pub(super) fn nodes_needing_attention<'a>(fleet: &'a FleetState, liveness: &'a Liveness, now: LogTime) -> impl Iterator<Item = &'a Node> {
+    let inactive = fleet.inactive_nodes().filter(|node| !node.is_gone() && !node.is_ready_spare());
+    let available = fleet.nodes().filter(|node| !node.wants_attention() || node.is_ready_spare());
+    let silent = available.filter(move |node| liveness.is_silent(fleet, node, now));
+    inactive.chain(silent).map(|node| &**node)
+}
+
 /// Returns the part of the status that lists the nodes and operations that need attention.
 fn needing_attention(api: &Api, view: &View, now: LogTime) -> GetFleetStatusResponse {
     let (fleet, mut gate) = (&view.fleet, api.gate(view));
-    let inactive = fleet
-        .inactive_nodes()
-        .filter(|node| !node.is_gone() && !node.is_ready_spare())
-        .take(MAX_UNHEALTHY);
+    let nodes = nodes_needing_attention(fleet, &api.liveness, now).take(MAX_UNHEALTHY);
     let operations = fleet.operations().map(|(_, one)| one);
     let blocked: Vec<_> = operations.filter(|one| one.state == OperationState::Blocked).collect();
     let named = blocked.iter().take(MAX_NAMED);
     let held = long_maintenance(fleet, now);
     GetFleetStatusResponse {
-        unhealthy_nodes: inactive.map(|node| api.node_info(view, node, &mut gate)).collect(),
+        unhealthy_nodes: nodes.map(|node| api.node_info(view, node, &mut gate)).collect(),
         blocked_operations: named.map(|one| fleet.operation_info(one, &mut gate)).collect(),
         blocked_operation_count: u32::try_from(blocked.len()).unwrap_or(u32::MAX),
         rollouts: super::current_rollouts(fleet, now),

@@ -190,3 +190,40 @@ async fn cost_of_a_day_is_marked_as_incomplete_if_a_machine_has_no_price() {
         super::get_costs::costs(&fleet, &Liveness::default(), by, (0, now.day()), now).costs;
     assert_eq!(costs.iter().map(|day| day.machines_without_price).collect::<Vec<_>>(), [1, 1]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn status_and_pool_explanation_name_a_node_whose_heartbeat_is_overdue() {
+    let (fleet, liveness) = (fleet().view().fleet, Liveness::default());
+    let now = fleet.log_time().plus_ms(1);
+    liveness.record_heartbeat(fleet.node("m1").unwrap().number, now.as_ms(), None, 10_000);
+    for (at, expected) in [(now, 0), (now.plus_ms(HOUR_MS), 1)] {
+        let listed = super::get_fleet_status::nodes_needing_attention(&fleet, &liveness, at);
+        assert_eq!(listed.count(), expected);
+        let pool = super::explain::explain_pool(&fleet, "a", &Default::default(), &liveness, at);
+        let findings = pool.unwrap().findings;
+        let silent = findings.iter().filter(|one| one.text.contains("m1 sends no heartbeats"));
+        assert_eq!(silent.count(), expected);
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn reason_for_a_pool_target_states_its_age_if_it_quotes_old_metrics() {
+    use navarch_proto::fleet::{DecisionInputs, SetPoolTarget};
+
+    for (utilization, expected) in [(Some(50.0), "as of 3 h ago: busy"), (None, "busy")] {
+        let store = fleet();
+        let decision = SetPoolTarget {
+            pool: "a".to_owned(),
+            target: 2,
+            reason: "busy".to_owned(),
+            cause: "steady".to_owned(),
+            inputs: Some(DecisionInputs { utilization, ..Default::default() }),
+            ..Default::default()
+        };
+        accept(&store, Kind::SetPoolTarget(decision));
+        let fleet = store.view().fleet;
+        let reason = |at| crate::pool_info::target_reason(fleet.pool("a").unwrap(), at);
+        assert_eq!(reason(fleet.log_time()), "busy");
+        assert_eq!(reason(fleet.log_time().plus_ms(3 * HOUR_MS)), expected);
+    }
+}

@@ -4,25 +4,37 @@
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::{FleetSpec, ProviderSpec};
 use navarch_provider::configured_aws_regions;
+use tonic::Status;
 
 /// A change that would hide a provider's machines from Navarch.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct HiddenMachines {
-    pub(super) problem: String,
-    pub(super) remedy: &'static str,
+struct HiddenMachines {
+    problem: String,
+    remedy: &'static str,
 }
 
-/// Returns the first such change in `wanted`. The state machine itself rejects a change of type, URL
+/// Refuses a configuration that would hide machines. With `force`, returns warnings instead.
+pub(super) fn check(fleet: &FleetState, wanted: &FleetSpec, force: bool) -> Result<Vec<String>, Status> {
+    let hidden = find(fleet, wanted);
+    if force || hidden.is_empty() {
+        return Ok(hidden.into_iter().map(|one| one.problem).collect());
+    }
+    let lines: Vec<_> = hidden.iter().map(|one| format!("{}; {}", one.problem, one.remedy)).collect();
+    Err(Status::failed_precondition(lines.join(". Also, ")))
+}
+
+/// Returns every such change in `wanted`. The state machine itself rejects a change of type, URL
 /// or project without `--force`.
-pub(super) fn find(fleet: &FleetState, wanted: &FleetSpec) -> Option<HiddenMachines> {
-    wanted.providers.iter().find_map(|after| {
+fn find(fleet: &FleetState, wanted: &FleetSpec) -> Vec<HiddenMachines> {
+    let hidden = wanted.providers.iter().filter_map(|after| {
         let before = fleet.provider_spec(&after.name).filter(|one| one.r#type == after.r#type)?;
         match &*after.r#type {
             "aws" => dropped_region(fleet, before, after),
             "kubernetes" => changed_namespace(fleet, before, after),
             _ => None,
         }
-    })
+    });
+    hidden.collect()
 }
 
 fn dropped_region(
@@ -33,9 +45,8 @@ fn dropped_region(
     let (name, [listed, kept]) = (&after.name, [before, after].map(configured_aws_regions));
     // Without a listed region, the provider uses that of its environment.
     let is_dropped = |region: &str| {
-        let region = region.to_owned();
-        !kept.contains(&region)
-            && (listed.contains(&region) || listed.is_empty() && !kept.is_empty())
+        !kept.iter().any(|one| one == region)
+            && (listed.iter().any(|one| one == region) || listed.is_empty() && !kept.is_empty())
     };
     let machines = || {
         let own = fleet.instances().filter(|one| one.provider.as_str() == name);
@@ -102,11 +113,11 @@ mod tests {
     #[test]
     fn region_cannot_be_removed_from_a_provider_while_it_has_machines() {
         let fleet = fleet_with(provider("aws", "eu", &[("regions", "us,asia")])).view().fleet;
-        assert_eq!(find(&fleet, &provider("aws", "us", &[("regions", "eu")])), None);
-        let message = find(&fleet, &provider("aws", "us", &[("regions", "asia")])).unwrap().problem;
+        assert_eq!(find(&fleet, &provider("aws", "us", &[("regions", "eu")])), []);
+        let message = find(&fleet, &provider("aws", "us", &[("regions", "asia")])).remove(0).problem;
         assert!(message.contains("its machines in eu (2)"), "{message}");
         let fleet = fleet_with(provider("aws", "", &[])).view().fleet;
-        let is_refused = |region| find(&fleet, &provider("aws", region, &[])).is_some();
+        let is_refused = |region| !find(&fleet, &provider("aws", region, &[])).is_empty();
         assert_eq!(["", "eu", "us"].map(is_refused), [false, false, true]);
     }
 
@@ -114,11 +125,11 @@ mod tests {
     fn kubernetes_provider_cannot_change_its_cluster_or_namespace_while_it_has_machines() {
         let pods = |options: &[(&str, &str)]| provider("kubernetes", "eu", options);
         let fleet = fleet_with(pods(&[("namespace", "a")])).view().fleet;
-        assert_eq!(find(&fleet, &pods(&[("namespace", "a"), ("image", "new")])), None);
-        let message = find(&fleet, &pods(&[("namespace", "b")])).unwrap().problem;
+        assert_eq!(find(&fleet, &pods(&[("namespace", "a"), ("image", "new")])), []);
+        let message = find(&fleet, &pods(&[("namespace", "b")])).remove(0).problem;
         assert!(message.starts_with(r#"with namespace "b" instead of "a""#), "{message}");
         for key in ["context", "kubeconfig"] {
-            assert!(find(&fleet, &pods(&[("namespace", "a"), (key, "other")])).is_some());
+            assert_eq!(find(&fleet, &pods(&[("namespace", "a"), (key, "other")])).len(), 1);
         }
     }
 }

@@ -86,7 +86,10 @@ fn dry_run(
     let view = call.api.store.view();
     let checked = view.fleet.check_repair_request(node, Step::of_repair(action), call.now());
     checked.map_err(Status::failed_precondition)?;
-    let next = format!("{} would be requested at once", action.name());
+    let next = match super::adopt_mode::suspension(&view.fleet) {
+        Some(why) => format!("{} would be requested, but would not start: {why}", action.name()),
+        None => format!("{} would be requested at once", action.name()),
+    };
     let message = RepairNodeResponse { next, node_id: node.id.to_string(), ..Default::default() };
     Ok(Answer { message, index: view.index })
 }
@@ -129,18 +132,16 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
             pool.name, pool.name
         ));
     }
-    // From feature level 2 on, the operation's own precondition checks report these obstacles.
-    if !fleet.has_operations() {
-        if let Some(one) = fleet.instance_of(node).filter(|one| fleet.is_observed(one)) {
-            let provider = &one.provider;
-            return Err(format!(
-                "provider {provider} is in observe mode; remove `mode: observe` from its \
-                 configuration first"
-            ));
-        }
-        if let Some(suspension) = super::adopt_mode::suspension(fleet) {
-            return Err(format!("no repair can start: {suspension}"));
-        }
+    if let Some(one) = fleet.instance_of(node).filter(|one| fleet.is_observed(one)) {
+        let provider = &one.provider;
+        return Err(format!(
+            "provider {provider} is in observe mode; remove `mode: observe` from its configuration \
+             first"
+        ));
+    }
+    // From feature level 2 on, the repair is accepted and waits until the fleet is resumed.
+    if let Some(why) = super::adopt_mode::suspension(fleet).filter(|_| !fleet.has_operations()) {
+        return Err(format!("no repair can start: {why}"));
     }
     match action {
         RepairAction::Replace if node.instance_id.is_none() => Err(format!(

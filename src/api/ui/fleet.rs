@@ -224,7 +224,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
             }
             div {
                 (bands(zones, unit, if only_trouble { 0 } else { short }))
-                p { (state_of(pool, short)) }
+                p { (state_of(pool, short, ctx.now)) }
             }
             div class="day" {
                 p { "last 24 hours" }
@@ -243,14 +243,14 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
 }
 
 /// Renders the reason for a pool's current size.
-pub(super) fn state_of(pool: &Pool, short: u32) -> Markup {
+pub(super) fn state_of(pool: &Pool, short: u32, now: LogTime) -> Markup {
     html! {
         @if pool.paused { b class="warn" { "Paused. " } }
         @if short > 0 && !pool.held_reason.is_empty() {
             b class="warn" { (counted(short as usize, "machine is", "machines are")) " missing. " } (untrusted(&pool.held_reason))
         } @else if let Some(demand) = &pool.demand {
             (untrusted(&demand.summary))
-        } @else { (untrusted(&super::sentences::sentence(match &*pool.reason { "its minimum" => "the target is the pool's minimum", reason => reason }))) }
+        } @else { (untrusted(&super::sentences::sentence(match &*crate::pool_info::target_reason(pool, now) { "its minimum" => "the target is the pool's minimum", reason => reason }))) }
     }
 }
 

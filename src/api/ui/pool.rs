@@ -27,7 +27,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup 
                     @if info.paused { span class="pill warn" { "paused" } }
                     @if info.retiring { span class="pill" { "being removed" } }
                 }
-                p class="why" { (state_of(pool, short)) }
+                p class="why" { (state_of(pool, short, ctx.now)) }
                 @if !info.scale_down_held.is_empty() { p { "Scale-down is blocked: " (untrusted(&info.scale_down_held)) } }
                 @if !info.replacement_held.is_empty() { p { "Replacements are blocked: " (untrusted(&info.replacement_held)) } }
             }

@@ -28,6 +28,7 @@ pub(in crate::operator) fn explain(
     findings.extend(autoscaler(pool, autoscalers));
     findings.extend(gates(spec, pool, now));
     findings.extend(size(fleet, spec, pool, counts));
+    findings.extend(silent_nodes(fleet, liveness, name, now));
     findings.extend(
         crate::pool_info::spares(fleet, liveness, pool, now)
             .map(|info| finding("spares", navarch_fleet::spares_summary(&info))),
@@ -99,8 +100,10 @@ fn summary(
         pool_operations::surplus(fleet, liveness, pool, (size - target) as usize, now)
     } else if held.is_some() {
         format!("set manually; {}", pool.reason)
+    } else if let Some(demand) = &pool.demand {
+        demand.summary.clone()
     } else {
-        pool.demand.as_ref().map_or(&*pool.reason, |demand| &demand.summary).to_owned()
+        crate::pool_info::target_reason(pool, now)
     };
     let spares = fleet.wanted_spares(&spec.name, pool.target);
     let extras = [(spares, "spare"), (target - pool.target - spares, "for an outage")];
@@ -227,6 +230,18 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
         findings.push(finding("nodes", format!("{unhealthy} of {all} are unhealthy or lost")));
     }
     findings
+}
+
+/// Reports the pool's nodes whose heartbeat is overdue, but that are not marked as lost.
+fn silent_nodes(fleet: &FleetState, liveness: &Liveness, pool: &str, now: LogTime) -> Option<Finding> {
+    let nodes = fleet.nodes_in_pool(pool).filter(|node| !node.is_gone() && !node.is_lost());
+    let mut silent = nodes.filter(|node| liveness.is_silent(fleet, node, now));
+    let first = &silent.next()?.id;
+    let text = match silent.count() {
+        0 => format!("node {first} sends no heartbeats, but is not marked as lost"),
+        more => format!("node {first} and {more} more send no heartbeats, but are not marked as lost"),
+    };
+    Some(finding("silent", text))
 }
 
 /// Reports instances that were launched with an earlier configuration.
