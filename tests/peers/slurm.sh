@@ -180,7 +180,7 @@ stop)
         # The PID may have been reused by another process.
         if grep -qsF "$folder" "/proc/$pid/cmdline"; then
             # After `scontrol reconfigure`, slurmd no longer dies with its parent, so it is killed explicitly.
-            # shellcheck disable=SC2046
+            # shellcheck disable=SC2046 # The list of PIDs must be split into arguments.
             kill -KILL "$pid" $(cat "/proc/$pid/task/$pid/children" 2>/dev/null) 2>/dev/null || true
         fi
         rm "$file"
