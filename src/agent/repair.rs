@@ -156,13 +156,21 @@ pub(super) fn report_state(shared: &Shared) {
 /// if the command is canceled or stopped. GPUs whose processes are unknown count as in use. Time
 /// spent waiting by an earlier agent process counts toward the timeout, because the command would
 /// otherwise expire and fail.
-pub(super) async fn until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> Result<(), String> {
+pub(super) async fn until_idle(
+    shared: &Shared,
+    command: &NodeCommand,
+    elapsed: Duration,
+) -> Result<(), String> {
     let result = poll_until_idle(shared, command, elapsed).await;
     shared.set_repair_wait(None);
     result
 }
 
-async fn poll_until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> Result<(), String> {
+async fn poll_until_idle(
+    shared: &Shared,
+    command: &NodeCommand,
+    elapsed: Duration,
+) -> Result<(), String> {
     let limit = Duration::from_secs(number(command, "idle_seconds").unwrap_or(0));
     let until = shared.clock.now() + limit.saturating_sub(elapsed);
     let (id, mut last) = (&command.command_id, Ok(0));
@@ -220,7 +228,9 @@ pub(super) async fn pending(shared: &Shared, command: &NodeCommand) -> Option<No
     loop {
         let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
         match shared.client().call::<PollCommands>(request, &options).await {
-            Ok(answer) => return answer.message.commands.into_iter().find(|one| one.command_id == *id),
+            Ok(answer) => {
+                return answer.message.commands.into_iter().find(|one| one.command_id == *id);
+            }
             Err(error) if error.failure() == navarch_client::Failure::NotFound => return None,
             Err(error) if !std::mem::replace(&mut has_warned, true) => {
                 tracing::warn!(command = id, %error, "cannot check whether the command was canceled; retrying");

@@ -62,10 +62,13 @@ impl TerminateArguments {
                 drain::UNSEEN_JOBS
             ),
         };
-        let has_no_agent = |one: &&api::InstanceInfo| one.state() == api::InstanceState::PendingRegistration;
+        let has_no_agent =
+            |one: &&api::InstanceInfo| one.state() == api::InstanceState::PendingRegistration;
         for instance in instances.iter().filter(has_no_agent).filter(|_| !self.force) {
             let id = &instance.instance_id;
-            message(&format!("warning: instance {id} has no registered agent, so it is not drained"));
+            message(&format!(
+                "warning: instance {id} has no registered agent, so it is not drained"
+            ));
         }
         if self.confirmation.dry_run {
             invocation.printer.list(&instances, "no instances")?;

@@ -83,7 +83,8 @@ async fn confirmed_commands(
         return Err(Status::aborted("the node's secret changed during the poll; poll again"));
     }
     let open = || view.fleet.commands_for_agent(node_id);
-    let commands: Vec<_> = open().map(|command| to_message(&view.fleet, command, call.now())).collect();
+    let commands: Vec<_> =
+        open().map(|command| to_message(&view.fleet, command, call.now())).collect();
     if !commands.is_empty() {
         let queued = open().filter(|command| command.state == CommandState::Queued);
         call.api.dispatch.deliveries.note(node_id, queued.map(|command| &command.id));

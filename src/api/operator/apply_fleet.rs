@@ -10,12 +10,7 @@ use navarch_proto::{
 use navarch_store::View;
 use tonic::{Code, Status};
 
-use super::{
-    config_access,
-    get_config::revision,
-    moved_providers,
-    observe_mode,
-};
+use super::{config_access, get_config::revision, moved_providers, observe_mode};
 use crate::call::{Answer, Call};
 
 /// Changes the fleet's configuration. A dry run only reports the changes.

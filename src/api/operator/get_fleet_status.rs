@@ -99,7 +99,11 @@ fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
 }
 
 /// Returns the nodes that are out of service, and then those whose heartbeat is overdue.
-pub(super) fn nodes_needing_attention<'a>(fleet: &'a FleetState, liveness: &'a Liveness, now: LogTime) -> impl Iterator<Item = &'a Node> {
+pub(super) fn nodes_needing_attention<'a>(
+    fleet: &'a FleetState,
+    liveness: &'a Liveness,
+    now: LogTime,
+) -> impl Iterator<Item = &'a Node> {
     let inactive = fleet.inactive_nodes().filter(|node| !node.is_gone() && !node.is_ready_spare());
     let available = fleet.nodes().filter(|node| !node.wants_attention() || node.is_ready_spare());
     let silent = available.filter(move |node| liveness.is_silent(fleet, node, now));

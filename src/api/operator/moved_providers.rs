@@ -14,12 +14,17 @@ struct HiddenMachines {
 }
 
 /// Refuses a configuration that would hide machines. With `force`, returns warnings instead.
-pub(super) fn check(fleet: &FleetState, wanted: &FleetSpec, force: bool) -> Result<Vec<String>, Status> {
+pub(super) fn check(
+    fleet: &FleetState,
+    wanted: &FleetSpec,
+    force: bool,
+) -> Result<Vec<String>, Status> {
     let hidden = find(fleet, wanted);
     if force || hidden.is_empty() {
         return Ok(hidden.into_iter().map(|one| one.problem).collect());
     }
-    let lines: Vec<_> = hidden.iter().map(|one| format!("{}; {}", one.problem, one.remedy)).collect();
+    let lines: Vec<_> =
+        hidden.iter().map(|one| format!("{}; {}", one.problem, one.remedy)).collect();
     Err(Status::failed_precondition(lines.join(". Also, ")))
 }
 
@@ -114,7 +119,8 @@ mod tests {
     fn region_cannot_be_removed_from_a_provider_while_it_has_machines() {
         let fleet = fleet_with(provider("aws", "eu", &[("regions", "us,asia")])).view().fleet;
         assert_eq!(find(&fleet, &provider("aws", "us", &[("regions", "eu")])), []);
-        let message = find(&fleet, &provider("aws", "us", &[("regions", "asia")])).remove(0).problem;
+        let message =
+            find(&fleet, &provider("aws", "us", &[("regions", "asia")])).remove(0).problem;
         assert!(message.contains("its machines in eu (2)"), "{message}");
         let fleet = fleet_with(provider("aws", "", &[])).view().fleet;
         let is_refused = |region| !find(&fleet, &provider("aws", region, &[])).is_empty();

@@ -5,9 +5,7 @@ use std::time::Duration;
 use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::NodeStatus,
-    fleet::{
-        FailureKind, NotifierSpec, RefuseDrain, RetryOperation, proposal::Kind,
-    },
+    fleet::{FailureKind, NotifierSpec, RefuseDrain, RetryOperation, proposal::Kind},
 };
 use navarch_provider::ProviderError;
 

@@ -1,6 +1,8 @@
 //! Tests of scheduler nodes that are ambiguous, missing or unexpected.
 
-use navarch_proto::fleet::{ApplyFleetSpec, DeclareLost, FailInstance, FailureKind, FleetSpec, proposal::Kind};
+use navarch_proto::fleet::{
+    ApplyFleetSpec, DeclareLost, FailInstance, FailureKind, FleetSpec, proposal::Kind,
+};
 
 use super::scheduling_test::{Fixture, world};
 

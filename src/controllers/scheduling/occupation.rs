@@ -72,7 +72,10 @@ impl SchedulerView {
         instance: &Instance,
     ) -> Option<&SchedulerNode> {
         let (id, machine) = (instance.id.as_str(), instance.provider_ref.as_ref());
-        if self.unmatched_busy.is_empty() || !instance.is_live() || fleet.node_of_instance(id).is_some() {
+        if self.unmatched_busy.is_empty()
+            || !instance.is_live()
+            || fleet.node_of_instance(id).is_some()
+        {
             return None;
         }
         self.unmatched_busy_named(&[id, machine.map_or("", |one| one.as_str())])

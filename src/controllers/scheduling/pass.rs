@@ -113,7 +113,8 @@ impl Pass {
         snapshot: Snapshot,
         at_ms: u64,
     ) -> Arc<SchedulerView> {
-        let view = matching::view(fleet, &self.spec, scheduler.name(), snapshot, &self.memory.cordoned);
+        let view =
+            matching::view(fleet, &self.spec, scheduler.name(), snapshot, &self.memory.cordoned);
         let cordoned = view.snapshot.nodes.iter().filter(|seen| seen.cordoned_by_us.is_some());
         self.memory.cordoned = cordoned.map(|seen| seen.name.clone()).collect();
         let mut view = SchedulerView { at_ms, ..view };

@@ -233,13 +233,20 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
 }
 
 /// Reports the pool's nodes whose heartbeat is overdue, but that are not marked as lost.
-fn silent_nodes(fleet: &FleetState, liveness: &Liveness, pool: &str, now: LogTime) -> Option<Finding> {
+fn silent_nodes(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    pool: &str,
+    now: LogTime,
+) -> Option<Finding> {
     let nodes = fleet.nodes_in_pool(pool).filter(|node| !node.is_gone() && !node.is_lost());
     let mut silent = nodes.filter(|node| liveness.is_silent(fleet, node, now));
     let first = &silent.next()?.id;
     let text = match silent.count() {
         0 => format!("node {first} sends no heartbeats, but is not marked as lost"),
-        more => format!("node {first} and {more} more send no heartbeats, but are not marked as lost"),
+        more => {
+            format!("node {first} and {more} more send no heartbeats, but are not marked as lost")
+        }
     };
     Some(finding("silent", text))
 }
