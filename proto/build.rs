@@ -88,7 +88,7 @@ fn add_default_method_bodies(file: &Path) -> Result<(), Box<dyn Error>> {
     let mut changed = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         changed.push_str(METHOD);
-        // In a trait the signature ends with a semicolon.
+        // Only trait methods get a default body. Their signatures end with a semicolon.
         match part.find([';', '{']).map(|at| part.split_at(at)) {
             Some((signature, rest)) if rest.starts_with(';') => {
                 changed.push_str(signature);

@@ -118,15 +118,17 @@ async fn run_scenario(
     simulation.until("a replacement is launched", 5 * MINUTE, |_, pool| pool.running == 5).await?;
 
     jobs.set(0);
-    let cools =
+    let in_cooldown =
         |_: &Simulation, pool: &PoolInfo| pool.reason.starts_with("x-backlog: cooling down");
-    simulation.until("the cooldown delays scaling the idle pool down", 5 * MINUTE, cools).await?;
+    simulation
+        .until("the cooldown delays scaling the idle pool down", 5 * MINUTE, in_cooldown)
+        .await?;
     let pool = simulation.pool().await?;
     println!("      reason: {}", pool.reason);
     assert_eq!(pool.target, 5, "the cooldown must also apply to a custom autoscaler");
 
-    let rested = |_: &Simulation, pool: &PoolInfo| pool.target == 1;
-    simulation.until("the target drops to 1 after the cooldown", 61 * MINUTE, rested).await?;
+    let at_minimum = |_: &Simulation, pool: &PoolInfo| pool.target == 1;
+    simulation.until("the target drops to 1 after the cooldown", 61 * MINUTE, at_minimum).await?;
     simulation
         .until("four machines are terminated", 10 * MINUTE, |simulation, _| {
             simulation.machines() == 1

@@ -120,7 +120,7 @@ impl Simulation {
                 return Ok(());
             }
             if passed >= limit {
-                return Err(format!("not within {limit:?}: {what}; {pool:?}").into());
+                return Err(format!("step `{what}` timed out after {limit:?}: {pool:?}").into());
             }
             self.pass(STEP).await?;
             passed += STEP;

@@ -56,7 +56,6 @@ impl Audit {
         self.events.iter().take_while(move |event| event.index < first_index)
     }
 
-    /// Returns the index of the newest audit event.
     pub(crate) fn last_index(&self) -> Option<u64> {
         self.events.last().map(|event| event.index)
     }

@@ -41,9 +41,9 @@ impl FleetState {
         let (asked, any) = (self.offering_of(instance), Arc::default);
         match kind {
             FailureKind::BadGpu => instance.backoff_key().into(),
-            // The fault may be in the pool's own settings, such as its image or its template.
+            // An invalid request pauses only its own pool, whose image or template may be at fault.
             FailureKind::Invalid => asked,
-            // Quotas and credentials are the same in every zone.
+            // The pause covers all zones and pools, because they share quotas and credentials.
             FailureKind::Quota | FailureKind::Refused => {
                 Offering { zone: any(), pool: any(), ..asked }
             }
@@ -51,9 +51,9 @@ impl FleetState {
         }
     }
 
-    /// Returns the last-ending backoff that applies to an offering, with the rejected offering. It
-    /// may have expired. A machine with a quarantined GPU pauses all launches of its instance type
-    /// that name its region or no region.
+    /// Returns the backoff for `offering` that ends last, even if expired, and the offering whose
+    /// rejection caused it. A backoff caused by a quarantined GPU applies to all launches of the
+    /// same provider and instance type that request the same region or no region.
     pub fn backoff_of(&self, offering: &Offering) -> Option<(&Offering, Backoff)> {
         let key = &offering.key;
         let applies = |(closed, backoff): &(&Offering, Backoff)| {

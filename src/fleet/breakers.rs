@@ -22,7 +22,7 @@ impl FleetState {
         self.breakers.iter()
     }
 
-    /// Returns the open or overridden breakers, except those below a switch with an open breaker.
+    /// Returns open or overridden breakers, omitting switches below a switch whose breaker is open.
     pub fn breakers_to_show(&self, now: LogTime) -> impl Iterator<Item = BreakerInfo> {
         let shown = self
             .breakers

@@ -72,7 +72,7 @@ event_kinds! {
     NodeJoined = "node-joined";
     /// A node was unlinked from an instance that it does not run on.
     NodeUnjoined = "node-unjoined";
-    /// A node's latest report (`health`) changed, or whether it has a fault (`latched`).
+    /// A node's reported health changed (`health`), or a fault was set or cleared (`latched`).
     NodeHealthChanged = "node-health-changed";
     /// A node was cordoned and accepts no new work.
     NodeCordoned = "node-cordoned";
@@ -143,7 +143,7 @@ event_kinds! {
     BreakerClosed = "breaker-closed";
     /// An operator forced a breaker open or closed.
     BreakerOverridden = "breaker-overridden";
-    /// A breaker is automatic again.
+    /// A circuit breaker's override ended, so it opens and closes automatically again.
     BreakerReset = "breaker-reset";
     /// The group's feature level was raised.
     LevelRaised = "level-raised";
@@ -159,7 +159,7 @@ event_kinds! {
     TokenRotated = "token-rotated";
     /// A token was revoked.
     TokenRevoked = "token-revoked";
-    /// A node's machine may register with another secret.
+    /// A node's secret was cleared, so that its agent can register with a new secret.
     NodeSecretReset = "node-secret-reset";
     /// A replica was admitted to the group.
     ReplicaAdded = "replica-added";
@@ -312,7 +312,6 @@ impl Event {
         self.0.kind == last.kind && self.0.subject == last.subject && self.0.reason == last.reason
     }
 
-    /// Whether any field changed.
     pub(crate) fn has_changes(&self) -> bool {
         !self.0.changes.is_empty()
     }
@@ -362,12 +361,10 @@ impl<'a> Context<'a> {
         self.actor.starts_with("controller:")
     }
 
-    /// Returns the subjects of the emitted events.
     pub(crate) fn subjects(&self) -> impl Iterator<Item = &str> {
         self.events.iter().map(|event| event.subject.as_str())
     }
 
-    /// Returns whether any event was emitted.
     pub(crate) fn has_events(&self) -> bool {
         !self.events.is_empty()
     }

@@ -20,7 +20,6 @@ impl Default for Journal {
 }
 
 impl Journal {
-    /// The index that the next event gets.
     pub(crate) fn next_index(&self) -> u64 {
         self.next_index
     }

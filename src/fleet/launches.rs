@@ -61,8 +61,8 @@ impl FleetState {
         Some(wording!(self.level(), waiting_for_trial_launch(&tried.id, machines, place, reason)))
     }
 
-    /// Returns an instance that became ready at the location after the failures and has stayed
-    /// healthy for `min_ready_ms`.
+    /// Returns an instance that became ready at a location after the launch failures there, and has
+    /// stayed healthy for `min_ready_ms`.
     pub fn served_since(
         &self,
         pool: &str,
@@ -78,8 +78,8 @@ impl FleetState {
         })
     }
 
-    /// Returns how many instances a pool may launch: its target's growth plus the rest of its
-    /// hourly relaunch limit.
+    /// Returns how many instances a pool may launch now: those needed for an increase of its
+    /// desired size, plus what is left of its hourly limit on replacing lost machines.
     pub fn orders_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
         let Some(pool) = self.pool(&spec.name).filter(|_| self.level() > 0) else {
             return u32::MAX;

@@ -173,7 +173,8 @@ fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {
             || pool.drift.is_some()
             || pool.workload.as_ref().is_some_and(|one| one.join_timeout_ms > 0)
     };
-    // A leader of an earlier release would keep these options, but ignore them.
+    // These provider options need a higher feature level, because a leader of an earlier release
+    // would store but ignore them.
     let is_new_option = |key: &String| {
         LAUNCH_OPTIONS.contains(&key.as_str())
             || ["proxy", "ssh_address"].contains(&key.as_str())

@@ -103,7 +103,8 @@ impl Node {
         self.nvlink_with_source().map(|(name, _)| name)
     }
 
-    /// Returns the NVLink domain and its source. NVML outranks cloud blocks, which may be wider.
+    /// Returns the NVLink domain and its source. The agent's flag takes precedence, then NVML,
+    /// because the block that a cloud reports may be larger than the real domain.
     fn nvlink_with_source(&self) -> Option<(&str, &str)> {
         let stored = self.location.as_deref().filter(|one| !one.nvlink_domain.is_empty());
         let stored = stored.map(|one| (one.nvlink_domain.as_str(), one.nvlink_source.as_str()));

@@ -17,7 +17,7 @@ impl Node {
         self.machine_facts.lines().filter_map(|line| line.split_once('='))
     }
 
-    /// Returns the text to store for reported facts, unless the node has them already.
+    /// Encodes the reported machine facts for storage, or returns `None` if they are unchanged.
     pub fn changed_machine_facts(&self, facts: &BTreeMap<String, String>) -> Option<String> {
         let clean = |text, limit| cut(text, limit).replace(char::is_control, " ");
         let lines = facts.iter().take(MAX_FACTS).map(|(key, value)| {

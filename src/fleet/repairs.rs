@@ -126,7 +126,7 @@ impl FleetState {
             .filter(|_| failed.is_none())
             .or_else(|| {
                 let spec = self.pool_spec(instance?.pool.as_str())?;
-                self.ruled_repair(node, spec, latched_at)
+                self.required_repair(node, spec, latched_at)
             })
             .or(failed)
     }
@@ -146,7 +146,7 @@ impl FleetState {
     }
 
     /// Returns the repair that the findings of rules and checks require.
-    fn ruled_repair(&self, node: &Node, spec: &PoolSpec, since: LogTime) -> Option<Repair> {
+    fn required_repair(&self, node: &Node, spec: &PoolSpec, since: LogTime) -> Option<Repair> {
         let repairs_host = self.repairs_host_of(node) && node.health.leaves_at().is_none();
         let (wanted, event) = match wanted(&node.health) {
             Some((RepairAction::Replace, event)) if repairs_host => {
@@ -278,7 +278,7 @@ fn step(node: &Node, by_operator: bool) -> Option<RepairStep> {
         SchedulingState::Cordoned if by_operator || node.spare_since.is_some() => {
             Some(RepairStep::Due)
         }
-        // The node is out of service for an unrelated reason.
+        // No repair starts on a node that is out of service for an unrelated reason.
         SchedulingState::Cordoned | SchedulingState::Draining(_) | SchedulingState::Terminated => {
             None
         }

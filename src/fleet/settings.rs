@@ -1,6 +1,6 @@
 use navarch_proto::fleet::{NotifierSpec, Settings};
 
-/// Returns the default settings, as the configuration contract specifies them.
+/// Returns the documented default settings.
 pub(crate) fn default_settings() -> Settings {
     Settings {
         heartbeat_interval_ms: 30_000,
@@ -61,7 +61,8 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         ),
         autoscale_interval_ms: or(given.autoscale_interval_ms, default.autoscale_interval_ms),
         enabled_health_checks: given.enabled_health_checks.clone(),
-        // Older configurations allow for slow boots with a long registration timeout.
+        // The default boot timeout is at least the registration timeout, which older configurations
+        // raised to allow for slow boots.
         boot_timeout_ms: or(
             given.boot_timeout_ms,
             default.boot_timeout_ms.max(registration_timeout_ms),

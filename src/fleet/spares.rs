@@ -51,8 +51,8 @@ impl FleetState {
         spec.spares.saturating_mul(domains).min(spec.max_nodes.saturating_sub(target))
     }
 
-    /// Returns how many ready spares each NVLink domain that is large enough for them lacks; a
-    /// surplus is negative. Returns `None` unless the pool keeps spares in each domain.
+    /// Returns each NVLink domain's shortfall of ready spares (negative for a surplus), omitting
+    /// domains too small for spares. Returns `None` unless the pool keeps spares per domain.
     fn lacking_spares<'a>(&'a self, pool: &'a str) -> Option<BTreeMap<&'a str, i64>> {
         let wanted = self.pool_spec(pool).filter(|spec| spec.spares_per_nvlink_domain)?.spares;
         let mut domains = BTreeMap::<_, (u32, i64)>::new();
@@ -184,7 +184,6 @@ impl FleetState {
         self.nodes.update(node.id.as_str(), |record| record.spare_since = None);
     }
 
-    /// Returns the spare totals of the node's pool.
     pub(crate) fn spare_totals_mut(
         &mut self,
         node: &Node,

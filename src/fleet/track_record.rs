@@ -13,7 +13,7 @@ use crate::{lifecycle::Cause, model::Node, state::FleetState, time::LogTime};
 /// Machine Learning Research Clusters" (arXiv 2410.21680).
 const DAYS: u32 = 28;
 /// A node is reported as failing repeatedly after this many repairs or failed jobs.
-const STRIKES: u32 = 3;
+const MIN_FAILURES: u32 = 3;
 /// A node's failed jobs count only if its failure rate is this many times that of its pool peers.
 const TIMES_THE_RATE: u128 = 5;
 
@@ -80,12 +80,12 @@ impl FleetState {
         let suspect = |(node, counts): (&Arc<Node>, DailyCounts)| {
             let DailyCounts { repairs, failed_checks, jobs, failed_job_thousandths, .. } = counts;
             let (own_jobs, own_failed) = (u128::from(jobs), u128::from(failed_job_thousandths));
-            let stands_out = failed_job_thousandths >= STRIKES * 1_000
+            let stands_out = failed_job_thousandths >= MIN_FAILURES * 1_000
                 && all_jobs > own_jobs
                 && own_failed * (all_jobs - own_jobs)
                     >= TIMES_THE_RATE * (all_failed - own_failed) * own_jobs;
             let failed_jobs = f64::from(failed_job_thousandths) / 1_000.0;
-            let reason = match (repairs >= STRIKES, stands_out) {
+            let reason = match (repairs >= MIN_FAILURES, stands_out) {
                 _ if self.is_leaving(node) => return None,
                 (true, _) => format!("{repairs} repairs in {DAYS} days"),
                 (false, true) => format!(

@@ -189,7 +189,8 @@ impl FleetState {
         }
     }
 
-    /// Returns whether the replicated state knows of nothing that keeps the node from working.
+    /// Returns whether the node is reachable, fault-free, not terminated and ready in its
+    /// scheduler.
     #[doc(hidden)]
     pub fn counts_as_healthy(&self, node: &Node) -> bool {
         !matches!(node.status(), api::NodeStatus::Unhealthy | api::NodeStatus::Terminated)

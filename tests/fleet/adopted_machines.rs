@@ -69,7 +69,8 @@ fn assert_refused(fleet: &mut Fleet, proposal: AdoptMachine, part: &str) {
 
 #[test]
 fn importing_a_machine_raises_the_pools_target_size_only_if_the_pool_would_exceed_it() {
-    // The columns are spares, target, machines, and the expected target after adoption.
+    // Each case lists the pool's spares, target and machines, and its expected target after
+    // adoption.
     let table =
         [(0, 0, 0, 1), (0, 2, 2, 3), (0, 3, 1, 3), (1, 2, 3, 3), (1, 2, 2, 3), (2, 2, 1, 2)];
     for row @ (spares, target, machines, expected) in table {

@@ -84,7 +84,7 @@ fn instance_state_changes_update_pool_size_and_the_count_toward_max_nodes() {
     assert_eq!(fleet.state.nodes_in_pool("a").count(), 1);
     fleet.accept(terminate("i1"));
     assert_eq!(summary(&fleet), (InstanceState::Terminating, 0, 1));
-    assert_eq!(fleet.status("m1"), NodeStatus::Active, "until its machine is gone");
+    assert_eq!(fleet.status("m1"), NodeStatus::Active, "the termination is not confirmed yet");
     fleet.accept(gone("i1"));
     assert_eq!(summary(&fleet), (InstanceState::Terminated, 0, 0));
     assert_eq!(fleet.status("m1"), NodeStatus::Terminated);

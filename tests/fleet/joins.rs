@@ -77,7 +77,10 @@ fn node_secret_survives_reregistration_and_snapshots_until_it_is_explicitly_rese
     let mut fleet = fleet(0);
     join(&mut fleet, request("rack-a-1", 7)).unwrap();
     fleet.accept(register(node_request("rack-a-1", &[]), ""));
-    assert!(fleet.state.node("rack-a-1").unwrap().secret.is_some(), "an old agent brings none");
+    assert!(
+        fleet.state.node("rack-a-1").unwrap().secret.is_some(),
+        "registering without a secret must keep the stored secret"
+    );
     let mut bytes = Vec::new();
     fleet.state.write_snapshot(&mut bytes).unwrap();
     let restored = FleetState::read_snapshot(&mut &*bytes).unwrap();
@@ -89,7 +92,7 @@ fn node_secret_survives_reregistration_and_snapshots_until_it_is_explicitly_rese
     fleet.accept(reset());
     assert_eq!(fleet.reject(reset()), RejectionCode::Precondition);
     assert!(fleet.state.node("rack-a-1").unwrap().secret.is_none());
-    assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Ok(()), "with its new disk");
+    assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Ok(()), "a reset node may rejoin");
 }
 
 #[test]
@@ -109,7 +112,7 @@ fn renewal_keeps_the_two_newest_node_secrets_valid() {
     fleet.accept(renew(7, 8));
     fleet.accept(renew(7, 8));
     assert_eq!(known(&fleet), [7, 8]);
-    assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Ok(()), "it registers with the new one");
+    assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Ok(()), "the new secret must be valid");
     assert_eq!(known(&fleet), [7, 8]);
     fleet.accept(renew(8, 9));
     assert_eq!(known(&fleet), [8, 9]);

@@ -117,7 +117,7 @@ fn additions(
     all
 }
 
-/// A replica of the release would drop such a field from the log entry, and its state would
+/// An older replica would drop a field that it does not know from a log entry, and its state would
 /// diverge.
 #[test]
 fn proposal_fields_added_after_a_release_require_a_higher_feature_level() {

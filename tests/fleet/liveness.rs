@@ -33,7 +33,7 @@ fn heartbeat_batch_never_moves_last_seen_time_backward_and_ignores_unknown_nodes
     fleet.accept(digest(START_MS + 9000, &[1], &[2000], &[50]));
     assert_eq!(seen(&fleet), Some((8000, Some(40))));
     fleet.accept(digest(START_MS + 99_000, &[1], &[0], &[255]));
-    assert_eq!(seen(&fleet), Some((10_000, Some(40))), "never ahead of the log");
+    assert_eq!(seen(&fleet), Some((10_000, Some(40))), "a future heartbeat time must be clamped");
     assert_eq!(fleet.state.last_seen(navarch_fleet::NodeNumber(77)), None);
     for bad in [
         digest(START_MS, &[1, 1], &[0, 0], &[]),

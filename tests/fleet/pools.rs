@@ -54,7 +54,7 @@ fn autoscaler_decision_logs_its_reason_starts_the_cooldown_and_is_rejected_if_ou
     let revision = fleet.accept(kept.clone()).revision;
     let same = Kind::SetPoolTarget(decide(2, "cooldown", revision));
     assert_eq!(fleet.accept(same).revision, revision);
-    assert_eq!(fleet.kinds_since(before), ["pool-decided"; 2], "once per change of reason");
+    assert_eq!(fleet.kinds_since(before), ["pool-decided"; 2], "only a new reason is logged");
     let cooling = SetPoolTarget { start_cooldown: true, ..decide(3, "busy", revision) };
     fleet.accept(Kind::SetPoolTarget(cooling));
     let pool = fleet.state.pool("a").unwrap();
@@ -87,7 +87,7 @@ fn scale_up_and_scale_down_cooldowns_are_independent() {
     let restored = navarch_fleet::FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
     assert_eq!(restored.pool("a"), fleet.state.pool("a"));
     let info = restored.pool_info(restored.pool("a").unwrap());
-    assert_eq!(info.cooldown_until, info.scale_up_after, "the earlier one");
+    assert_eq!(info.cooldown_until, info.scale_up_after, "the earlier cooldown must be reported");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn initial_configuration_is_rejected_if_the_cluster_is_already_configured() {
     assert_eq!(fleet.accept(seed()).revision, 1);
     assert_eq!(fleet.reject(seed()), RejectionCode::AlreadyExists);
     let before = fleet.state.last_event_index();
-    assert_eq!(fleet.accept(apply_spec(spec())).revision, 1, "the same again");
+    assert_eq!(fleet.accept(apply_spec(spec())).revision, 1, "reapplying must keep the revision");
     assert_eq!(fleet.state.last_event_index(), before);
     assert_eq!(
         fleet.reject(Kind::ApplyFleetSpec(ApplyFleetSpec::default())),
@@ -142,7 +142,7 @@ fn new_configuration_keeps_pool_targets_clamped_to_new_limits() {
         ["fleet-spec-applied", "policy-changed", "pool-changed", "pool-created"]
     );
     fleet.accept(apply_spec(FleetSpec { policy_yaml: "rules".to_owned(), ..spec() }));
-    assert_eq!(fleet.state.policy_revision(), 1, "the same text");
+    assert_eq!(fleet.state.policy_revision(), 1, "an unchanged policy must keep its revision");
 }
 
 #[test]

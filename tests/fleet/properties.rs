@@ -28,7 +28,7 @@ pub(super) fn records(state: &FleetState) -> [u8; 32] {
 pub(super) fn check_joins(state: &FleetState) {
     for node in state.nodes() {
         if let Some(id) = &node.instance_id {
-            let instance = state.instance(id.as_str()).expect("a joined instance is on record");
+            let instance = state.instance(id.as_str()).expect("a node's instance must exist");
             assert_eq!(instance.node_id.as_ref(), Some(&node.id));
             assert_eq!(node.pool.as_ref(), Some(&instance.pool));
         }
@@ -44,7 +44,7 @@ pub(super) fn check_joins(state: &FleetState) {
 fn check_replacements(state: &FleetState) {
     for instance in state.instances().filter(|instance| instance.is_being_replaced()) {
         let by = instance.replaced_by.as_ref().and_then(|by| state.instance(by.as_str()));
-        let by = by.expect("a replacement is on record");
+        let by = by.expect("the replacement must exist");
         assert!(by.is_live() && by.replaces.as_ref() == Some(&instance.id), "{by:?}");
     }
 }

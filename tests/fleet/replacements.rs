@@ -56,7 +56,7 @@ fn instance_and_its_replacement_count_once_in_pool_size_but_twice_toward_max_nod
     come_up(&mut fleet, "i2", "g2");
     assert_eq!(size_and_occupancy(&fleet), (1, 2));
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
-    assert_eq!(size_and_occupancy(&fleet), (1, 2), "until it is gone");
+    assert_eq!(size_and_occupancy(&fleet), (1, 2), "the failed machine counts until terminated");
     fleet.accept(terminate("i1"));
     fleet.accept(gone("i1"));
     assert_eq!(size_and_occupancy(&fleet), (1, 1));
@@ -267,7 +267,7 @@ fn pool_counts_only_instance_replacements_from_the_last_hour() {
     fleet.advance(1);
     running(&mut fleet, "i3", "g3");
     fail_for_node(&mut fleet, "i3", FailureKind::NodeUnhealthy);
-    assert_eq!(fleet.state.pool("a").unwrap().replaced_at.len(), 2, "the first is an hour old");
+    assert_eq!(fleet.state.pool("a").unwrap().replaced_at.len(), 2, "hour-old replacements expire");
 }
 
 fn orphan(id: &str, provider_ref: &str, report_only: bool) -> Kind {

@@ -75,7 +75,7 @@ fn removing_a_nonempty_pool_needs_force_and_waits_for_termination() {
     assert_eq!(fleet.kinds_since(before), ["fleet-spec-applied", "pool-retiring"]);
     let pool = fleet.state.pool("b").unwrap();
     assert_eq!((pool.target, &*pool.reason), (0, "operator removed it from the configuration"));
-    assert_eq!(fleet.reject(remove("b")), RejectionCode::Precondition, "its machine is there");
+    assert_eq!(fleet.reject(remove("b")), RejectionCode::Precondition, "pool b is not empty");
     terminate(&mut fleet, "i1");
     let before = fleet.state.last_event_index();
     assert_eq!(fleet.accept(remove("b")).revision, revision + 1);
@@ -95,7 +95,7 @@ fn reapplying_the_configuration_during_pool_removal_changes_nothing() {
     }
     terminate(&mut fleet, "i1");
     fleet.accept(apply_spec(without_b()));
-    assert!(fleet.state.pool("b").is_none(), "nothing is left to wait for");
+    assert!(fleet.state.pool("b").is_none(), "an empty pool must be removed immediately");
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn clearing_a_health_rule_resets_the_nodes_it_marked_unhealthy_in_one_pool_or_al
     let mut fleet = unhealthy_fleet();
     assert_eq!(fleet.accept(clear("xid", "b")).count, 1);
     assert_eq!(fleet.status("n1"), NodeStatus::Active);
-    assert_eq!(fleet.status("n0"), NodeStatus::Unhealthy, "of another pool");
+    assert_eq!(fleet.status("n0"), NodeStatus::Unhealthy, "n0 is in another pool");
     let events = fleet.state.last_event_index();
     assert_eq!(fleet.accept(clear("xid", "")).count, 2);
     assert_eq!(fleet.kinds_since(events), ["node-health-changed", "node-health-changed"]);
@@ -48,7 +48,7 @@ fn clearing_a_health_rule_resets_the_nodes_it_marked_unhealthy_in_one_pool_or_al
         (logged.subject.as_str(), logged.reason.as_str()),
         ("node/n0", "the rule was wrong")
     );
-    assert_eq!(fleet.status("n3"), NodeStatus::Unhealthy, "by another rule");
+    assert_eq!(fleet.status("n3"), NodeStatus::Unhealthy, "another rule marked n3 unhealthy");
     let health = &fleet.state.node("n0").unwrap().health;
     assert_eq!(*health, navarch_fleet::Health::default());
     fleet.check_indexes();

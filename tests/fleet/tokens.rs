@@ -53,7 +53,7 @@ fn rotated_token_accepts_the_old_secret_until_its_grace_period_ends() {
     fleet.advance(HOUR_MS);
     assert_eq!(valid_secrets(&fleet, "a"), [2]);
     fleet.advance(2 * HOUR_MS);
-    assert_eq!(valid_secrets(&fleet, "a"), [0; 0], "it has expired");
+    assert_eq!(valid_secrets(&fleet, "a"), [0; 0], "an expired token has no valid secret");
     let mut bytes = Vec::new();
     fleet.state.write_snapshot(&mut bytes).unwrap();
     let restored = FleetState::read_snapshot(&mut &*bytes).unwrap();

@@ -95,7 +95,7 @@ fn delayed_duplicate_health_report_is_ignored() {
     }
     assert_eq!(fleet.status("n"), NodeStatus::Active);
     fleet.accept(unhealthy("four"));
-    assert_eq!(fleet.status("n"), NodeStatus::Unhealthy, "a new one counts");
+    assert_eq!(fleet.status("n"), NodeStatus::Unhealthy, "a new report must be applied");
 }
 
 #[test]

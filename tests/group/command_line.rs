@@ -61,7 +61,7 @@ async fn cli_reports_typos_tls_mismatch_and_lost_quorum_with_exit_codes() {
         code == 4 && cli_output.contains("the server does not use TLS"),
         "{code}: {cli_output}"
     );
-    warned_of_agents_that_know_one_replica(&group, &servers).await;
+    assert_single_replica_warning(&group, &servers).await;
     // A replica that has not joined the group must not serve fleet requests, even if it is first in
     // the client's server list.
     let another = group.start_another().unwrap();
@@ -93,7 +93,7 @@ async fn cli_reports_typos_tls_mismatch_and_lost_quorum_with_exit_codes() {
 }
 
 /// Checks that `status` warns about a node whose agent is configured with only one replica.
-async fn warned_of_agents_that_know_one_replica(group: &Group, servers: &str) {
+async fn assert_single_replica_warning(group: &Group, servers: &str) {
     let follower = (group.leader(LIMIT).await.unwrap() + 1) % 3;
     for (node, client) in [("safe", group.client().unwrap()), ("alone", group.client_of(follower))]
     {

@@ -32,7 +32,7 @@ async fn replica_without_quorum_is_not_ready_but_serves_stale_reads() {
         group.pause(other).unwrap();
     }
     let paused = host.clock.now();
-    let waiting = until(host, "a 503 of /readyz", NOT_READY_LIMIT, || async {
+    let waiting = until(host, "/readyz to return 503", NOT_READY_LIMIT, || async {
         let answer = group.readiness(alone, NOT_READY_LIMIT).await?;
         if answer.status == 503 { Ok(answer) } else { Err(format!("{answer:?}")) }
     });

@@ -20,7 +20,7 @@ use crate::group::{
 };
 
 /// A marker in the other group's data that must never appear in a response.
-const ODD: &str = "okapi";
+const MARKER: &str = "okapi";
 
 #[tokio::test]
 async fn credentials_from_another_cluster_are_rejected_with_a_reason() {
@@ -45,10 +45,10 @@ async fn credentials_from_another_cluster_are_rejected_with_a_reason() {
     let tokens = [("NAVARCH_AUTH_TOKEN", "of-others"), ("NAVARCH_AGENT_TOKEN", "of-their-agents")];
     let options = GroupOptions { environment: variables(&tokens), ..group() };
     let other = Group::start(&turn.host, options).await.unwrap();
-    for node_id in ["node-a", ODD] {
+    for node_id in ["node-a", MARKER] {
         let node = api::RegisterNodeRequest {
             node_id: node_id.to_owned(),
-            zone: ODD.to_owned(),
+            zone: MARKER.to_owned(),
             secret_hash: vec![7; 32],
             ..api::RegisterNodeRequest::default()
         };
@@ -68,7 +68,7 @@ async fn credentials_from_another_cluster_are_rejected_with_a_reason() {
             for line in ["list -o wide", "status", "events --since 0"] {
                 let cli_output = cli_output_as(&file(name), &server, line);
                 let is_refused = cli_output.starts_with("6 ") && cli_output.contains(why);
-                assert!(is_refused && !cli_output.contains(ODD), "{name}: {line}: {cli_output}");
+                assert!(is_refused && !cli_output.contains(MARKER), "{name}: {line}: {cli_output}");
             }
         }
     }
@@ -99,15 +99,15 @@ async fn repeated_authentication_failures_are_delayed() {
     };
     let stranger = Client::new(&[address], options).unwrap();
     let once = CallOptions { tries: 1, attempt_timeout: LIMIT, ..CallOptions::within(LIMIT) };
-    let is_sent_away = || async {
+    let is_rejected = || async {
         let answer =
             stranger.call::<RegisterNode>(api::RegisterNodeRequest::default(), &once).await;
         let cli_output = answer.map(drop).unwrap_err().to_string();
         if cli_output.contains("call another replica") { Ok(()) } else { Err(cli_output) }
     };
-    until(host, "a replica that is cut off", LIMIT, is_sent_away).await.unwrap();
+    until(host, "a replica that is cut off", LIMIT, is_rejected).await.unwrap();
     let begun = host.clock.now();
-    for answer in join_all((0..30).map(|_| is_sent_away())).await {
+    for answer in join_all((0..30).map(|_| is_rejected())).await {
         answer.unwrap();
     }
     assert!(host.clock.now().since(begun) >= SHORTEST_DELAY);

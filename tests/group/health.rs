@@ -93,7 +93,7 @@ async fn health_event_history_survives_leader_failover() {
     assert_eq!(report(&client, "n", 5).await, api::NodeStatus::Unhealthy);
 
     let node = node(&client, "n").await;
-    let event = node.health_event.expect("an event decided");
+    let event = node.health_event.expect("the node must show the event that made it unhealthy");
     assert_eq!(node.health_rule, "fifth");
     assert_eq!((event.code, event.gpu_index, &*event.gpu_uuid), (63, 3, "GPU-3"));
     assert_eq!(event.timestamp.map(|at| at.seconds), Some(5));

@@ -105,7 +105,7 @@ async fn leader(client: &Client, group: &Group) -> usize {
 
 /// Waits until a pool has exactly `count` machines, all of them healthy.
 async fn wait_for(host: &Host, client: &Client, count: u32) {
-    until(host, "a pool of that size", LIMIT, || async {
+    until(host, "the expected pool size", LIMIT, || async {
         let options = CallOptions::default();
         let answer = client.call::<ListPools>(api::ListPoolsRequest {}, &options).await;
         let pools = answer.map_err(|error| error.to_string())?.message.pools;

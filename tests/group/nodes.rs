@@ -245,7 +245,7 @@ async fn shared_token_rotation_rejects_no_calls_and_loses_no_nodes() {
 }
 
 /// Backdates the agent's secret by a day, restarts the agent and waits until it rotates the secret.
-async fn with_another_secret(
+async fn rotate_agent_secret(
     turn: &Turn,
     group: &Group,
     (mut agent_before, secret): (Process, &Path),
@@ -282,7 +282,7 @@ async fn nodes_whose_secrets_are_newer_than_the_backup_rejoin_automatically_afte
     assert!(saved.starts_with("0 "), "{saved}");
     let secret = group.directory().join("before/state/secret");
     let of_the_backup = fs::read_to_string(&secret).unwrap();
-    let before = with_another_secret(&turn, &group, (before, &secret)).await;
+    let before = rotate_agent_secret(&turn, &group, (before, &secret)).await;
     healthy(&turn, &operator, &before, "before").await;
     let since = agent(&group, "since", AGENTS);
     healthy(&turn, &operator, &since, "since").await;

@@ -109,7 +109,8 @@ async fn failed_poll(group: &Group, index: usize, meanwhile: impl Future) -> (Co
     let options = CallOptions { tries: 1, ..CallOptions::within(2 * LIMIT) };
     let request = api::PollCommandsRequest { node_id: node_id.clone() };
     let then = async {
-        // This read uses the poll's connection, so once it returns, the replica has the poll.
+        // This read shares the long poll's connection, so its response shows that the replica has
+        // received the poll.
         read().await;
         meanwhile.await;
     };

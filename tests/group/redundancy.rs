@@ -155,7 +155,7 @@ async fn status_command_waits_for_a_leader_to_be_elected_and_then_succeeds() {
     let mut status = tokio::process::Command::new(env!("CARGO_BIN_EXE_navarch"));
     let status = status.args(["-s", &address, "status", "--timeout", "60s"]).kill_on_drop(true);
     let mut status = status.spawn().unwrap();
-    // The command's first answer comes from a replica without a leader.
+    // The delay makes `navarch status` query the replica while there is still no leader.
     host.clock.sleep(std::time::Duration::from_secs(3)).await;
     group.start_replica((alone + 1) % 3).unwrap();
     assert_eq!(status.wait().await.unwrap().code(), Some(0));

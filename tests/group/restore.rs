@@ -189,7 +189,7 @@ pub(crate) async fn restore_as(client: &Client, group: &mut Group, host: &Host, 
             address: group.peer_address(index).to_owned(),
             voter: true,
         };
-        until(host, "a further replica", LIMIT, || call::<AddReplica>(client, request.clone()))
+        until(host, "a replica to join", LIMIT, || call::<AddReplica>(client, request.clone()))
             .await
             .unwrap();
         group.wait_ready(index, LIMIT).await.unwrap();
@@ -287,7 +287,7 @@ async fn cluster_restored_from_a_snapshot_imports_machines_launched_after_the_sn
     let ended = navarch(&group, &["snapshot", "end-adoption", "--yes"]).await;
     assert_ends(&ended, 0, "adopt mode has ended");
     wait_for(host, &client, [("a", 2), ("b", 2)]).await;
-    assert_eq!(live_in_cloud(host, &group).await, recorded(&client).await, "ledger = records");
+    assert_eq!(live_in_cloud(host, &group).await, recorded(&client).await, "records differ");
     assert!(status(&client).await.unwrap().adopt_mode.is_none());
     let ended = navarch(&group, &["snapshot", "end-adoption", "--yes"]).await;
     assert_ends(&ended, 1, "not in adopt mode");

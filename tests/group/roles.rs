@@ -78,7 +78,8 @@ async fn roles_limit_actions_and_event_log_records_the_token_name() {
     );
 }
 
-/// An operator who could change these URLs could send the group's credentials to any server.
+/// An operator who could change provider or webhook URLs could send the group's credentials to any
+/// server.
 #[tokio::test]
 async fn only_admin_can_change_provider_and_webhook_destinations() {
     let turn = Turn::take().await;

@@ -62,7 +62,7 @@ async fn acknowledged_writes_survive_power_loss_on_all_replicas() {
     assert!(report.damage.unsynced > 0 && report.damage.lost > 0, "{:?}", report.damage);
 }
 
-/// This is the negative control that shows that the power loss test can fail.
+/// A negative control, which shows that the power loss test can fail.
 #[tokio::test]
 async fn power_loss_test_detects_disks_that_ignore_fsync() {
     let turn = Turn::take().await;

@@ -20,7 +20,7 @@ use reqwest::Client;
 use crate::group::{LIMIT, Turn, group, roles::cli_output_as, workloads::cli_output};
 
 /// The marker that appears in every name in the other pool.
-const ODD: &str = "okapi";
+const MARKER: &str = "okapi";
 /// A name that does not exist in the fleet.
 const UNKNOWN: &str = "zorro";
 
@@ -35,7 +35,7 @@ async fn fleet(turn: &Turn) -> (Group, tempfile::TempDir) {
     let sections = format!(
         "\nproviders:\n  cloud: {{type: http, url: \"http://{{cloud}}\"}}\npools:\n{}{}",
         pool("lab"),
-        pool(ODD)
+        pool(MARKER)
     );
     let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned);
     let options = GroupOptions {
@@ -109,7 +109,7 @@ async fn pool_scoped_token_cannot_distinguish_other_pools_from_missing_ones() {
     assert_eq!(list.lines().count(), 1, "{list}");
     assert!(cli_output_as(&file, &servers[1], "pool scale lab --nodes 1").starts_with("0 "));
 
-    let foreign = cli_output(&servers[0], &format!("instance list --pool {ODD} -o json")).await;
+    let foreign = cli_output(&servers[0], &format!("instance list --pool {MARKER} -o json")).await;
     let foreign: serde_json::Value =
         serde_json::from_str(foreign.trim_start_matches("0 ")).unwrap();
     let foreign = &foreign[0];
@@ -118,7 +118,7 @@ async fn pool_scoped_token_cannot_distinguish_other_pools_from_missing_ones() {
     let methods = DescriptorPool::decode(DESCRIPTORS).unwrap();
     let methods = methods.services().filter(|service| service.package_name() == "navarch");
     let http = client();
-    let names: Vec<&str> = ids.iter().map(String::as_str).chain([ODD]).collect();
+    let names: Vec<&str> = ids.iter().map(String::as_str).chain([MARKER]).collect();
     let plain = |text: &str| {
         names.iter().chain(&[UNKNOWN]).fold(text.to_owned(), |text, name| text.replace(name, "X"))
     };
@@ -159,7 +159,7 @@ async fn pool_scoped_token_sees_and_changes_only_the_operations_of_its_pool() {
     let (server, file) = (group.address(0), folder.path().join("bo"));
     let made = format!("token create bo --role operator --pool lab --out {}", file.display());
     assert!(cli_output(server, &made).await.starts_with("0 "));
-    for (pool, id) in [(ODD, "op-1"), ("lab", "op-2")] {
+    for (pool, id) in [(MARKER, "op-1"), ("lab", "op-2")] {
         let repaired = cli_output(server, &format!("node repair --pool {pool} --replace")).await;
         assert!(repaired.starts_with("0 ") && repaired.contains(id), "{repaired}");
     }

@@ -1,4 +1,4 @@
-//! Replicas with slow disks, and replicas that are far apart.
+//! Tests of replicas with slow disks or high network latency.
 
 use std::time::Duration;
 

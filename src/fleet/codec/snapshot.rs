@@ -168,7 +168,6 @@ impl ItemWriter<'_> {
     }
 }
 
-/// Adapts the hasher to `Write`.
 struct HashWriter(blake3::Hasher);
 
 impl Write for HashWriter {

@@ -8,11 +8,11 @@ use crate::{
     time::LogTime,
 };
 
-/// An interruption counts as near from this long before its scheduled time. The 65 minutes cover
-/// Google Cloud's notice of one hour ("Handling GPU host maintenance events").
+/// How long before its scheduled time a cloud interruption counts as imminent ("near"). The 65
+/// minutes cover Google Cloud's notice of one hour ("Handling GPU host maintenance events").
 pub const NEAR_MS: u64 = 3_900_000;
 /// How long an interruption notice lasts past its scheduled time or maintenance window: 30 minutes.
-const NOTICE_LINGERS_MS: u64 = 1_800_000;
+const NOTICE_GRACE_MS: u64 = 1_800_000;
 
 named_enum! {
     /// What a condition means for its node, from least to most severe.
@@ -47,7 +47,7 @@ named_enum! {
     }
 }
 
-/// One finding about a node.
+/// A problem reported for a node, such as a failed health check or a cloud interruption notice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     /// What reports the condition.
@@ -80,7 +80,7 @@ pub struct Condition {
     pub in_maintenance: bool,
     /// The hardware component that the health check reported as affected, if any.
     pub component: Arc<str>,
-    /// The repair that the check suggests. A `Hold` condition with one becomes a fault if it lasts.
+    /// The repair that the health check suggests. If set, a lasting `Hold` becomes a `Fault`.
     pub repair: Option<RepairAction>,
 }
 
@@ -118,7 +118,8 @@ impl Condition {
                 let gpu = (event.gpu_index, &event.gpu_uuid);
                 (event.event_type, event.code, gpu, &event.action, event.leaves_at)
             });
-            // A cloud notice arrives as an event, then in the full list, so its source is ignored.
+            // Events are compared without their source, because the same cloud notice arrives first
+            // as a health event and later in the agent's list of all notices.
             let source = one.event.is_none().then_some(one.source);
             (source, &one.rule, &one.component, one.is_reboot, event)
         }
@@ -146,7 +147,7 @@ impl Condition {
     pub fn action(&self) -> Option<RepairAction> {
         match &self.event {
             _ if self.class != ConditionClass::Fault => None,
-            // Navarch never resumes a node that its scheduler took out of service.
+            // A node that its scheduler took out of service is replaced, never resumed.
             _ if self.source == ConditionSource::Scheduler => Some(RepairAction::Replace),
             Some(event) => RepairAction::named(&event.action),
             None => self.repair.or(Some(RepairAction::Reboot)),
@@ -169,17 +170,17 @@ impl Condition {
         (self.class == ConditionClass::Interruption).then(|| LogTime::from_ms(to_unix_ms(&at)))
     }
 
-    /// Returns the time from which an interruption counts as near: `NEAR_MS` before it is due.
+    /// Returns when a cloud interruption becomes imminent: `NEAR_MS` before its scheduled time.
     pub fn near_at(&self) -> Option<LogTime> {
         self.interrupts_at().map(|at| at.minus_ms(NEAR_MS))
     }
 
-    /// Returns whether this is an interruption that has not happened as announced, or has passed.
+    /// Returns whether this is a cloud interruption notice that ended at least 30 minutes ago.
     pub(crate) fn is_expired(&self, now: LogTime) -> bool {
         let Some(at) = self.interrupts_at() else { return false };
-        // A machine may be reclaimed after its scheduled time, so the notice lasts while reported.
+        // A termination notice stays active while it is reported, because the cloud may act late.
         let end = if self.is_reboot { self.window_end.unwrap_or(at) } else { self.last_seen };
-        at.max(end).plus_ms(NOTICE_LINGERS_MS) <= now
+        at.max(end).plus_ms(NOTICE_GRACE_MS) <= now
     }
 
     /// Returns whether an operator's override is active. If an interruption was overridden before
@@ -192,7 +193,8 @@ impl Condition {
     /// Returns whether the condition keeps new work away from the node.
     pub fn holds(&self, settings: &Settings, now: LogTime) -> bool {
         let lead_ms = match self.source {
-            // Time-limited capacity is paid to its end, and may be shorter than the lead time.
+            // The configured lead time is ignored for time-limited capacity, which is paid for
+            // until it expires and may last less than the lead time.
             ConditionSource::Provider => NEAR_MS,
             _ => settings.interruption_lead_ms.max(NEAR_MS),
         };
@@ -203,7 +205,7 @@ impl Condition {
         is_due && !self.is_overridden(now)
     }
 
-    /// Returns a key that sorts the condition that matters least first.
+    /// Returns a key that sorts conditions from least to most severe.
     pub(crate) fn severity(&self) -> impl Ord + use<> {
         let urgency = (self.least_repair(), Reverse(self.interrupts_at()));
         (self.overridden_at.is_none(), self.class, urgency)
@@ -247,7 +249,7 @@ impl Node {
             .min_by_key(|one| (one.interrupts_at(), one.is_reboot))
     }
 
-    /// Returns whether an interruption of the node is near, or under way.
+    /// Returns whether a cloud interruption of the node is imminent or in progress.
     pub fn is_interruption_near(&self, settings: &Settings, now: LogTime) -> bool {
         self.interruption(settings, now).and_then(Condition::near_at).is_some_and(|at| at <= now)
     }

@@ -103,8 +103,8 @@ impl Node {
         self.conditions().iter().filter(|one| one.is_fault())
     }
 
-    /// Returns whether the passing of time alone can change the node's lifecycle, or its scheduler
-    /// keeps work away from it.
+    /// Returns whether the node belongs in the index of nodes to re-evaluate: it has an operation,
+    /// or it is not terminated and is lost, is cordoned or has a non-advisory condition.
     pub(crate) fn is_tracked(&self) -> bool {
         let Lifecycle { conditions, hold, operation, .. } = self.lifecycle();
         let has_condition = conditions.iter().any(|one| one.class != ConditionClass::Advisory);

@@ -19,11 +19,11 @@ use crate::{
 
 /// A fault is confirmed after this time even without further reports, and a GPU driver gets this
 /// long to start: 10 minutes.
-const PATIENCE_MS: u64 = 600_000;
+const CONFIRM_AFTER_MS: u64 = 600_000;
 /// The number of health reports that confirm a fault on a node without a configured pool.
 const DEFAULT_UNHEALTHY_AFTER: u32 = 2;
 
-/// An operation that should run.
+/// The cause and goal of an operation that a node needs, before the operation is created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Need {
     pub(crate) cause: Cause,
@@ -93,8 +93,7 @@ impl FleetState {
         (is_far || cause >= Cause::Planned, cause)
     }
 
-    /// Returns the operation that one cause calls for. Causes that no condition implies yield
-    /// `None`.
+    /// Returns the operation that the node's conditions require for `cause`, if any.
     pub(crate) fn need_of(&self, node: &Node, cause: Cause, now: LogTime) -> Option<Need> {
         match cause {
             Cause::Interruption => self.interruption_need(node, now),
@@ -160,14 +159,15 @@ impl FleetState {
     /// Returns whether a fault has lasted long enough to act on.
     pub fn is_confirmed(&self, node: &Node, fault: &Condition, now: LogTime) -> bool {
         let reports = self.reports_to_confirm(node);
-        let has_lasted = fault.first_seen.plus_ms(PATIENCE_MS) <= now;
+        let has_lasted = fault.first_seen.plus_ms(CONFIRM_AFTER_MS) <= now;
         match fault.source {
             ConditionSource::Check => {
                 fault.count >= reports && (has_lasted || *fault.rule != *GPU_DRIVER_CHECK)
             }
-            // The leader reports these itself, and scheduler faults only after the join timeout.
+            // Scheduler and provider faults need no confirmation: the leader detects them itself,
+            // and reports a scheduler fault only after the join timeout.
             ConditionSource::Scheduler | ConditionSource::Provider => true,
-            // These sources report a fault only once, so every later health report counts.
+            // A fault that is reported only once is confirmed by any later health reports.
             ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => {
                 has_lasted || fault.tried.is_some() || node.health.unhealthy_reports >= reports
             }
@@ -211,7 +211,7 @@ impl FleetState {
         }
     }
 
-    /// Returns the steps that meet `need`.
+    /// Plans the sequence of steps for the operation that `need` describes.
     pub(crate) fn steps(&self, node: &Node, need: &Need) -> Vec<Step> {
         if let Some(rollout) = need.rollout.and_then(|id| self.rollout(id)) {
             return Self::planned_steps(rollout, node);

@@ -113,7 +113,7 @@ impl Step {
         matches!(self, Self::Run | Self::Terminate) || self.repair().is_some()
     }
 
-    /// Returns whether the step only waits, and therefore starts without the gate.
+    /// Returns whether the step only waits, and therefore starts without a safety check.
     pub fn is_passive(self) -> bool {
         matches!(self, Self::AwaitCloud | Self::Verify)
     }
@@ -142,7 +142,7 @@ named_enum! {
         Succeeded = "succeeded",
         /// A step failed, and nothing is left to try.
         Failed = "failed",
-        /// The operation's cause is gone, or another operation or a person took over.
+        /// The operation's cause is gone, or another operation or an operator took over.
         Canceled = "canceled",
     }
 }
@@ -150,11 +150,11 @@ named_enum! {
 /// A step that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinishedStep {
-    /// The step.
+    /// The kind of step that ended.
     pub step: Step,
-    /// How it ended.
+    /// Whether the step succeeded, failed or was skipped.
     pub result: StepResult,
-    /// When it ended.
+    /// When the step ended.
     pub at: LogTime,
     /// Details, such as an error.
     pub message: Arc<str>,
@@ -165,13 +165,13 @@ pub struct FinishedStep {
 pub struct Operation {
     /// The operation's number.
     pub id: OperationId,
-    /// The node.
+    /// The node that the operation acts on.
     pub node_id: NodeId,
     /// The node's pool.
     pub pool: Option<PoolName>,
     /// Why the operation runs.
     pub cause: Cause,
-    /// The rollout of a planned operation.
+    /// The rollout that created the operation, if any.
     pub rollout: Option<RolloutId>,
     /// The operator or component whose log entry started the operation.
     pub actor: Arc<str>,
@@ -199,7 +199,7 @@ pub struct Operation {
     pub retry_at: Option<LogTime>,
     /// Why the current step could not run, or how the operation ended.
     pub message: Arc<str>,
-    /// The open command of the current step.
+    /// The unfinished node command that performs the current step, if any.
     pub command: Option<CommandId>,
     /// For a restart, whether the provider accepted the request. For a host repair or a
     /// verification, whether a health report has arrived since the repair.
@@ -247,7 +247,8 @@ impl Operation {
     /// Returns whether the operation keeps new work away from its node.
     pub fn holds_node(&self) -> bool {
         match self.cause {
-            // These operations may wait long or become unnecessary, and the node may be healthy.
+            // A node that may be healthy accepts work until its drain or repair begins, because the
+            // operation may wait for a long time or become unnecessary.
             Cause::ScaleDown
             | Cause::Orphan
             | Cause::Unreachable

@@ -25,7 +25,7 @@ pub(crate) struct Projection {
 }
 
 impl Projection {
-    /// Returns whether the node has these values already.
+    /// Returns whether the node's stored fields already match these derived values.
     pub(crate) fn is_current(&self, node: &Node) -> bool {
         self.administrative == node.administrative
             && self.health == node.health
@@ -42,7 +42,7 @@ impl FleetState {
         let health = self.health_of(node, now);
         let operation = node.operation().filter(|operation| operation.holds_node());
         let (administrative, reason) = match (self.drain_of(node, now), node.operator_hold()) {
-            // A finished drain's reason also says how the drain ended.
+            // A finished drain keeps its stored reason, which also records how the drain ended.
             (Some((drain, reason)), _) => {
                 let is_extended =
                     drain.drained && node.administrative_reason.starts_with(&**reason);
@@ -131,7 +131,7 @@ impl FleetState {
             Cause::Planned => {
                 Some(self.rollout_of(operation)?.spec.drain_deadline_ms).filter(|ms| *ms > 0)
             }
-            // Work on a healthy machine may run for weeks.
+            // A scale-down has no default drain deadline, because healthy jobs may run for weeks.
             Cause::ScaleDown if !spec.is_some_and(|spec| spec.retiring) => {
                 configured.filter(|_| {
                     !self.instance_of(node).is_some_and(|one| self.is_needless_replacement(one))

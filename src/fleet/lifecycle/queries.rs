@@ -93,7 +93,8 @@ impl FleetState {
         });
         let wants = |operation: &Operation| match operation.cause {
             _ if operation.step() == Some(Step::LaunchReplacement) => true,
-            // The drain does not wait for the launch once the interruption is near.
+            // An imminent interruption's drain does not wait for the replacement, so the launch may
+            // still be needed during later steps.
             Cause::Interruption => operation.goal == Step::Terminate,
             // A blocked preflight check launches no replacement, which would be blocked too.
             Cause::Fault | Cause::Unreachable => {

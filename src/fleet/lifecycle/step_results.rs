@@ -45,7 +45,7 @@ impl FleetState {
             },
             Step::Drain => drain_result(node, operation, now),
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
-                // A notice that is withdrawn before the interruption does not complete this step.
+                // The wait for an interruption does not succeed if the notice was merely withdrawn.
                 let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
                 (has_passed || node.registered_at > operation.created_at).then_some(())?;
                 conclude(StepResult::Succeeded, "the notice has ended")
@@ -103,8 +103,8 @@ impl FleetState {
     }
 }
 
-/// Concludes a finished drain. A lost node's drain without a deadline is blocked after an hour, so
-/// that a person decides whether its jobs are alive.
+/// Returns the drain step's result, if any. A lost node's drain without a deadline is blocked after
+/// an hour, so that an operator decides whether the node's jobs are still running.
 fn drain_result(node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
     let SchedulingState::Draining(drain) = node.administrative else { return None };
     let is_long = operation.started_at?.plus_ms(DRAIN_LIMIT_MS) <= now;

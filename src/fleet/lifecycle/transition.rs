@@ -17,7 +17,7 @@ pub(crate) enum Transition {
     DropExpiredNotices,
     /// The node no longer awaits its preflight check, for the given reason.
     SkipPreflight(&'static str),
-    /// Creates an operation, which takes over from the current one.
+    /// Creates an operation, which replaces the node's current operation, if any.
     Create(Need),
     /// Gives the current operation another goal.
     Replan(Need),
@@ -65,7 +65,7 @@ impl FleetState {
         if self.spec_of(node).is_none_or(|spec| spec.preflight.is_empty()) {
             Some("the pool no longer has a preflight check")
         } else if instance.rented_from().as_ms() < self.restored_ms && !has_failed {
-            // The machine may have accepted work since the snapshot.
+            // Preflight is skipped, because the machine may have started jobs since the snapshot.
             Some(
                 "the preflight check was skipped, because the machine was launched before the fleet was restored from a snapshot",
             )
@@ -99,7 +99,8 @@ impl FleetState {
                 None => Transition::Finish(OperationState::Canceled, reason.to_owned()),
             });
         }
-        // The interruption that caused the drain was withdrawn, and the next is not imminent.
+        // The operation is recreated to drop its drain deadline, because the interruption that set
+        // the deadline was withdrawn and the next interruption is not imminent.
         if self.rank(node, operation.cause, now) == (true, Cause::Interruption)
             && operation.drain.is_some_and(|drain| drain.deadline.is_some())
             && own.is_some()
@@ -143,7 +144,8 @@ impl FleetState {
                 Cause::Unreachable => !self.expects_silence(operation, now),
                 Cause::ScaleDown => match operation.goal {
                     Step::Terminate => operation.drain.is_none(),
-                    // The scale-down may be undone, and the result of the repair would be lost.
+                    // A scale-down waits for a running repair command, whose result is still needed
+                    // if the scale-down is later canceled.
                     Step::Run | Step::ResetGpu | Step::Reboot => operation.command.is_none(),
                     _ => true,
                 },
@@ -154,7 +156,7 @@ impl FleetState {
     /// Returns whether the node is expected to miss heartbeats during the current step.
     pub(super) fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
         match (operation.step(), operation.started_at) {
-            // The delivery of a command is recorded later, so a queued reboot may be running.
+            // A reboot that is still recorded as queued may be running, as delivery is logged late.
             (Some(Step::Run | Step::Reboot | Step::Restart | Step::RepairHost), _) => {
                 operation.command.is_some()
             }

@@ -146,7 +146,8 @@ impl FleetState {
         if operation.state == OperationState::Running {
             "waiting".clone_into(&mut info.state);
         }
-        // The leader records in `waits_for` what the scheduler says about a lost node.
+        // A lost node is treated as idle here, because `waits_for` already has its scheduler's
+        // report on running jobs.
         let is_lost = operation.cause == Cause::Unreachable;
         let witness = if is_lost { Witness::Idle } else { Witness::Unspecified };
         (info.message, info.next_at) = match gate.check(node, step, witness) {

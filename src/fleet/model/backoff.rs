@@ -53,7 +53,7 @@ impl Offering {
     }
 }
 
-/// Below feature level 2, this is the only form of offering that is recorded.
+/// Creates an offering with no zone, market, reservation or pool, as stored below feature level 2.
 impl From<BackoffKey> for Offering {
     fn from(key: BackoffKey) -> Self {
         let (zone, market, reservation, pool) = Default::default();
@@ -69,7 +69,7 @@ impl fmt::Display for Offering {
             zone => write!(formatter, "{} in {zone:?}", self.key.instance_type)?,
         }
         match (&*self.reservation, &*self.market) {
-            // The instance type already has a marker for the spot market.
+            // The spot market is not printed, because the instance type's name already shows it.
             ("", "" | "spot") => Ok(()),
             ("", market) => write!(formatter, " on the {market} market"),
             (reservation, _) => write!(formatter, " from reservation {reservation}"),

@@ -40,7 +40,6 @@ impl Cooldown {
         (ms_or_zero(self.later()), own(self.up), own(self.down))
     }
 
-    /// Decodes the output of `to_record`.
     pub(crate) fn from_record((common, up, down): (u64, Option<u64>, Option<u64>)) -> Self {
         let until = |own: Option<u64>| LogTime::optional(own.unwrap_or(common));
         Self { up: until(up), down: until(down) }

@@ -60,8 +60,8 @@ impl HealthFinding {
     }
 }
 
-/// The reason alone may not identify a fault: a check's reason lacks its name, and an event's
-/// message need not contain its XID.
+/// Describes a fault by its reason, prefixed with the health check's name or with the event's XID,
+/// because the reason alone may not identify the fault.
 fn describe(rule: &str, reason: &str, event: Option<&DecidingEvent>) -> String {
     let xid = event.filter(|event| event.event_type() == HealthEventType::Xid && event.code > 0);
     match xid.map(|event| format!("XID {}", event.code)) {

@@ -78,7 +78,7 @@ pub struct Node {
     /// Whether the node is cordoned until its preflight check passes. Any operator decision clears
     /// this.
     pub awaits_preflight: bool,
-    /// See [`Node::machine_facts`].
+    /// The versions and hardware counts that the agent reports. See [`Node::machine_facts`].
     pub(crate) machine_facts: Arc<str>,
     /// The time at which the node was cordoned as a spare. Any other scheduling change clears this.
     pub spare_since: Option<LogTime>,
@@ -93,7 +93,7 @@ pub struct Node {
     /// The node's conditions, holds and operation. From feature level 2 on, `administrative` and
     /// `health` are derived from them.
     pub(crate) lifecycle: Option<Arc<Lifecycle>>,
-    /// See [`Node::location`].
+    /// The node's switch path and NVLink domain. See [`Node::location`].
     pub(crate) location: Option<Arc<NodeLocation>>,
     /// The node's recent repairs, checks and jobs.
     pub(crate) track_record: Option<Arc<TrackRecord>>,

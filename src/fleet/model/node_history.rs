@@ -57,7 +57,6 @@ impl NodeHistory {
         full
     }
 
-    /// Removes the oldest event.
     pub(crate) fn drop_oldest(&mut self) {
         if !self.events.is_empty() {
             self.events.remove(0);

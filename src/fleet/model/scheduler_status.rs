@@ -48,8 +48,8 @@ impl SchedulerStatus {
         Self { not_ready: None, ..self.clone() }.non_default()
     }
 
-    /// Returns the status after a change of the node's scheduling state. An active node's
-    /// `cordoned_by_us` is cleared, so that the release is not mistaken for an operator's uncordon.
+    /// Returns the status after a change of the node's scheduling state. For an active node it
+    /// clears `cordoned_by_us`, so that Navarch's own uncordon is not mistaken for an operator's.
     pub(crate) fn after_change(&self, is_active: bool) -> Option<Arc<Self>> {
         let cordoned_by_us = self.cordoned_by_us && !is_active;
         Self { cordoned_by_us, ..self.clone() }.waiting_for_nothing()

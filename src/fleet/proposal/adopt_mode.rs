@@ -41,7 +41,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::TerminateInstance(_)
         | Kind::RecordTermination(_)
         | Kind::RecordOrphan(_)
-        // Machines that are not yet known may still be adopted into a retiring pool.
+        // Pool removal must wait, because unrecorded machines may yet be adopted into the pool.
         | Kind::RemovePool(_)
         | Kind::RemoveProvider(_)
         | Kind::StartRollout(_)
@@ -98,7 +98,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)
         | Kind::RecordMachineEnd(_)
-        // These are allowed because each step of an operation is checked separately.
+        // Operation proposals are allowed in adopt mode, because each step has its own safety
+        // check.
         | Kind::CreateOperation(_)
         | Kind::AdvanceOperation(_)
         | Kind::RefreshNodes(_)

@@ -23,7 +23,7 @@ impl FleetState {
     }
 }
 
-/// See [`FleetState::check_adoption`].
+/// Validates an operator's adoption of a machine, and returns the pool's new target size.
 pub(super) fn target(state: &FleetState, proposal: &AdoptMachine) -> Result<u32, Refusal> {
     if state.level() < 2 && state.adoption.is_none() {
         return Err(Refusal::precondition(format!(

@@ -116,7 +116,8 @@ fn checked_pools(
     Ok(pools)
 }
 
-/// A pool that is being removed may inherit a notifier, which does not restart its removal.
+/// Returns whether a pool's configuration changed. Changes to a pool that is being removed, such as
+/// an inherited notifier, are ignored so that they do not restart the removal.
 fn is_changed(before: &PoolSpec, after: &PoolSpec) -> bool {
     before != after && !(before.retiring && after.retiring)
 }
@@ -160,7 +161,7 @@ fn changed_pool(
     let revision = pool.revision.next();
     if spec.retiring {
         let reason = Arc::from(format!("{} removed it from the configuration", context.actor));
-        // Retirement clears an existing pause, so only a later pause delays the removal.
+        // Starting a pool's removal unpauses the pool. Only a later pause delays the removal.
         let (target, paused) = (0, false);
         return Arc::new(Pool {
             target,

@@ -73,7 +73,6 @@ pub(super) fn check_revision(
     )))
 }
 
-/// Returns the event subject for a breaker.
 pub(super) fn subject(key: &BreakerKey) -> Subject<'_> {
     match key.scope {
         BreakerScope::Fleet => Subject::Fleet,

@@ -31,13 +31,13 @@ pub(super) fn apply(
         return Err(Refusal::invalid(wording!(state.level(), empty_clear_reason())));
     }
     if !proposal.pool.is_empty() && state.nodes.count_in_pool(&proposal.pool) == 0 {
-        // This distinguishes an unknown pool from a configured pool without nodes.
+        // A pool without nodes is looked up, so that an unknown pool name gets its own error.
         shared::pool(state, &PoolName::new(&proposal.pool)?.to_string())?;
     }
     let decided = state.standing_verdicts(&proposal.rule, &proposal.pool);
     let decided: Vec<Arc<Node>> = decided.take(MAX_CLEARED).cloned().collect();
     if decided.is_empty() {
-        return Err(none_decided(proposal, state));
+        return Err(no_verdicts_error(proposal, state));
     }
     for node in &decided {
         match state.has_operations() {
@@ -97,7 +97,7 @@ fn clear(
 }
 
 /// Builds a rejection that lists the rules with active verdicts, to help spot a misspelled name.
-fn none_decided(proposal: &ClearRuleVerdicts, state: &FleetState) -> Refusal {
+fn no_verdicts_error(proposal: &ClearRuleVerdicts, state: &FleetState) -> Refusal {
     let mut rules: BTreeMap<&str, usize> = BTreeMap::new();
     for node in state.nodes.inactive().filter(|node| node.health.latched) {
         for rule in node.health.standing_rules() {

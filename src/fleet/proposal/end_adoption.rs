@@ -26,8 +26,8 @@ pub(super) fn apply(
         .in_state(InstanceState::PendingRegistration)
         .map(|instance| instance.id.clone())
         .collect();
-    // These machines were launched before the restore, so they may be running jobs when their
-    // agents register.
+    // Instances that await registration are marked as adopted, because they were launched before
+    // the restore and may be running jobs when their agents register.
     let adopted = state.level() >= 2;
     for id in waiting {
         state.instances.update(id.as_str(), |instance| {
@@ -42,8 +42,9 @@ pub(super) fn apply(
     Ok(Accepted::default())
 }
 
-/// Forgets Navarch's scheduler cordon on nodes that reported a condition since the restore. The old
-/// group may have removed the cordon after the snapshot, which must not override that condition.
+/// Clears `cordoned_by_us` on nodes that reported a condition since the restore. The old replica
+/// group may have uncordoned them in the scheduler after the snapshot, which must not be taken for
+/// an operator's override of the condition.
 fn forget_outdated_cordons(state: &mut FleetState, restored_ms: u64) {
     let reported = state.tracked_nodes().filter(|node| {
         node.scheduler.is_some()

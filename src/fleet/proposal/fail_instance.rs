@@ -95,12 +95,12 @@ fn check_safeguards(
     kind: FailureKind,
 ) -> Result<(), Refusal> {
     match kind {
-        // These failures are inferred and may be wrong during an outage, so an open breaker blocks
-        // them.
+        // An open circuit breaker blocks failing a lost, unhealthy or vanished instance, because
+        // that diagnosis may be wrong during an outage.
         FailureKind::NodeLost | FailureKind::NodeUnhealthy | FailureKind::Vanished => {
             breaker_changes::check_instance(state, instance, context.now)
         }
-        // The machine still exists, so failing it means terminating it.
+        // Failing an instance that never registered terminates its machine, so safety rules apply.
         FailureKind::Stale => {
             let permit = state.gate(context.now).check_instance(instance, false);
             permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))

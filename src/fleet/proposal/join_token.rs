@@ -91,7 +91,6 @@ pub(super) fn take_pool(
     !token.scope.is_all()
 }
 
-/// Consumes one use of the join token.
 pub(super) fn use_once(state: &mut FleetState, context: &Context<'_>) {
     let Some((token, JoinTerms { nodes, uses_left: Some(left) })) = joining(state, context) else {
         return;

@@ -50,8 +50,8 @@ pub(super) fn find(
     }
 }
 
-/// Finds the instance with this machine id at the agent's provider, or else the only match at any
-/// provider. The Go implementation's agent reports `gcp` by default.
+/// Finds the instance with this machine id at the agent's provider. Falls back to a unique match at
+/// any provider, because the Go implementation's agent reports `gcp` by default.
 fn machine_of<'a>(state: &'a FleetState, provider: &str, id: &str) -> Option<&'a Arc<Instance>> {
     let named = state.instances.by_ref(provider, id);
     if state.level() == 0 || named.is_some_and(|one| one.may_have_machine()) {
@@ -153,8 +153,8 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         .reason(reason)
         .change("state", instance.state, InstanceState::Running);
     context.emit(event);
-    // A machine that was still booting when the snapshot was taken may have been running jobs ever
-    // since.
+    // An instance that registers in adopt mode counts as adopted, because its machine may have been
+    // running jobs since the snapshot was taken.
     let is_adopted = instance.adopted || (state.level() >= 2 && state.adoption.is_some());
     state.instances.update(instance.id.as_str(), |instance| {
         instance.adopted = is_adopted;

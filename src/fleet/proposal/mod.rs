@@ -96,7 +96,6 @@ use navarch_proto::fleet::{Accepted, proposal::Kind};
 
 use crate::{event::Context, outcome::Refusal, state::FleetState};
 
-/// Applies a proposal of any kind.
 pub(crate) fn apply(
     kind: Kind,
     state: &mut FleetState,

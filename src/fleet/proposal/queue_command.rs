@@ -16,7 +16,6 @@ use crate::{
     wording::wording,
 };
 
-/// Queues a command for a node's agent.
 pub(super) fn apply(
     proposal: QueueCommand,
     state: &mut FleetState,

@@ -8,7 +8,7 @@ use crate::{
 /// The sentinel value for unknown utilization in a digest.
 const UNKNOWN_UTILIZATION: u8 = u8::MAX;
 
-/// Updates nodes' last heartbeat times. This clears no loss and changes no revision.
+/// Updates nodes' last heartbeat times. Lost nodes stay lost, and node revisions do not change.
 pub(super) fn apply(proposal: &RecordDigest, state: &mut FleetState) -> Result<Accepted, Refusal> {
     check(proposal, state.level())?;
     let at = LogTime::from_ms(proposal.at_ms).min(state.log_time);

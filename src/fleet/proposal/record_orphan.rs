@@ -50,7 +50,7 @@ pub(super) fn apply(
     if state.instances.get(id.as_str()).is_some() {
         return Err(Refusal::already_exists(wording!(state.level(), duplicate_orphan_id(&id))));
     }
-    let node = ask_gate(proposal, state, context)?;
+    let node = check_termination(proposal, state, context)?;
     let event = Event::new(EventKind::OrphanFound, Subject::Instance(id.as_str()))
         .reason(&proposal.reason)
         .change("state", "", InstanceState::Terminating)
@@ -72,7 +72,7 @@ pub(super) fn apply(
 
 /// Checks that the machine may be terminated, and returns its standalone node, which is terminated
 /// with it. Below feature level 2, only the leader checks this, and the node is not terminated.
-fn ask_gate(
+fn check_termination(
     proposal: &RecordOrphan,
     state: &FleetState,
     context: &Context<'_>,

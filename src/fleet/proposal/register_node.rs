@@ -191,7 +191,7 @@ fn refresh(
         .change("zone", &before.zone, &after.zone)
         .change("instance_type", &before.instance_type, &after.instance_type)
         .change("gpus", before.gpu_count, after.gpu_count)
-        .change("secret", secret_word(before), secret_word(&after));
+        .change("secret", hash_prefix(before), hash_prefix(&after));
     context.emit(event);
     if before.instance_id.is_some() {
         after.pool.clone_from(&before.pool);
@@ -207,7 +207,7 @@ fn refresh(
 }
 
 /// Returns a short prefix of the secret's hash, so that events can distinguish secrets.
-fn secret_word(node: &Node) -> String {
+fn hash_prefix(node: &Node) -> String {
     let start = node.secret.as_deref().map(|hash| format!("{:02x}{:02x}", hash[0], hash[1]));
     start.unwrap_or_default()
 }

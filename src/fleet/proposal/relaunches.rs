@@ -43,8 +43,8 @@ pub(super) fn with_launch(state: &FleetState, pool: &Pool, now: LogTime) -> Resu
     Ok(after)
 }
 
-/// Counts existing instances (adopted, or launched at level 0) as growth, so that replacing them
-/// counts as a relaunch.
+/// Raises the pool's `grown_to` size to include instances that were adopted or launched at feature
+/// level 0, so that replacing them counts against the hourly relaunch limit.
 pub(super) fn count_known(state: &mut FleetState, name: &str) {
     let Some(pool) = state.pools.get(name).filter(|_| state.level() > 0) else { return };
     let size = state.instances.counts(name).size();

@@ -92,7 +92,7 @@ fn check_replacement(
     let node = node.ok_or_else(|| {
         Refusal::stale(format!("instance {} no longer needs a replacement", replaced.id))
     })?;
-    // A launch kills no jobs, so only the proposing controller checks the scheduler's report.
+    // The node is treated as idle: a launch kills no jobs, so the controller's own check suffices.
     let permit = state.gate(context.now).check(node, Step::LaunchReplacement, Witness::Idle);
     permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))
 }

@@ -65,7 +65,8 @@ fn retiring_pool(
             omitted_pool_has_instances(&pool.name, occupancy)
         )));
     }
-    // The pool's jobs stay in their workload system, even if `spec` replaces or removes it.
+    // A pool that is being removed keeps its notifier even if the new configuration replaces or
+    // removes it, because the pool's jobs still run in that workload system.
     let next = spec.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
     let is_replaced = |old: &&NotifierSpec| {
         state.has_operations()
@@ -94,9 +95,9 @@ fn retiring_provider(
             omitted_provider_has_instances(&provider.name, machines)
         )));
     }
-    // Only retiring pools are drained, so machines in other pools would never be terminated.
+    // A provider with machines in a remaining pool cannot be removed: nothing would drain them.
     if !provider.retiring
-        && let Some((pool, used)) = staying_user(state, spec, &provider.name)
+        && let Some((pool, used)) = pool_using_provider(state, spec, &provider.name)
     {
         return Err(Refusal::precondition(wording!(
             state.level(),
@@ -141,7 +142,7 @@ fn check_same_cloud(
 }
 
 /// Returns a pool in `spec` that has live instances on the provider, with their count.
-fn staying_user<'a>(
+fn pool_using_provider<'a>(
     state: &FleetState,
     spec: &'a FleetSpec,
     provider: &str,

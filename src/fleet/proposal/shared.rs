@@ -64,23 +64,19 @@ pub(super) fn check_revision(what: &str, seen: u64, is: Revision) -> Result<(), 
     )))
 }
 
-/// Builds the outcome for an accepted change to a node.
 pub(super) fn accepted_node(state: &FleetState, id: &str) -> Accepted {
     state.nodes.get(id).map_or_else(Accepted::default, |node| accepted_of(node))
 }
 
-/// Builds the accepted outcome from a node record.
 pub(super) fn accepted_of(node: &Node) -> Accepted {
     Accepted { revision: node.revision.0, node_status: node.status().into(), ..Accepted::default() }
 }
 
-/// Builds the outcome for an accepted change to an instance.
 pub(super) fn accepted_instance(state: &FleetState, id: &str) -> Accepted {
     let revision = state.instances.get(id).map_or(0, |instance| instance.revision.0);
     Accepted { revision, ..Accepted::default() }
 }
 
-/// Builds the outcome for an accepted change to a pool.
 pub(super) fn accepted_pool(state: &FleetState, name: &str) -> Accepted {
     let revision = state.pools.get(name).map_or(0, |pool| pool.revision.0);
     Accepted { revision, ..Accepted::default() }
@@ -238,7 +234,6 @@ pub(super) fn record_completed(
     Accepted { command_id, ..accepted }
 }
 
-/// Builds the event for a command's state change.
 pub(super) fn command_event(kind: EventKind, command: &NodeCommand, after: CommandState) -> Event {
     Event::new(kind, Subject::Node(command.node_id.as_str()))
         .reason(&format!("command {} ({})", command.id, type_word(command.command_type)))

@@ -32,7 +32,6 @@ pub(super) fn check(spec: &FleetSpec, level: u32) -> Result<(), Refusal> {
     unique("pool", spec.pools.iter().map(|pool| &pool.name), level)
 }
 
-/// Checks only the specification's size limits.
 pub(super) fn check_size(spec: &FleetSpec) -> Result<(), Refusal> {
     at_most("bytes of the specification", spec.encoded_len(), MAX_SPEC_BYTES)?;
     at_most("providers", spec.providers.len(), MAX_PROVIDERS)?;
@@ -78,7 +77,7 @@ fn check_settings(settings: &Settings, level: u32) -> Result<(), Refusal> {
 fn check_provider(provider: &ProviderSpec) -> Result<(), Refusal> {
     ProviderName::new(&provider.name)?;
     if provider.retiring {
-        return Err(retires_itself("provider", &provider.name));
+        return Err(retiring_flag_error("provider", &provider.name));
     }
     if provider.r#type.is_empty() {
         return Err(Refusal::invalid(format!("provider {} has no type", provider.name)));
@@ -88,7 +87,7 @@ fn check_provider(provider: &ProviderSpec) -> Result<(), Refusal> {
 
 /// Builds the rejection for a configuration that sets `retiring`, which only the state machine may
 /// set.
-fn retires_itself(what: &str, name: &str) -> Refusal {
+fn retiring_flag_error(what: &str, name: &str) -> Refusal {
     Refusal::invalid(format!(
         "{what} {name} is marked as retiring; leave it out of the file instead"
     ))
@@ -98,7 +97,7 @@ fn check_pool(pool: &PoolSpec, spec: &FleetSpec, level: u32) -> Result<(), Refus
     PoolName::new(&pool.name)?;
     let invalid = |why: &dyn Display| Err(Refusal::invalid(format!("pool {}: {why}", pool.name)));
     if pool.retiring {
-        return Err(retires_itself("pool", &pool.name));
+        return Err(retiring_flag_error("pool", &pool.name));
     }
     if pool.instance_type.is_empty() {
         return invalid(&"instance_type is missing");

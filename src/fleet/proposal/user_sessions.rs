@@ -19,7 +19,6 @@ use crate::{
 const MAX_SESSIONS: usize = 10_000;
 const MAX_SESSIONS_PER_USER: usize = 500;
 
-/// Checks that a session may be opened.
 pub(super) fn check(
     create: &CreateToken,
     proof: &SignInProof,

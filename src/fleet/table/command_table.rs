@@ -10,7 +10,6 @@ use crate::{
     time::LogTime,
 };
 
-/// All node commands.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommandTable {
     by_id: OrdMap<CommandId, Arc<NodeCommand>>,
@@ -92,7 +91,6 @@ impl CommandTable {
         }
     }
 
-    /// Removes all commands of a node.
     pub(crate) fn remove_node(&mut self, node: &str) {
         let ids: Vec<CommandId> =
             self.open(node).chain(self.finished(node)).map(|command| command.id.clone()).collect();

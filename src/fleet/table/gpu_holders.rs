@@ -8,12 +8,10 @@ use crate::{ids::NodeNumber, model::inventory};
 pub(crate) struct GpuHolders(OrdSet<(u32, NodeNumber)>);
 
 impl GpuHolders {
-    /// Adds the GPUs of a node's packed inventory.
     pub(super) fn add(&mut self, node: NodeNumber, packed: &[u8]) {
         self.0.extend(entries(node, packed));
     }
 
-    /// Removes the GPUs of a node's packed inventory.
     pub(super) fn remove(&mut self, node: NodeNumber, packed: &[u8]) {
         for entry in entries(node, packed) {
             self.0.remove(&entry);

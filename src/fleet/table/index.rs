@@ -43,7 +43,6 @@ impl<K: Ord + Clone, V: Ord + Clone> Index<K, V> {
         self.0.get(key).into_iter().flat_map(OrdSet::iter)
     }
 
-    /// Returns the number of IDs stored under `key`.
     pub(crate) fn count<Q>(&self, key: &Q) -> usize
     where
         K: Borrow<Q>,
@@ -62,7 +61,6 @@ impl<K: Ord + Clone, V: Ord + Clone> Index<K, V> {
         self.0.values().map(OrdSet::len).sum()
     }
 
-    /// The key's first id.
     pub(crate) fn first<Q>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,

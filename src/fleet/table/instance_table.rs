@@ -9,7 +9,6 @@ use crate::{
     time::LogTime,
 };
 
-/// All instances.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct InstanceTable {
     by_id: OrdMap<InstanceId, Arc<Instance>>,

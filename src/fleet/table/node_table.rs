@@ -8,7 +8,6 @@ use crate::{
     model::{LastSeen, Node, Zone},
 };
 
-/// All nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeTable {
     by_id: OrdMap<NodeId, Arc<Node>>,
@@ -80,7 +79,6 @@ impl NodeTable {
         self.by_pool.keys().map(PoolName::as_str)
     }
 
-    /// Counts the nodes that have no pool.
     pub(crate) fn without_pool(&self) -> usize {
         self.by_id.len().saturating_sub(self.by_pool.len())
     }

@@ -40,10 +40,11 @@ texts! {
 
     alert_limit_reached() => "the limit of {MAX_ALERTS} active alerts is reached";
 
-    invalid_breaker_scope(scope) => "{scope} is not a valid breaker scope; use fleet, pool or zone";
+    invalid_breaker_scope(scope) =>
+        "{scope} is not a valid breaker scope; use fleet, pool, zone or domain";
 
     named_fleet_breaker(name) =>
-        "the fleet breaker has no name; omit {name:?}, or use the pool or zone scope";
+        "the fleet breaker has no name; omit {name:?}, or use the pool, zone or domain scope";
 
     known_zones_prefix => "zone names have the form provider/region/zone; zones with nodes: ";
 

@@ -61,9 +61,9 @@ use crate::harness::{
 /// The number of entries to record.
 const ENTRIES: usize = 8_000;
 /// The interval between recorded state hashes, in entries.
-const HASHED: u64 = 100;
+const HASH_INTERVAL: u64 = 100;
 /// One in this many rejected entries is kept.
-const REFUSALS: usize = 12;
+const REJECTION_SAMPLING: usize = 12;
 
 fn main() {
     let folder = PathBuf::from(env::args_os().nth(1).expect("usage: record_log FOLDER"));
@@ -76,7 +76,7 @@ fn main() {
         let envelope = step.envelope(&mut fleet);
         let applied = fleet.apply_envelope(&envelope);
         refusals += usize::from(!is_accepted(&applied));
-        if is_accepted(&applied) || refusals.is_multiple_of(REFUSALS) {
+        if is_accepted(&applied) || refusals.is_multiple_of(REJECTION_SAMPLING) {
             log.keep(fleet, &envelope, &applied);
         }
     }
@@ -127,7 +127,7 @@ impl Log {
     fn keep(&mut self, fleet: Fleet, envelope: &Envelope, applied: &Applied) {
         self.fleet = fleet;
         envelope.encode_length_delimited(&mut self.entries).unwrap();
-        if self.fleet.index.is_multiple_of(HASHED) {
+        if self.fleet.index.is_multiple_of(HASH_INTERVAL) {
             let hash = blake3::Hash::from_bytes(self.fleet.state.hash());
             self.hashes += &format!("{} {hash}\n", self.fleet.index);
         }

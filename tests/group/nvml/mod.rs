@@ -36,7 +36,7 @@ fn compile(folder: &Path) {
         .arg(&library)
         .arg(source)
         .output()
-        .expect("a C compiler, which Rust links with");
+        .expect("a C compiler must be installed");
     assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));
 }
 
@@ -298,7 +298,7 @@ async fn failed_custom_health_check_triggers_a_gpu_reset_and_runs_again_to_verif
         (format!("reset-gpu={}", socket.display()), format!("burn={}", script.display()));
     let more = ["--provider", "cloud", "--diagnostic", &allowed, "--check", &check];
     let (_, agent) = agent(&group, &program, (&id, &more));
-    // A failure is confirmed after 30 seconds.
+    // The timeout is longer than usual, because confirming a failed health check takes 30 seconds.
     until(&turn.host, "the node back in service", 3 * LIMIT, || async {
         let node = node(&client, &id).await?;
         let is_back = trace.exists() && node.status() == api::NodeStatus::Active;

@@ -52,7 +52,7 @@ async fn node_whose_gpu_driver_loads_late_stays_cordoned_but_is_not_replaced() {
     fs::write(&gpus, "").unwrap();
     until_healthy(&turn, &client, &id, 3).await;
 
-    // Much later the driver's packages are upgraded, and the agent restarts.
+    // Simulates a later upgrade of the GPU driver's packages, followed by an agent restart.
     agent.kill().await.unwrap();
     fs::write(proc_dir.join("uptime"), "90000.00 80.00\n").unwrap();
     fs::write(&gpus, MISMATCH).unwrap();
@@ -63,7 +63,7 @@ async fn node_whose_gpu_driver_loads_late_stays_cordoned_but_is_not_replaced() {
     }
     fs::write(&gpus, "").unwrap();
     until_healthy(&turn, &client, &id, 3).await;
-    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was launched");
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no replacement must be launched");
 }
 
 #[tokio::test]
@@ -106,12 +106,12 @@ async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_waits_until_processes_
     let why = ["reset-gpu waits", "list the processes of GPU 0", "permission"];
     until_printed(&turn, &group, &format!("explain node {id}"), &why).await;
     let trace = folder.join("gpus.reset");
-    assert!(!trace.exists(), "a job may be running");
+    assert!(!trace.exists(), "the GPUs must not be reset while a job may be running");
 
     fs::write(&gpus, "xid 2 95\n").unwrap();
     until_printed(&turn, &group, "gpu history GPU-test-2", &["repaired"]).await;
     assert!(trace.exists());
-    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was launched");
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no replacement must be launched");
 }
 
 #[tokio::test]

@@ -65,7 +65,7 @@ async fn rollouts(cli: &Cli<'_>) {
     cli.shows("rollout status ro-2 --watch", json!({"state": "succeeded", "succeeded": 1})).await;
 }
 
-/// The agent's program for a GPU reset does not exist, so that step cannot run.
+/// Covers `navarch operation`, using a GPU reset that cannot run because its program is missing.
 async fn operations(cli: &Cli<'_>) {
     let id = text(&cli.output("node repair own --action reset-gpu").await, "/operation_id");
     let get = format!("operation get {id}");

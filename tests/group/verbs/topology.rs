@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::cli::Cli;
 
-/// One switch with the adapter of the machine `cabled`.
+/// An InfiniBand topology listing in which the host `cabled` is connected to the switch `leaf-2`.
 const LISTING: &str = "Switch 8 \"S-a1\" # \"leaf-2\"\n[1] \"H-b1\"[1]\n\n\
                        Ca 1 \"H-b1\" # \"cabled mlx5_0\"\n[1](b1) \"S-a1\"[1]\n";
 

@@ -39,7 +39,7 @@ impl VerbTree {
             let Some(child) = self.edges.get(&(command.to_owned(), word.to_owned())) else { break };
             command = child;
         }
-        assert!(self.is_runnable(command), "`{line}` starts with no known verb");
+        assert!(self.is_runnable(command), "`{line}` is not a known command");
         self.run.borrow_mut().insert(command.to_owned());
     }
 

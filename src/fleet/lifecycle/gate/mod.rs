@@ -51,8 +51,8 @@ named_enum! {
     }
 }
 
-/// The gate's permission. Only the gate can create one, and every function that resets, reboots,
-/// restarts or terminates a machine takes one.
+/// Shows that the safety rules allowed a step. Only `Gate` can create a permit, and every function
+/// that resets, reboots, restarts or terminates a machine requires one.
 #[derive(Debug)]
 pub struct Permit(());
 
@@ -68,7 +68,6 @@ pub struct Denial {
 }
 
 impl GateRule {
-    /// Returns a denial by this rule, with the given reason and end time.
     fn deny(self, reason: String, until: Option<LogTime>) -> Option<Denial> {
         self.is_enforced().then_some(Denial { rule: self, reason, until })
     }
@@ -114,7 +113,7 @@ struct Planned<'a> {
 }
 
 impl FleetState {
-    /// Returns the gate for this state at `now`.
+    /// Returns an evaluator of the safety rules for this state at `now`.
     pub fn gate(&self, now: LogTime) -> Gate<'_> {
         Gate { fleet: self, now, usage: BTreeMap::new(), loads: BTreeMap::new(), turns: 0 }
     }
@@ -192,7 +191,7 @@ impl Gate<'_> {
                 let reason = format!("instance {} is {}", instance.id, instance.state);
                 Err(Denial { rule: GateRule::Needed, reason, until: None })
             }
-            // The scheduler's report on the node's jobs was checked when the step started.
+            // The node is treated as idle, because its jobs were checked when the step started.
             Some(node) if step != Step::Terminate && self.fleet.level() >= LIFECYCLE_LEVEL => {
                 self.check(node, step, Witness::Idle)
             }
@@ -229,8 +228,8 @@ impl Gate<'_> {
         self.usage_of(node).map_or(0, |usage| usage.surplus)
     }
 
-    /// Returns how many of a pool's `surplus` machines a scale-down may remove. The pool needs the
-    /// others, because as many machines are leaving for other causes.
+    /// Returns how many machines a scale-down may remove from a pool: `surplus`, minus the machines
+    /// that other operations will terminate and that have no replacement yet.
     pub fn removable(&self, pool: &str, surplus: usize) -> usize {
         let in_pool = |node: &Node| node.pool.as_ref().is_some_and(|name| name.as_str() == pool);
         let leaving = self.fleet.tracked_nodes().filter(|node| {

@@ -68,12 +68,13 @@ impl Request<'_> {
         };
         let at_limit = || format!("max-unavailable is {limit}, with {}{remedy}", load.describe());
         if rollout.state != RolloutState::Running {
-            // A machine on which the rollout's program has already run is still rebooted.
+            // Even a paused or canceled rollout reboots a machine on which its program has run.
             let reason = format!("rollout {id} is {}", rollout.state);
             return (!self.operation.has_acted()).then_some(reason);
         }
         let Some(ahead) = ahead else {
-            // Nodes may have failed since this one was selected. Spares are already unavailable.
+            // `max_unavailable` is checked again before the drain, because other nodes may have
+            // failed meanwhile. Spares are exempt, because they are already out of service.
             let takes_out = self.step == Step::Drain
                 && !self.operation.holds_node()
                 && self.node.spare_since.is_none();

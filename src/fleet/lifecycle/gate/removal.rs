@@ -1,4 +1,5 @@
-//! Lets the swarm test disable a safety rule to prove that it detects this. Debug builds only.
+//! Lets the randomized swarm test disable a safety rule, to prove that the test detects the missing
+//! rule. Debug builds only.
 
 use super::GateRule;
 

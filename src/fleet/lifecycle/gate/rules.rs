@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// This many faulty nodes or fewer never count as a mass failure.
-const FEW: usize = 2;
+const MAX_ISOLATED_FAULTS: usize = 2;
 
 /// The reason that a rule denies a step, and the time at which the denial ends, if known.
 type Objection = (String, Option<LogTime>);
@@ -66,14 +66,14 @@ impl Request<'_> {
     }
 
     /// Returns whether the step is a drain for an imminent interruption, which no rule may block.
-    fn is_warning(&self) -> bool {
+    fn is_urgent_drain(&self) -> bool {
         self.step == Step::Drain && self.is_near()
     }
 
     fn suspended(&self) -> Option<Objection> {
         let reason = "the fleet was restored from a snapshot and is paused in adopt mode";
         let reason = self.fleet.superseded().or(self.fleet.adoption().map(|_| reason.to_owned()));
-        reason.filter(|_| !self.is_warning()).map(|reason| (reason, None))
+        reason.filter(|_| !self.is_urgent_drain()).map(|reason| (reason, None))
     }
 
     fn observe(&self) -> Option<Objection> {
@@ -83,7 +83,7 @@ impl Request<'_> {
             Some(instance) => observed(self.fleet, instance.provider.as_str())?,
             None => pool()?.providers.iter().find_map(|one| observed(self.fleet, &one.name))?,
         };
-        (self.step != Step::Preflight && !self.is_warning()).then_some((denial.reason, None))
+        (self.step != Step::Preflight && !self.is_urgent_drain()).then_some((denial.reason, None))
     }
 
     fn pause(&self) -> Option<Objection> {
@@ -97,7 +97,8 @@ impl Request<'_> {
         let Self { fleet, node, now, .. } = *self;
         let until = match self.cause() {
             Cause::Operator => return None,
-            // The cloud reclaims the machine anyway, but maintenance keeps it until then.
+            // For a cloud interruption, maintenance blocks only the termination step, and only
+            // until the time at which the cloud reclaims the machine anyway.
             Cause::Interruption if self.step != Step::Terminate => return None,
             Cause::Interruption => Some(self.notice()?.interrupts_at().filter(|at| now < *at)?),
             Cause::ScaleDown if !fleet.is_protected_from_scale_down(node, now) => return None,
@@ -134,12 +135,13 @@ impl Request<'_> {
         }
     }
 
-    /// Detects a mostly faulty pool. A bad job or rule can cause that too slowly to open a breaker.
+    /// Denies a step if too much of the pool is faulty. A bad job or health rule can spread faults
+    /// too slowly to open a circuit breaker.
     fn mass_fault(&self) -> Option<Objection> {
         let (usage, percent) = (self.usage?, self.fleet.settings().breaker_open_percent);
         let keys = [BreakerKey::pool(self.node.pool.as_ref()?.as_str()), BreakerKey::fleet()];
         let mut breakers = keys.iter().filter_map(|key| self.fleet.breaker(key));
-        let is_mass = usage.faulty > FEW
+        let is_mass = usage.faulty > MAX_ISOLATED_FAULTS
             && usage.faulty * 100 > usage.nodes * percent as usize
             && !self.fleet.has_begun(self.node, self.operation)
             && !breakers.any(|breaker| breaker.is_forced_closed(self.now));
@@ -170,7 +172,7 @@ impl Request<'_> {
     fn budget(&self) -> Option<Objection> {
         let usage = self.usage.filter(|_| !self.fleet.has_begun(self.node, self.operation))?;
         let at_once = match self.cause() {
-            // Rollouts ignore the hourly replacement limit, which would make them take ten hours.
+            // Rollouts ignore the hourly replacement limit: at 10 % they would take ten hours.
             Cause::Planned => {
                 let is_turn = self.planned?.ahead.is_some();
                 let reason = "the pool's disruption budget is used up by machines that are out of \
@@ -208,7 +210,8 @@ impl Request<'_> {
                     || (self.witness != Witness::Idle && self.fleet.has_scheduler(self.node)),
                 "the scheduler has not confirmed that the node has no work",
             ),
-            // These causes have no deadline that would justify killing newly started jobs.
+            // Removing a surplus or failed new machine has no deadline that would justify killing
+            // newly started jobs.
             Cause::ScaleDown | Cause::Preflight | Cause::NotJoined => objection(
                 self.witness == Witness::Busy && self.step.ends_work(),
                 "the scheduler reports work on the node",

@@ -15,13 +15,14 @@ const HOUR_MS: u64 = 3_600_000;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Usage {
     pub(super) at_once: usize,
-    /// Like `at_once`, for lost machines. They are already down, so only other lost ones use it up.
+    /// How many more lost machines may be handled concurrently. They are already down, so only
+    /// other lost machines count against this limit.
     pub(super) lost_at_once: usize,
     pub(super) per_hour: usize,
     /// The nodes that rollouts have in progress. They use only what is left of `at_once`, so that
     /// they never delay a repair.
     pub(super) planned: usize,
-    /// See `Gate::surplus`.
+    /// The number of machines by which the pool exceeds its target. See `Gate::surplus`.
     pub(super) surplus: i64,
     /// The nodes that have a fault outside maintenance.
     pub(super) faulty: usize,
@@ -88,7 +89,8 @@ impl Usage {
     }
 }
 
-/// Operations that may wait for days use no disruption budget, so they do not block others.
+/// Returns whether an operation counts against its pool's disruption budget. Operations that may
+/// wait for days do not count, so that they do not block others.
 fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogTime) -> bool {
     let is_long_repair = operation.step() == Some(Step::RepairHost)
         && operation.started_at.is_some_and(|at| at.plus_ms(HOUR_MS) <= now);

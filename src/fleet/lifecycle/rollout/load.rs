@@ -28,7 +28,7 @@ impl RolloutLoad {
         self.in_progress + self.others.len() + self.missing
     }
 
-    /// Describes what the total consists of.
+    /// Lists the unavailable nodes by category, for messages.
     pub fn describe(&self) -> String {
         let named: Vec<_> = self.others.iter().take(3).map(NodeId::as_str).collect();
         let more = if self.others.len() > named.len() { ", ..." } else { "" };
@@ -78,7 +78,7 @@ impl FleetState {
 
     fn add_load(&self, rollout: &Rollout, pool: Option<&PoolName>, load: &mut RolloutLoad) {
         let counts = |id: &NodeId| pool.is_some() || rollout.member(id.as_str()).is_some();
-        // The nodes, and the number of missing machines, that are already counted.
+        // Nodes and missing machines that count as in progress must not be counted again below.
         let (mut counted, mut counted_missing) = (BTreeSet::new(), 0);
         for (id, member) in self.members_in_progress(pool).filter(|(id, _)| counts(id)) {
             let successor = member.successor.as_ref().and_then(|id| self.instance(id.as_str()));
@@ -88,7 +88,8 @@ impl FleetState {
             load.waiting += usize::from(operation.is_some_and(|one| !one.holds_node()));
             counted_missing += usize::from(self.has_left(id) && successor.is_none());
             counted.insert(id);
-            // A replacement that fails after its verification counts like any other node.
+            // A replacement node that fails after its verification counts separately as
+            // unavailable.
             if !operation
                 .is_some_and(|one| one.has_done(Step::LaunchReplacement) && !one.holds_node())
             {

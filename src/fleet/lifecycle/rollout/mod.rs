@@ -88,9 +88,9 @@ pub struct Member {
     pub pool: Option<PoolName>,
     /// The rollout's progress on the node.
     pub state: MemberState,
-    /// Why the node is in that state.
+    /// The reason for the node's current rollout state.
     pub message: Arc<str>,
-    /// When the node entered that state.
+    /// When the node entered its current rollout state.
     pub since: LogTime,
     /// The last instance that was launched to replace the node's machine.
     pub successor: Option<InstanceId>,
@@ -98,7 +98,7 @@ pub struct Member {
     pub is_retry: bool,
 }
 
-/// One action on a fixed set of nodes.
+/// One action, such as a reboot, that is performed on a fixed set of nodes, a few at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollout {
     /// The rollout's number.
@@ -260,7 +260,7 @@ impl FleetState {
         self.rollouts.get(&id)
     }
 
-    /// Returns the rollout of a planned operation.
+    /// Returns the rollout that created the operation, if any.
     pub fn rollout_of(&self, operation: &Operation) -> Option<&Arc<Rollout>> {
         self.rollout(operation.rollout?)
     }

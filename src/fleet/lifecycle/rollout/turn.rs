@@ -24,7 +24,7 @@ pub enum Readiness {
     Ready,
     /// Another operation has to end first.
     Occupied(String),
-    /// The node is unavailable, and is skipped if it still is when all other nodes are done.
+    /// The node is unavailable. It is skipped unless it recovers before all other nodes are done.
     Held(String),
     /// The rollout can never start on the node.
     Lost(String),
@@ -92,7 +92,8 @@ impl FleetState {
         let is_retry = node.is_held_for(member) && node.lifecycle().scheduler_hold_since.is_none();
         let held = match node.operation() {
             _ if node.is_lost() && node.operation().is_none() => "the node sends no heartbeats",
-            // The repair of a fault from the failed attempt waits until maintenance ends.
+            // A repair that has not begun does not block retrying a node on which the rollout
+            // failed, because the repair is itself waiting for the node's maintenance to end.
             Some(one) if is_retry && one.cause == Cause::Fault && !self.has_begun(node, one) => "",
             _ if !is_retry && node.maintenance_since().is_some() => "the node is in maintenance",
             Some(one) if one.state == OperationState::Blocked => "the node's operation is blocked",
@@ -176,7 +177,8 @@ impl FleetState {
             && self.successor_result(member, now).is_none()
     }
 
-    /// Returns the rollout's result for a terminated node, or `None` until its replacement decides.
+    /// Returns the rollout's result for a terminated node, or `None` while its operation or its
+    /// replacement is still pending.
     pub(crate) fn member_result(
         &self,
         id: &NodeId,

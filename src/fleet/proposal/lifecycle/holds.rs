@@ -115,7 +115,7 @@ pub(in crate::proposal) fn uncordon(
     let node = shared::node(state, &proposal.node_id)?;
     let UncordonNode { reason, command_id, parameters, keep_verdict, .. } = proposal;
     let (id, now, settings) = (node.id.as_str(), context.now, state.settings.clone());
-    // An interruption that does not block new work yet is overridden only on an active node.
+    // Uncordon overrides the notice of a distant interruption only if the node is already active.
     let is_active = node.administrative == SchedulingState::Active;
     let is_meant = |one: &Condition| {
         one.holds(&settings, now)
@@ -163,8 +163,8 @@ fn check_uncordon(state: &FleetState, node: &Node, clears: bool) -> Result<(), R
     }
 }
 
-/// Clears the selected one-off conditions. Those that a source keeps reporting are overridden until
-/// they clear and return.
+/// Removes the selected conditions that came from one-off events. Other selected conditions would
+/// be reported again, so they are marked as overridden until they clear.
 fn dismiss(lifecycle: &mut Lifecycle, is_selected: impl Fn(&Condition) -> bool, now: LogTime) {
     lifecycle.conditions.retain(|one| one.source != ConditionSource::Event || !is_selected(one));
     for condition in lifecycle.conditions.iter_mut().filter(|one| is_selected(one)) {
@@ -195,16 +195,15 @@ pub(in crate::proposal) fn clear_rule(
     settle_from(state, context, node, Note { kind: None, reason: reason.to_owned() });
 }
 
-/// Releases the operator's hold.
 pub(super) fn release(lifecycle: &mut Lifecycle, now: LogTime) {
     if lifecycle.hold.take().is_some() {
-        read_again(lifecycle, now);
+        reset_fault_confirmation(lifecycle, now);
     }
 }
 
 /// Discounts failures seen during maintenance: checks must fail again, and a lost node gets a new
 /// grace period.
-fn read_again(lifecycle: &mut Lifecycle, now: LogTime) {
+fn reset_fault_confirmation(lifecycle: &mut Lifecycle, now: LogTime) {
     lifecycle.released_at = Some(now);
     let checks = lifecycle.conditions.iter_mut().filter(|one| one.source == ConditionSource::Check);
     for check in checks.filter(|one| one.class == ConditionClass::Fault) {
@@ -231,7 +230,7 @@ pub(in crate::proposal) fn follow_scheduler(
         }
         (false, Some(_)) => {
             lifecycle.scheduler_hold_since = None;
-            read_again(lifecycle, context.now);
+            reset_fault_confirmation(lifecycle, context.now);
         }
         _ => {}
     });

@@ -246,8 +246,8 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
         SchedulingState::Cordoned | SchedulingState::Terminated => EventKind::NodeCordoned,
     }));
     let explains = note.kind.is_some() && !note.reason.is_empty();
-    announce(state, context, &node, kind, if explains { &note.reason } else { &reason });
-    // Freed nodes without jobs can become spares before any scheduler sees them as active.
+    emit_changes(state, context, &node, kind, if explains { &note.reason } else { &reason });
+    // An idle node that returns to service may become a spare before its scheduler sees it active.
     let was_drained = matches!(before.administrative, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
     let was_restarted =
         |one: &Operation| one.has_done(Step::Restart) || one.has_done(Step::RepairHost);
@@ -263,7 +263,7 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
 }
 
 /// Emits the node's changes since `before`. Health gets its own event, except with an uncordon.
-fn announce(
+fn emit_changes(
     state: &FleetState,
     context: &mut Context<'_>,
     before: &Node,

@@ -15,7 +15,6 @@ use crate::{
     text::stored,
 };
 
-/// Returns an event about an operation.
 pub(super) fn event(kind: EventKind, operation: &Operation, reason: &str) -> Event {
     let subject = Subject::Node(operation.node_id.as_str());
     Event::new(kind, subject).reason(reason).change("operation", "", operation.id)
@@ -120,7 +119,7 @@ pub(super) fn finish(
     let message = stored(message, MAX_REASON_BYTES);
     let needs_operator = end == OperationState::Failed
         && match operation.cause {
-            // Nothing else would keep work away from a machine whose requested repair went wrong.
+            // A failed manual repair cordons an otherwise healthy node, to keep work off it.
             Cause::Operator => node.broken_since().is_none(),
             // The rollout probably broke the machine, so it is cordoned instead of replaced.
             Cause::Planned => operation.has_acted(),
@@ -134,7 +133,8 @@ pub(super) fn finish(
     });
     rollout_turns::end(state, context, operation, end, &message);
     match operation.cause {
-        // Only the sweep records a check, so that a burn-in does not evict records of repairs.
+        // Operations of active checks are not retained, so that a burn-in does not evict the
+        // records of repairs. Their results are in the sweep's record.
         Cause::Check => return,
         Cause::Fault | Cause::Unreachable | Cause::Operator if operation.has_tried_repair() => {
             state.nodes.update(id, |node| node.count_repair(operation.cause, context.now));

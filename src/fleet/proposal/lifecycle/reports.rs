@@ -261,11 +261,11 @@ pub(super) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
         return;
     };
     match (known.class, seen.class) {
-        // A check with an unknown result has not passed.
+        // An unknown result of a health check does not clear the check's fault or hold.
         (ConditionClass::Hold | ConditionClass::Fault, _) if seen.is_unknown => {
             known.is_unknown = true
         }
-        // An event that is milder than before does not undo the earlier one.
+        // An advisory event does not downgrade a fault that an earlier event caused.
         (ConditionClass::Fault, ConditionClass::Advisory) if known.event.is_some() => {}
         (before, now) if before != now => {
             // An operator's override of a `Hold` condition also applies to the fault it becomes.

@@ -86,7 +86,7 @@ fn begin(state: &mut FleetState, context: &mut Context<'_>, rollout: &Rollout, n
     rollouts::edit(state, rollout.id, |rollout| rollout.put(node.id.clone(), member));
     operations::create(state, context, node, FleetState::planned_need(rollout));
     if is_retry {
-        // The node must take no work between the end of its maintenance and its drain.
+        // On a retry, a drain replaces the node's cordon at once, so that no job starts in between.
         edit(state, id, |lifecycle| {
             lifecycle.hold = None;
             let drain = Some(DrainRequest { deadline: None });
@@ -145,7 +145,7 @@ pub(super) fn end(
     let member = rollout.member(node_id.as_str());
     let Some(member) = member.filter(|one| one.state == MemberState::InProgress) else { return };
     match end {
-        // The machine's replacement is still to be verified.
+        // A terminated node stays in progress until its replacement is verified.
         OperationState::Succeeded
             if operation.goal == Step::Terminate
                 && !operation.has_done(Step::LaunchReplacement) => {}

@@ -170,7 +170,7 @@ fn resume(
         own.filter(|one| one.has_done(Step::Terminate)).map(|one| &one.node_id).collect();
     let next = |node| match proposal.skip_failed {
         true => MemberState::Skipped,
-        // The node waits for another replacement.
+        // A failed node that is already terminated waits for a new replacement.
         false if terminated.contains(node) => MemberState::InProgress,
         false => MemberState::Pending,
     };
@@ -210,7 +210,7 @@ pub(super) fn enter(
     });
 }
 
-/// Ends a rollout in which every node has had its turn.
+/// Ends a rollout once none of its nodes is pending or in progress.
 pub(super) fn end_if_complete(state: &mut FleetState, context: &mut Context<'_>, id: RolloutId) {
     let Some(rollout) = state.rollout(id).filter(|one| one.is_open()) else { return };
     let count = |state| rollout.count(state);

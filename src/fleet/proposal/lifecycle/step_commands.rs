@@ -44,12 +44,12 @@ pub(super) fn send(
     if let Some(action) = step.repair() {
         parameters.extend([("name", action.name().to_owned()), ("boot_id", node.boot_id())]);
     }
-    // Agents remember command IDs, and log indexes repeat after a restore.
+    // The command ID includes the time, because agents deduplicate commands by ID and log indexes
+    // repeat after a restore.
     let id = format!("{step}-{}-{}", context.index, now.as_ms());
     queue(state, context, node, (&id, (parameters, takes_ms)), permit)
 }
 
-/// Queues a command with the given ID and details.
 pub(super) fn queue(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -73,13 +73,14 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
     let rollout = node.operation().and_then(|operation| state.rollout_of(operation));
     let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
     let left_ms = deadline.map(|at| at.as_ms().saturating_sub(now.as_ms()));
-    // After a rollout's program has run, the agent may be unable to list the GPUs' processes.
+    // A node counts as drained once a rollout's program has run on it, because its agent may then
+    // be unable to list the GPUs' processes.
     let member = rollout.and_then(|rollout| rollout.member(node.id.as_str()));
     let is_drained = state.has_workload_system(node)
         || node.operation().is_some_and(Operation::explains_outage)
         || member.is_some_and(|member| member.is_retry);
-    // Without a workload system, only the agent knows whether the GPUs are still in use. Planned
-    // work has waited for that in its own step, so its commands get no extra time.
+    // Without a workload system, the agent itself waits for the GPUs to become idle. A rollout does
+    // that in a separate step, so its commands get no extra timeout.
     let (idle_ms, extra_ms) = match (rollout, step) {
         (None, _) => (left_ms.unwrap_or(0), left_ms.unwrap_or(0)),
         (Some(_), step) if step != Step::AwaitIdle && is_drained => (0, 0),
@@ -106,7 +107,8 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
         }
         _ => {
             let name = text("name", spec.map_or("", |spec| &spec.preflight));
-            // Agents of earlier releases would enforce `gpus` even without NVML.
+            // The expected GPU count is a separate parameter, because older agents would enforce
+            // the `gpus` parameter even without NVML.
             let expected = ("expected_gpus", state.expected_gpus(node).to_string());
             (vec![name, text("for", "preflight"), expected], LONG_STEP_MS)
         }

@@ -120,7 +120,7 @@ fn start(
     Ok(())
 }
 
-/// Marks an instance as failed if it is broken, or else for plain termination.
+/// Marks a broken instance as failed, and any other instance as terminating.
 fn terminate(
     state: &mut FleetState,
     context: &mut Context<'_>,
