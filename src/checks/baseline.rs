@@ -7,13 +7,13 @@ use navarch_proto::api::{CheckRun, CheckRunState, Measurement, Sweep};
 
 /// The minimum number of nodes with a measurement before any node can count as slower than its
 /// peers.
-const LEAST_NODES: usize = 8;
+const MIN_NODES: usize = 8;
 /// A run is slow if it is below the median by more than this percentage, and by more than
 /// `DEVIATIONS_BELOW` median absolute deviations.
 const PERCENT_BELOW: u128 = 10;
 const DEVIATIONS_BELOW: u64 = 5;
 
-/// Returns the kind of a node's machine, by node ID.
+/// Maps a node ID to its kind of machine: provider, instance type, GPU count and settings.
 type KindOf<'a> = &'a dyn Fn(&str) -> Option<&'a str>;
 
 /// The latest measurement of each node.
@@ -54,8 +54,8 @@ pub(crate) fn bandwidth(bytes_per_second: u64) -> String {
 }
 
 impl<'a> Baseline<'a> {
-    /// Combines the nodes' earlier measurements with those of the sweep. After the first round,
-    /// only passed runs count, because later rounds mostly retest suspect nodes.
+    /// Combines the nodes' earlier measurements with those of the current sweep. After the first
+    /// round of tests, only passed runs count, because later rounds mostly retest suspect nodes.
     pub(crate) fn new(
         earlier: impl Iterator<Item = (&'a str, Measurement)>,
         sweep: &'a Sweep,
@@ -73,7 +73,7 @@ impl<'a> Baseline<'a> {
         baseline
     }
 
-    /// Returns the kind of a run's machines, or `None` if they differ.
+    /// Returns the kind of machine that all nodes of a check run share, or `None` if they differ.
     fn kind(&self, run: &CheckRun) -> Option<&'a str> {
         let mut kinds = run.node_ids.iter().map(|id| (self.kind_of)(id));
         let first = kinds.next()?;
@@ -90,7 +90,7 @@ impl<'a> Baseline<'a> {
             .filter(is_comparable)
             .map(|one| one.bytes_per_second)
             .collect();
-        (rates.len() >= LEAST_NODES).then(|| {
+        (rates.len() >= MIN_NODES).then(|| {
             let middle = median(rates.clone());
             let deviation = median(rates.iter().map(|rate| rate.abs_diff(middle)).collect());
             Norm { median: middle, deviation }
@@ -132,8 +132,8 @@ impl<'a> Baseline<'a> {
                         ),
                     )
                 }
-                // A low rate is inconclusive here, because a more distant partner node may be the
-                // cause.
+                // A slow retest is inconclusive without a baseline for the same network distance,
+                // because a more distant partner node may explain the low bandwidth.
                 None if was_slow(run)
                     && norm(kind, size_bytes, None)
                         .map_or(minimum == 0 || kind.is_none(), |any| any.is_slow(rate)) =>
@@ -142,9 +142,7 @@ impl<'a> Baseline<'a> {
                 }
                 None => (
                     CheckRunState::Passed,
-                    format!(
-                        "{shown}; fewer than {LEAST_NODES} nodes have a comparable measurement"
-                    ),
+                    format!("{shown}; fewer than {MIN_NODES} nodes have a comparable measurement"),
                 ),
             };
             CheckRun { state: state.into(), message, ..(*run).clone() }

@@ -1,5 +1,6 @@
-//! The control run: before a node is blamed, the same check must pass on other machines of its kind.
-//! Otherwise a wrong minimum or a broken image would have one node after another replaced.
+//! Control runs: before a node is marked as faulty, the same check must pass on other machines of
+//! its kind. Without that rule, a wrong minimum bandwidth or a broken image would cause one healthy
+//! node after another to be replaced.
 
 use navarch_fleet::limits::MAX_SWEEP_RUNS;
 use navarch_proto::api::{CheckRun, CheckRunState};
@@ -18,12 +19,14 @@ impl Search<'_> {
         run.node_ids.iter().all(|other| kind_of(other) == kind_of(id))
     }
 
-    /// Returns the runs of the current pass whose machines are all of the same kind as node `id`.
+    /// Returns the check runs of the sweep's current pass that used only the same kind of machine
+    /// as node `id`.
     fn runs_like(&self, id: &str) -> impl Iterator<Item = &CheckRun> {
         current_runs(self.sweep).filter(move |run| self.is_alike(run, id))
     }
 
-    /// Returns whether machines of the same kind as node `id` have passed in the current pass.
+    /// Returns whether the check has succeeded on the same kind of machine as node `id` during the
+    /// sweep's current pass.
     fn can_pass(&self, id: &str) -> bool {
         self.runs_like(id).any(|run| run.state() == CheckRunState::Passed)
     }
@@ -44,7 +47,8 @@ impl Search<'_> {
         self.runs_like(id).find(|run| run.round == CONTROL_ROUND)
     }
 
-    /// Returns the members whose verdict depends on a control run that has not started.
+    /// Returns the suspect nodes that still need a control run, which tests whether the check
+    /// passes on other machines of the same kind.
     pub(crate) fn in_need_of_control(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.nodes.iter().filter(|node| {
             self.is_suspect(node.id)
@@ -55,7 +59,8 @@ impl Search<'_> {
         })
     }
 
-    /// Returns a control run, if one is needed and enough other nodes are idle.
+    /// Plans a run of the check on other machines of a suspect node's kind, if such a control run
+    /// is needed and enough of those machines are idle.
     pub(crate) fn control_round(&self) -> Option<CheckRun> {
         self.in_need_of_control().find_map(|suspect| {
             let is_fit = |node: &&Candidate<'_>| {
@@ -71,7 +76,7 @@ impl Search<'_> {
         })
     }
 
-    /// Describes why a node that has failed every run is not blamed.
+    /// Describes why a node that has failed every check run is not marked as faulty.
     pub(crate) fn why_not_blamed(&self, id: &str) -> String {
         let why = match self.control(id) {
             _ if !self.is_suspect(id) => "a partner was a different kind of machine".to_owned(),
@@ -82,7 +87,8 @@ impl Search<'_> {
             ),
             Some(run) => format!("a control run without the node had no result: {}", run.message),
             None => {
-                "too few machines of its kind were idle for a control run, which would show that the check can pass"
+                "too few machines of its kind were idle for a control run, which would show that \
+                 the check can pass"
                     .to_owned()
             }
         };

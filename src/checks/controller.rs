@@ -18,7 +18,7 @@ const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const IDLE_PERIOD: Duration = Duration::from_secs(30);
 /// The maximum number of consecutive steps of one sweep per reconciliation: record results,
 /// evaluate them, set verdicts, begin the next pass, create runs and start them.
-const STEPS_AT_ONCE: usize = 6;
+const MAX_STEPS: usize = 6;
 
 /// The controller that starts and advances the sweeps of active checks.
 pub struct Checks(Box<dyn Workload>);
@@ -27,7 +27,8 @@ fn running(fleet: &FleetState) -> impl Iterator<Item = &Sweep> {
     fleet.sweeps().map(|one| &**one).filter(|one| one.state() == SweepState::Running)
 }
 
-/// Identifies the machines that should be equally fast.
+/// Returns a key that is equal for machines with the same hardware and settings, which should
+/// perform equally.
 fn kind(fleet: &FleetState, node: &Node) -> String {
     let settings = fleet.instance_of(node).and_then(|instance| fleet.settings_of(instance));
     format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
@@ -66,7 +67,7 @@ impl Checks {
         steps
     }
 
-    /// Returns why a sweep must end early, if it must.
+    /// Returns the reason to cancel a sweep of active checks, or `None` if the sweep may continue.
     fn cancellation(
         &self,
         fleet: &FleetState,
@@ -140,7 +141,7 @@ impl Controller for Checks {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        for _ in 0..STEPS_AT_ONCE {
+        for _ in 0..MAX_STEPS {
             let steps = self.plan(&leader.view().fleet, LogTime::from_ms(leader.now_ms()));
             if steps.is_empty()
                 || leader.apply_steps(steps, &mut report).await.is_break()

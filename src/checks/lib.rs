@@ -2,12 +2,15 @@
 //! a failed pair. All progress is in the fleet state, so a new leader continues where the last one
 //! stopped.
 //!
+//! A *sweep* applies one check to a set of nodes, in one or more *passes*. A *run* executes the
+//! check once on one node or pair. Within a pass, later *rounds* retest the nodes of failed runs.
+//!
 //! | module | contents |
 //! |---|---|
 //! | `baseline` | what counts as slow |
-//! | `standing` | what the runs so far say about each node |
+//! | `standing` | each node's results in the current pass |
 //! | `pairs` | which nodes run together next |
-//! | `control` | the run that shows that the check can pass at all |
+//! | `control` | control runs, which show that the check can pass on other machines |
 //! | `search` | a sweep's next step between two rounds |
 //! | `runs` | the start and the result of a run |
 //! | `routine` | the checks that are due without a request |

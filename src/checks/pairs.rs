@@ -38,12 +38,12 @@ impl Search<'_> {
         self.standings.get(node.id)
     }
 
-    /// Returns the sweep's idle nodes that still need a run.
+    /// Returns the idle nodes that the sweep still has to test.
     fn waiting(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.open_members().filter(|node| node.is_available())
     }
 
-    /// Pairs the members that have not run yet, within their nearest domains and kinds.
+    /// Pairs each untested node with a machine of the same kind in its narrowest network domain.
     pub(crate) fn first_round(&self) -> Vec<CheckRun> {
         let untested = self.waiting().filter(|node| self.standing(node).is_untested());
         if self.nodes_per_run() == 1 {

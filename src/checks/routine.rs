@@ -20,7 +20,7 @@ const WEEK_MS: u64 = 7 * 24 * HOUR_MS;
 /// time.
 const AT_ONCE_PERCENT: usize = 5;
 
-/// Returns whether a sweep ends as soon as jobs are waiting.
+/// Returns whether checks with this trigger are canceled as soon as jobs are waiting for nodes.
 pub(crate) fn gives_way(trigger: SweepTrigger) -> bool {
     matches!(trigger, SweepTrigger::Suspicion | SweepTrigger::Weekly)
 }

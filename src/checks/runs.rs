@@ -1,4 +1,4 @@
-//! Starts prepared runs, and reads the results of those whose programs have ended.
+//! Starts check runs whose nodes are cordoned and idle, and collects the results of finished runs.
 
 use std::sync::Arc;
 
@@ -59,8 +59,9 @@ pub(crate) fn advance(
     (change != AdvanceSweep::default()).then_some(change)
 }
 
-/// Returns a node of an unfinished run, or the run's outcome if it cannot continue. An open breaker
-/// ends the run, because measurements during a mass failure are not evidence about its nodes.
+/// Looks up a node that takes part in a check run. Returns the run's outcome as an error if the
+/// node cannot continue. An open breaker ends the run, because measurements during a mass failure
+/// are not evidence about individual nodes.
 fn participant<'a>(
     fleet: &'a FleetState,
     id: &str,
@@ -72,7 +73,7 @@ fn participant<'a>(
             "is affected by an open circuit breaker"
         }
         Some(node) if node.is_being_checked() => return Ok(node),
-        _ => "was needed for something else",
+        _ => "is no longer reserved for the check",
     };
     Err(no_result(format!("node {id} {why}")))
 }
@@ -105,8 +106,8 @@ fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Opti
         let operation = node.operation()?;
         let command = operation.command.as_ref().and_then(|id| fleet.command(id.as_str()));
         match command {
-            // End the run now, because the other node would only wait for this one until it times
-            // out.
+            // The check could not run on this node. End the run now, because the partner node would
+            // otherwise wait until its timeout.
             _ if !operation.message.is_empty() => {
                 return Some(no_result(format!(
                     "could not run on {}: {}",
@@ -132,7 +133,7 @@ fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Opti
         .then(|| evaluate(check, &commands, distance))
 }
 
-/// Evaluates the commands of a run, all of which ran to their end.
+/// Derives the outcome of a check run from the completed commands of its nodes.
 fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> Outcome {
     let outputs: Vec<_> = commands.iter().map(|command| parse(&command.output)).collect();
     let (mut slowest, mut incomplete) = (None::<Measurement>, None);

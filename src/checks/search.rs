@@ -19,7 +19,7 @@ const PATIENCE_MS: u64 = 120_000;
 const NOT_IDLE: &str =
     "the node is not known to be idle; run the check again when it has no jobs and no GPU load";
 
-/// A node of the sweep's pool.
+/// A node of the pool that is being checked.
 pub(crate) struct Candidate<'a> {
     pub(crate) id: &'a str,
     /// The machine's provider, type and settings. Only nodes of one kind are compared.
@@ -62,7 +62,7 @@ impl Search<'_> {
         self.nodes.get(self.nodes.binary_search_by(|one| one.id.cmp(id)).ok()?)
     }
 
-    /// Returns the sweep's nodes that need another run.
+    /// Returns the nodes that the sweep still has to test or retest.
     pub(crate) fn open_members(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.nodes.iter().filter(|node| {
             self.member(node.id).is_some_and(|member| member.verdict() != CheckVerdict::Faulty)
@@ -214,7 +214,7 @@ impl Search<'_> {
             (Some(Candidate { obstacle: Some(obstacle), .. }), _) => obstacle.clone(),
             (_, Some(run)) => format!("no result: {}", run.message),
             (Some(node), None) if !node.is_idle => NOT_IDLE.to_owned(),
-            _ if standing.failed.is_empty() => "no idle partner was available".to_owned(),
+            _ if standing.failed.is_empty() => "no idle partner node was available".to_owned(),
             _ => "no other partner node that passed the check was available".to_owned(),
         };
         match standing.failed.len() {

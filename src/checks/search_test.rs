@@ -17,7 +17,7 @@ use crate::{
 
 const GB: u64 = 1_000_000_000;
 
-/// What a run measures in GB/s, or how it ends without a measurement.
+/// The bandwidth of a simulated check run in GB/s, or the run's final state if it measured nothing.
 type Outcome = Result<u64, CheckRunState>;
 
 fn sweep(count: usize, nodes: u32) -> Sweep {

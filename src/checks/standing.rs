@@ -10,10 +10,11 @@ pub(crate) const ROUNDS: u32 = 3;
 /// The number of runs without a result after which a node is no longer retested.
 const ATTEMPTS: usize = 3;
 
-/// One node's runs.
+/// One node's check runs, grouped by outcome.
 #[derive(Default)]
 pub(crate) struct Standing<'a> {
-    /// The node's first passed run. With it, the node counts as good for this pass of the sweep.
+    /// The node's first successful check run. One success clears the node for the sweep's current
+    /// pass.
     pub(crate) passed: Option<&'a CheckRun>,
     pub(crate) failed: Vec<&'a CheckRun>,
     pub(crate) without_result: Vec<&'a CheckRun>,
@@ -24,7 +25,7 @@ impl Standing<'_> {
         self.passed.is_none() && self.failed.len() >= ROUNDS as usize
     }
 
-    /// Returns whether the node needs another run.
+    /// Returns whether the node has no verdict yet and should be tested again.
     pub(crate) fn is_open(&self) -> bool {
         self.passed.is_none() && !self.is_faulty() && self.without_result.len() < ATTEMPTS
     }
@@ -40,7 +41,7 @@ pub(crate) struct Standings<'a> {
     none: Standing<'a>,
 }
 
-/// Returns the runs of the current pass.
+/// Returns the check runs of the sweep's current pass over its nodes.
 pub(crate) fn current_runs(sweep: &Sweep) -> impl Iterator<Item = &CheckRun> {
     sweep.runs.iter().filter(|run| run.pass == sweep.pass)
 }

@@ -61,7 +61,6 @@ impl<K: Ord> Retries<K> {
         self.entries.insert(key, Retry { attempts: 0, not_before });
     }
 
-    /// Removes the backoff state of `key`.
     pub(crate) fn forget(&mut self, key: &K) {
         self.entries.remove(key);
     }

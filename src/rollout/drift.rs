@@ -45,7 +45,7 @@ fn cancellation(spec: &FleetSpec, pool: &PoolSpec, rollout: &Rollout) -> Option<
 
 /// Returns whether the last automatic rollout for these settings has failed, or an operator has
 /// canceled it.
-fn is_given_up(fleet: &FleetState, spec: &FleetSpec, pool: &PoolSpec) -> bool {
+fn is_abandoned(fleet: &FleetState, spec: &FleetSpec, pool: &PoolSpec) -> bool {
     fleet.last_automatic_rollout(&pool.name).is_some_and(|last| {
         matches!(last.state, RolloutState::Failed | RolloutState::Canceled)
             && last.spec.drift_digest == digest(spec, pool)
@@ -58,7 +58,7 @@ fn start(
     pool: &PoolSpec,
     now: LogTime,
 ) -> Option<StartRollout> {
-    let policy = pool.drift.as_ref().filter(|_| !is_given_up(fleet, spec, pool))?;
+    let policy = pool.drift.as_ref().filter(|_| !is_abandoned(fleet, spec, pool))?;
     let drifted = Drift::new(fleet, spec, &pool.name).filter(Drift::is_launchable)?.instances();
     let is_full = fleet.rollouts().filter(|one| one.is_open()).count() >= limits::MAX_OPEN_ROLLOUTS;
     let request = StartRolloutRequest {
@@ -133,7 +133,7 @@ pub fn drift_changes(fleet: &FleetState, wanted: &FleetSpec) -> Vec<PoolDrift> {
             newly: count(newly),
             is_replaced: pool.drift.is_some()
                 && after.is_launchable()
-                && !is_given_up(fleet, wanted, pool),
+                && !is_abandoned(fleet, wanted, pool),
             obstacle: drift_obstacle(fleet, wanted, pool).unwrap_or_default().to_owned(),
         })
     };

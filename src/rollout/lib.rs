@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `request` | turns an operator's request into a rollout, or refuses it |
 //! | `preview` | the expected order, duration and cost |
-//! | `next` | the nodes whose turn has come, or what the rollout waits for |
+//! | `next` | the nodes to update next, or why the rollout is waiting |
 //! | `windows` | maintenance windows |
 //! | `drift` | the automatic rollouts of pools with drifted machines |
 //! | `info` | API messages |
@@ -32,8 +32,8 @@ pub fn plan(fleet: &FleetState, now: LogTime, is_busy: IsBusy<'_>) -> Vec<Kind> 
     if !fleet.has_operations() {
         return Vec::new();
     }
-    // Cancellations for a changed configuration come first, so that such a rollout does not
-    // complete by skipping its nodes.
+    // Outdated drift rollouts are canceled first. Otherwise they could skip their remaining nodes
+    // and be reported as completed.
     let of_drift = drift::plan(fleet, now);
     let rollouts = fleet.rollouts().filter(|rollout| rollout.is_at_work());
     let steps = rollouts.filter_map(|rollout| next::next(fleet, rollout, now, is_busy).ok());

@@ -11,7 +11,7 @@ use navarch_provider::drift::Drift;
 
 use crate::{IsBusy, windows::window_wait};
 
-/// A rollout's pending nodes, by their readiness.
+/// A rollout's pending nodes, grouped by whether the rollout can start on them.
 #[derive(Default)]
 pub(crate) struct Queue<'a> {
     /// The nodes that can start now, in the order in which to start them.
@@ -58,7 +58,8 @@ impl<'a> Queue<'a> {
             None => 2,
             Some(true) => 3,
         };
-        // One network domain is finished before the next starts, so that jobs find whole domains.
+        // The rollout finishes one network domain before it starts the next, so that the other
+        // domains stay fully available to jobs.
         let begun = rollout.members().filter(|(_, member)| member.state != MemberState::Pending);
         let begun: BTreeSet<_> =
             begun.filter_map(|(id, _)| fleet.node(id.as_str())?.nearest_domain()).collect();
@@ -146,7 +147,8 @@ fn turns(
     if start.is_empty() { Err(first_wait.unwrap_or_default()) } else { Ok(start) }
 }
 
-/// Returns why the pool could not replace another terminated machine now, if it could not.
+/// Returns why the rollout must wait before it terminates another machine: the pool cannot launch a
+/// replacement now. Returns `None` if the rollout may continue.
 fn launch_wait(
     fleet: &FleetState,
     rollout: &Rollout,
@@ -165,7 +167,7 @@ fn launch_wait(
             pool.held_reason
         ));
     }
-    // Launches up to the pool's minimum are not limited.
+    // The hourly launch limit does not apply to launches up to `min_nodes`.
     let is_limited = fleet.wanted_size(pool) > spec.min_nodes
         && fleet.orders_left(spec, now) as usize <= unreplaced.len();
     is_limited.then(|| format!("pool {name} has reached its `max_repurchases_per_hour`"))

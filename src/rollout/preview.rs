@@ -22,7 +22,7 @@ pub(crate) fn preview(
         queue.ready.iter().copied().chain(occupied.map(|node| &**node)).collect();
     let (concurrency, mut notes) = concurrency(fleet, rollout, &expected, now);
     let (node_ms, basis) = node_time(fleet, rollout);
-    // The canary node takes a round of its own.
+    // The canary node is updated alone, before the remaining nodes are updated in batches.
     let rounds = expected.len().min(1) + expected.len().saturating_sub(1).div_ceil(concurrency);
     notes.extend(rollout.pools().filter_map(|pool| {
         let wait = window_wait(fleet, rollout, pool, now)?;
@@ -71,8 +71,8 @@ fn order(fleet: &FleetState, queue: &Queue<'_>, is_busy: IsBusy<'_>) -> Vec<Plan
     planned.collect()
 }
 
-/// Returns how many nodes can be in progress at once, at least one, and a note on each limit that
-/// is lower than the operator's.
+/// Returns how many nodes the rollout can update concurrently (at least one), with notes that
+/// explain why the number is below `--max-unavailable`.
 fn concurrency(
     fleet: &FleetState,
     rollout: &Rollout,
@@ -108,7 +108,7 @@ fn concurrency(
     (free.min(surge).min(expected.len().saturating_sub(1)).max(1), notes)
 }
 
-/// Returns what the operator should know about running jobs and capacity.
+/// Returns warnings about the rollout's effect on running jobs and on the pool's capacity.
 fn job_notes(
     fleet: &FleetState,
     rollout: &Rollout,
@@ -140,7 +140,7 @@ fn job_notes(
     }
     if let blind @ 1.. = how_many(&is_blind) {
         notes.push(format!(
-            "any job on {} is ended, because they have no workload system, and agents of \
+            "any jobs on {} will be killed, because there is no workload system, and agents of \
              0.2.0 or earlier do not report jobs",
             nodes(blind)
         ));

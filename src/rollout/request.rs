@@ -1,4 +1,4 @@
-//! Turns an operator's request into a rollout, or refuses it before anything is touched.
+//! Validates an operator's request and converts it into a rollout, without changing any node.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -22,7 +22,7 @@ const DEFAULT_MAX_FAILURES: u32 = 2;
 /// Why a request is refused. The text names the cause and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
-    /// The request itself is wrong.
+    /// The request has invalid or conflicting options.
     #[error("{0}")]
     Invalid(String),
     /// The request names something that does not exist.
@@ -35,7 +35,7 @@ pub enum RequestError {
 
 use RequestError::{Impossible, Invalid, NotFound};
 
-/// A request that can be carried out.
+/// A validated rollout request, ready to be proposed.
 #[derive(Clone, Debug)]
 pub struct Prepared {
     /// The proposal that starts the rollout. It has no nodes if all are excluded.
@@ -93,7 +93,9 @@ pub(crate) fn spec(request: &StartRolloutRequest) -> Result<RolloutSpec, Request
     let (action, program) = action(request)?;
     if request.windows.len() > MAX_WINDOWS {
         let given = request.windows.len();
-        return Err(Invalid(format!("{given} windows are given, but the limit is {MAX_WINDOWS}")));
+        return Err(Invalid(format!(
+            "--window is given {given} times; the limit is {MAX_WINDOWS}"
+        )));
     }
     if !request.max_surge.is_empty() && action != RepairAction::Replace.name() {
         let action = &request.action;
@@ -101,7 +103,9 @@ pub(crate) fn spec(request: &StartRolloutRequest) -> Result<RolloutSpec, Request
     }
     if let Some(bytes) = request.windows.iter().map(String::len).find(|n| *n > MAX_REASON_BYTES) {
         let limit = MAX_REASON_BYTES;
-        return Err(Invalid(format!("a window has {bytes} bytes; shorten it to at most {limit}")));
+        return Err(Invalid(format!(
+            "a --window value has {bytes} bytes; shorten it to at most {limit}"
+        )));
     }
     let windows = request.windows.iter().map(|text| parse_window(text).map_err(Invalid));
     Ok(RolloutSpec {
@@ -200,7 +204,8 @@ fn select<'a>(
     }
 }
 
-/// Returns the named nodes, or else those of the pool or the fleet.
+/// Returns the nodes that the request names. If it names none, returns all nodes of the requested
+/// pool or of the fleet.
 fn candidates<'a>(
     fleet: &'a FleetState,
     request: &'a StartRolloutRequest,

@@ -8,7 +8,8 @@ const STEP_MS: u64 = 900_000;
 /// one, so the search covers a second week.
 const HORIZON_MS: u64 = 15 * 86_400_000;
 
-/// Returns the first time from `now` on at which every non-empty list has an open window.
+/// Returns the earliest time from `now` on that is inside a maintenance window of both lists. An
+/// empty list allows any time.
 fn first_open(lists: [&[MaintenanceWindow]; 2], now: LogTime) -> Option<LogTime> {
     let is_open = |at: &u64| {
         let covers = |one: &MaintenanceWindow| {
@@ -74,7 +75,7 @@ mod tests {
             ("", "2027-01-04T10:07:00Z", "2027-01-04T10:07:00Z"),
             (berlin, "2027-01-04T10:07:00Z", "2027-01-10T01:00:00Z"),
             (berlin, "2027-07-05T10:07:00Z", "2027-07-11T00:00:00Z"),
-            // The clocks go from 2:00 to 3:00 on 28 March.
+            // Daylight saving time starts on 28 March, when clocks jump from 2:00 to 3:00.
             (berlin, "2027-03-21T02:00:00Z", "2027-04-04T00:00:00Z"),
             (night, "2027-01-09T05:59:00Z", "2027-01-09T05:59:00Z"),
             (night, "2027-01-09T06:00:00Z", "2027-01-15T22:00:00Z"),

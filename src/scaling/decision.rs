@@ -23,7 +23,8 @@ pub enum Cause {
     NoData,
     /// The metrics require no change.
     Steady,
-    /// The target was outside the limits. This change bypasses cooldowns and holds.
+    /// The target was outside the limits. This change applies even during a cooldown or after
+    /// manual scaling.
     Limits,
     /// The pool has too few healthy nodes. This change bypasses cooldowns.
     Repair,

@@ -35,7 +35,8 @@ pub enum LaunchHold {
     NoJoinKey,
     /// The pool or a provider is configured incorrectly. Contains the error message.
     Misconfigured(String),
-    /// A reservation, or the zone that the pool stays in, rules out a provider. Contains the reason.
+    /// A provider cannot be used because of a capacity reservation, or because the pool is confined
+    /// to one zone. Contains the reason.
     Excluded(String),
     /// None of the pool's locations is usable. Contains the reason for each location, and is empty
     /// if the pool has no provider.

@@ -9,7 +9,7 @@
 //! | `needs` | [`Needs`]: the metrics that a strategy requires |
 //! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
 //! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
-//! | `spare_choice` | selects spares by their place in the network |
+//! | `spare_choice` | selects spares by their location in the network |
 //! | `surplus`, `scale_down` | select the machines to remove when a pool is above its target |
 //! | `launch_hold` | why a pool's launches are on hold, as text and as a metric label |
 //! | `inputs` | records the inputs of a decision for the log |

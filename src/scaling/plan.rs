@@ -22,9 +22,10 @@ pub struct ScalingHolds {
 #[deprecated(since = "0.3.0", note = "renamed to `ScalingHolds`")]
 pub type Gates = ScalingHolds;
 
-/// Returns the autoscaler's decision with cooldowns and holds applied. A cooldown blocks
-/// load-driven changes in its direction, but not repairs. A hold blocks repairs too. Neither blocks
-/// a return to the limits.
+/// Returns the autoscaler's decision after applying cooldowns and the hold that follows manual
+/// scaling. A cooldown blocks load-driven changes in its direction, but not scale-ups that
+/// compensate for unhealthy nodes. The hold blocks both. A target outside the pool's limits is
+/// always corrected.
 pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, holds: ScalingHolds) -> Decision {
     let decision = autoscaler.decide(view);
     if view.now_ms < holds.hold_until_ms {

@@ -15,7 +15,7 @@ pub struct ScaleDownPlan<'a> {
     pub candidates: Vec<&'a Instance>,
     /// How many of the candidates the pool does not need.
     pub count: usize,
-    /// How many surplus machines are already leaving for another cause.
+    /// How many surplus machines are already being removed for a reason other than scale-down.
     pub leaving: usize,
     /// Whether any machine was excluded from the candidates because it is under maintenance.
     pub has_protected: bool,
@@ -34,7 +34,8 @@ impl<'a> ScaleDownPlan<'a> {
         Self::new(fleet, liveness, pool.name.as_str(), pool.target, is_protected)
     }
 
-    /// Plans the scale-down to an operator's new `target`. Maintenance protects no node from it.
+    /// Plans the scale-down to a `target` that an operator has set. Unlike an automatic scale-down,
+    /// it may remove nodes that are in maintenance.
     pub fn requested(fleet: &'a FleetState, liveness: &Liveness, pool: &str, target: u32) -> Self {
         Self::new(fleet, liveness, pool, target, |_| false)
     }
@@ -55,7 +56,8 @@ impl<'a> ScaleDownPlan<'a> {
             if !node.is_lost() {
                 plan.awaited.get_or_insert(node);
             } else if is_protected(node) {
-                // No other machine is removed in place of one that is probably gone.
+                // This lost node cannot be removed during maintenance, but its machine is probably
+                // gone. Reduce the surplus, so that no working machine is removed instead.
                 surplus = surplus.saturating_sub(1);
             }
         }

@@ -1,11 +1,11 @@
-//! Chooses spares by their place in the network.
+//! Chooses spare nodes by their location in the network topology.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fleet::{FleetState, Instance, Node, Pool};
 
-/// Moves the machines of network domains that have fewer spares to the front, so that one outage
-/// does not affect all spares.
+/// Sorts the candidates for new spares so that network domains with the fewest spares come first.
+/// Spreading the spares keeps one outage from affecting them all.
 pub fn spread_spares(fleet: &FleetState, pool: &str, machines: &mut [&Arc<Instance>]) {
     let mut spares = BTreeMap::<_, usize>::new();
     for domain in fleet.ready_spares(pool).filter_map(|node| node.nearest_domain()) {

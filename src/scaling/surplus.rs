@@ -17,9 +17,9 @@ type Rank<'a> = (u8, u8, bool, Option<DomainRank<'a>>, LogTime);
 /// A network domain with its number of nodes in use and its total number of nodes.
 type DomainRank<'a> = ((usize, usize), Domain<'a>);
 
-/// Returns how many of a pool's machines must be terminated to reach `target`. Unanswered launch
-/// requests are not counted, because they may never become machines. Nor are machines in an outage,
-/// which do no work.
+/// Returns how many of a pool's machines must be terminated to reach `target`. Unconfirmed launch
+/// requests are not counted, because they may never become machines. Machines that an outage has
+/// made unreachable are not counted either, because they do no work.
 pub fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
     let counts = fleet.pool_counts(pool);
     let wanted = target + fleet.wanted_spares(pool, target);
@@ -43,7 +43,7 @@ pub fn removal_order<'a>(
         | InstanceState::Terminated
         | InstanceState::Failed => false,
     };
-    // A node whose utilization is unknown may be the busiest.
+    // A node whose utilization is unknown is ranked as the busiest.
     let utilization =
         |node: &Node| last_seen(node).and_then(|seen| seen.utilization).unwrap_or(u8::MAX);
     let suspects = fleet.suspects(fleet.nodes_in_pool(pool), fleet.log_time());

@@ -35,7 +35,7 @@ pub(super) fn fault(path: &Path) -> Option<String> {
             return Some(format!("{shown} cannot be read ({error}); {remedy}"));
         }
     };
-    if let Some(mode) = open_to_others(path) {
+    if let Some(mode) = insecure_mode(path) {
         let remedy = format!("`chmod 600 {shown}`");
         return Some(format!(
             "{shown} has mode {mode:04o}, and ssh refuses a key that others may read; {remedy}"
@@ -65,7 +65,7 @@ fn head(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Returns the file's mode if `ssh` would reject it as too permissive. `ssh` checks only files
 /// owned by the current user.
-fn open_to_others(path: &Path) -> Option<u32> {
+fn insecure_mode(path: &Path) -> Option<u32> {
     let metadata = fs::metadata(path).ok()?;
     let mode = metadata.mode() & 0o777;
     let is_owner = metadata.uid() == rustix::process::getuid().as_raw();

@@ -40,14 +40,14 @@ pub enum CommandResult {
     Succeeded,
     /// The command was killed because it timed out.
     TimedOut {
-        /// The end of its output.
+        /// The tail of the command's output.
         output: String,
     },
-    /// The command ended with another status than 0.
+    /// The command exited with a nonzero status.
     Failed {
         /// The exit status.
         status: i32,
-        /// The end of its output.
+        /// The tail of the command's output.
         output: String,
     },
     /// The command could not be started, for the given reason, such as a missing tool.

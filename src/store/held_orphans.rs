@@ -16,13 +16,14 @@ pub struct HeldOrphans(Mutex<BTreeMap<String, Listing>>);
 #[derive(Debug, Default)]
 struct Listing {
     held: Vec<OrphanInfo>,
-    /// A description of each machine's release, by machine ID.
+    /// Who approved each machine's termination and why, by machine ID.
     released: BTreeMap<String, String>,
     has_new_release: bool,
 }
 
 impl HeldOrphans {
-    /// Replaces a provider's list of orphans. Those already released for termination stay released.
+    /// Replaces a provider's list of orphaned machines. Machines that are still listed keep their
+    /// approval for termination.
     pub fn listed(&self, provider: &str, orphans: Vec<OrphanInfo>) {
         let mut all = self.lock();
         let listing = all.entry(provider.to_owned()).or_default();
@@ -41,18 +42,19 @@ impl HeldOrphans {
         self.lock().retain(|provider, _| is_known(provider));
     }
 
-    /// Returns how many of a provider's orphans are held, or `None` before its first listing.
+    /// Returns how many of a provider's orphaned machines await approval for termination, or `None`
+    /// if the provider's machines have not been listed yet.
     pub fn count(&self, provider: &str) -> Option<usize> {
         self.lock().get(provider).map(|listing| listing.held.len())
     }
 
-    /// Returns the held orphans of all providers.
+    /// Returns the orphaned machines of all providers that await approval for termination.
     pub fn all(&self) -> Vec<OrphanInfo> {
         self.lock().values().flat_map(|listing| listing.held.clone()).collect()
     }
 
-    /// Releases the currently held orphans for termination, and returns them. Orphans that are
-    /// found later need a new release.
+    /// Approves the termination of all orphaned machines that await approval, and returns them.
+    /// Orphans that are found later need a new approval.
     pub fn release(&self, description: &str) -> Vec<OrphanInfo> {
         let mut released = Vec::new();
         for listing in self.lock().values_mut() {
@@ -65,12 +67,13 @@ impl HeldOrphans {
         released
     }
 
-    /// Returns the description of a machine's release, if it was released.
+    /// Returns who approved the machine's termination and why, or `None` if it is not approved.
     pub fn release_of(&self, provider: &str, machine_id: &str) -> Option<String> {
         self.lock().get(provider)?.released.get(machine_id).cloned()
     }
 
-    /// Returns whether orphans of a provider were released since the last call.
+    /// Returns whether an operator has approved the termination of any of the provider's orphans
+    /// since the last call.
     pub fn take_new_release(&self, provider: &str) -> bool {
         self.lock().get_mut(provider).is_some_and(|one| std::mem::take(&mut one.has_new_release))
     }

@@ -110,13 +110,13 @@ impl Liveness {
         self.refused_connections.reset();
     }
 
-    /// Returns the orphaned machines that wait for an operator in this session.
+    /// Returns the orphaned machines whose termination needs an operator's approval.
     #[doc(hidden)]
     pub fn held_orphans(&self) -> &HeldOrphans {
         &self.held_orphans
     }
 
-    /// Returns the leader's access to the work that schedulers report.
+    /// Returns the handle for querying whether a node's workload scheduler reports jobs on it.
     #[doc(hidden)]
     pub fn scheduler_work(&self) -> &SchedulerWork {
         &self.scheduler_work

@@ -13,7 +13,7 @@ const RETRY_WITHIN_MS: u64 = 90_000;
 pub struct RefusedAgents(Mutex<BTreeMap<String, u64>>);
 
 impl RefusedAgents {
-    /// Records a refusal for a registered node.
+    /// Records that the agent of a registered node was rejected for lacking the node's secret.
     pub fn record(&self, node_id: &str, now_ms: u64) {
         let mut refused = self.lock();
         refused.retain(|_, until_ms| now_ms < *until_ms);

@@ -19,7 +19,8 @@ pub struct RefusedConnections {
 #[derive(Debug, Default)]
 struct Reading {
     total: u64,
-    /// When `total` was first observed, or `None` if it has not changed in this leader session.
+    /// When the count of refused connections was last seen to change, or `None` if it has not
+    /// changed in this leader session.
     increased_ms: Option<u64>,
 }
 
@@ -44,7 +45,8 @@ impl RefusedConnections {
         last.increased_ms.is_some_and(|at_ms| now_ms < at_ms.saturating_add(window_ms))
     }
 
-    /// Ignores the refusals so far, whose times are unknown to a new leader.
+    /// Ignores all connections refused so far, because a new leader does not know how recent they
+    /// are.
     pub(crate) fn reset(&self) {
         *self.lock() = Reading { total: self.total(), increased_ms: None };
     }

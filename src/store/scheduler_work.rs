@@ -9,7 +9,7 @@ use navarch_fleet::{FleetState, Node};
 /// or `None` if the node has no scheduler or no recent report.
 pub type WorkQuery = Arc<dyn Fn(&FleetState, &Node, u64) -> Option<bool> + Send + Sync>;
 
-/// Gives the API access to what the leader's controllers have read from the schedulers.
+/// Lets API handlers query whether a node runs jobs, according to the leader's last scheduler poll.
 #[derive(Default)]
 pub struct SchedulerWork(Mutex<Option<WorkQuery>>);
 

@@ -5,7 +5,7 @@ use navarch_fleet::{FleetState, LogTime, Node};
 
 use crate::liveness::{Liveness, interval_hint_ms, timeout_ms};
 
-/// The maximum delay before a follower learns of a heartbeat through a liveness digest.
+/// The maximum delay before a heartbeat is replicated to the followers.
 const DIGEST_MS: u64 = 10_000;
 
 /// Returns whether a node whose last heartbeat was at `seen` counts as silent, allowing for the

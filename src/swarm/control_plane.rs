@@ -205,7 +205,7 @@ impl ControlPlane {
     }
 }
 
-/// Polls a future to its end, and advances the clock while it waits.
+/// Polls a future to completion, advancing the fake clock while the future is pending.
 fn finish<T>(time: &FakeClock, future: impl Future<Output = T>) -> T {
     let (mut future, mut context) = (pin!(future), Context::from_waker(Waker::noop()));
     loop {

@@ -1,5 +1,5 @@
-//! Counts which decisions of the gate (the safety rules for disruptive steps) the runs have
-//! covered. The oracle does not use these counts.
+//! Counts which decisions of the gate (the safety rules for disruptive steps) the simulation runs
+//! have covered. The invariant checks do not use these counts.
 
 use std::collections::BTreeMap;
 

@@ -10,7 +10,7 @@ pub enum SwarmError {
     /// The control plane rejected a step that every run needs.
     #[error("cannot {step}: {reason}")]
     Rejected {
-        /// What the run tried to do.
+        /// The simulation step that was rejected.
         step: &'static str,
         /// The control plane's error.
         reason: String,

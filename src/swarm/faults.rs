@@ -1,4 +1,4 @@
-//! Injects a scenario's faults into the world.
+//! Injects a scenario's faults into the simulation.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ use crate::{
 };
 
 impl World {
-    /// Returns the number of the machine that `target` selects among those that have registered and
-    /// match `predicate`. The next matching machine is taken, so that consecutive events with one
-    /// target reach the same machine whenever they can.
+    /// Returns the number of the first registered machine that matches `predicate`, searching from
+    /// index `target` and wrapping around. Consecutive events with the same target therefore affect
+    /// the same machine whenever possible.
     pub(crate) fn select(
         &self,
         target: usize,

@@ -1,5 +1,6 @@
-//! Draws scenarios. Each seed enables only some kinds of events, because rare combinations are more
-//! likely when fewer kinds compete (Groce et al., "Swarm Testing", ISSTA 2012).
+//! Generates random scenarios. Each seed enables only some kinds of events, because rare
+//! combinations are more likely when fewer kinds compete (Groce et al., "Swarm Testing", ISSTA
+//! 2012).
 
 use navarch_host::SharedRng;
 
@@ -13,7 +14,7 @@ use crate::{
 
 const MINUTE: u32 = 60;
 const HOUR: u32 = 60 * MINUTE;
-/// The time in which the pools fill before the first event.
+/// The delay before a scenario's first event, which lets the pools reach their target size.
 const WARM_UP: u32 = 10 * MINUTE;
 /// One in this many seeds runs for days, with the default timeouts.
 const LONG_RUN_EVERY: u64 = 100;
@@ -86,8 +87,8 @@ const COMMANDS: &[fn(&Dice) -> Command] = &[
 ];
 
 impl Scenario {
-    /// Draws the scenario of `seed` for feature level `level`. Some seeds start one level lower,
-    /// and raise the level during the run.
+    /// Generates the scenario of `seed` for feature level `level`. Some seeds start one level
+    /// lower, and raise the level during the run.
     pub fn generate(seed: u64, level: u32) -> Self {
         let dice = Dice(SharedRng::seeded(seed));
         let is_long = seed % LONG_RUN_EVERY == LONG_RUN_EVERY - 1;
@@ -100,7 +101,8 @@ impl Scenario {
         }
         let is_upgrade = level > 1 && dice.chance(15);
         if is_upgrade {
-            // The level is raised shortly after an event, while Navarch is still acting on it.
+            // The feature level is raised shortly after an event, while Navarch is still handling
+            // that event.
             let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
             events.push(Event { at, target: 0, action: Action::Command(Command::RaiseLevel) });
         }
@@ -197,8 +199,8 @@ fn pool(dice: &Dice, nodes: u32) -> PoolSetup {
     }
 }
 
-/// Draws events up to the time `end`. An event often follows the previous one closely and has the
-/// same target, because most bugs need two things to happen to one machine.
+/// Generates random events up to the time `end`. An event often follows the previous one closely
+/// and has the same target, because most bugs need two things to happen to one machine.
 fn events(dice: &Dice, end: u32) -> Vec<Event> {
     let share = dice.pick(&[15, 30, 60]);
     let mut faults: Vec<_> = FAULTS.iter().filter(|_| dice.chance(share)).collect();
@@ -249,7 +251,8 @@ fn queue_events(dice: &Dice, setup: &Setup, end: u32) -> Vec<Event> {
     events
 }
 
-/// Draws a command for the operation that one of `events` may have caused.
+/// Generates an operator command that cancels or retries a node operation shortly after one of
+/// `events`, which may have started such an operation.
 fn operation_command(dice: &Dice, events: &[Event]) -> Event {
     let Event { at, target, .. } = events[dice.0.below(events.len())];
     let command = match dice.chance(60) {
@@ -273,7 +276,8 @@ fn scale_down_with_interference(dice: &Dice, end: u32) -> [Event; 2] {
     [Event { at, target, action: scale }, Event { at: at + dice.pick(&[5, 40]), target, action }]
 }
 
-/// Draws a rollout that starts shortly before one of `events`, and sometimes a command for it.
+/// Generates a rollout that starts shortly before one of `events`, and sometimes an operator
+/// command that acts on the rollout.
 fn rollout(dice: &Dice, events: &[Event]) -> Vec<Event> {
     use PlannedWork::{FlawedUpgrade, Reboot, Replace, ResetGpu, Upgrade};
     let Event { at, target, .. } = events[dice.0.below(events.len())];

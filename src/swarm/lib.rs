@@ -1,17 +1,18 @@
-//! The swarm test. A seed draws a configuration, faults and operator commands. The real controllers
-//! manage a simulated world on a fake clock, and an oracle judges them by that world's truth.
+//! The swarm test, a randomized simulation. A seed determines a configuration, faults and operator
+//! commands. The real controllers manage simulated machines on a fake clock, and an oracle checks
+//! invariants against the actual state of those machines.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `scenario`, `setup` | the input of a run, and its file format |
-//! | `generate` | draws a scenario from a seed |
+//! | `generate` | generates a scenario from a seed |
 //! | `world/` | machines, their agents, the cloud and the workload system |
 //! | `control_plane` | the state machine and the controllers, without tasks or timers |
 //! | `faults`, `operator` | perform a scenario's events |
 //! | `oracle/` | the invariants |
-//! | `coverage` | counts the cells of the gate's table that runs reach |
-//! | `run` | the loop that advances all of these |
-//! | `shrink` | drops the events that a violation does not need |
+//! | `coverage` | counts which decisions of the safety gate the runs exercise |
+//! | `run` | the simulation's main loop |
+//! | `shrink` | minimizes a failing scenario |
 //!
 //! Everything runs on the caller's thread, so a scenario always has the same outcome.
 

@@ -41,7 +41,7 @@ struct Run<'a> {
     oracle: Oracle,
     /// The events that are still to come.
     events: &'a [Event],
-    /// The index of the last fleet event in the log.
+    /// The index of the last fleet event that was copied to the simulation's log.
     logged: u64,
     outcome: Outcome,
 }

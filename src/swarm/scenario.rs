@@ -19,7 +19,7 @@ pub struct Scenario {
 pub(crate) struct Event {
     /// The time since the start of the run.
     pub(crate) at: u32,
-    /// Selects the machine or pool, modulo the number of those that the action can apply to.
+    /// The index of the affected machine or pool, modulo the number of candidates.
     pub(crate) target: usize,
     #[serde(flatten)]
     pub(crate) action: Action,
@@ -32,7 +32,7 @@ pub(crate) enum Action {
     Command(Command),
 }
 
-/// Something that goes wrong. If `lasts` is absent, it does not end by itself.
+/// A fault to inject. Without a duration (`lasts`), the fault does not clear by itself.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub(crate) enum Fault {
@@ -99,7 +99,7 @@ pub(crate) enum Fault {
     UnplaceableJobs {
         count: u32,
         lasts: u32,
-        /// Whether the jobs' requests show that no machine fits. If not, only the scheduler knows.
+        /// Whether Navarch can see from the jobs' resource requests that no machine fits them.
         is_evident: bool,
     },
     LeaderChange,
@@ -107,7 +107,7 @@ pub(crate) enum Fault {
     WrongTermination,
 }
 
-/// Something that an operator does. A command with `lasts` is undone after that time.
+/// An operator's command. A command with a duration (`lasts`) is undone after that time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub(crate) enum Command {
@@ -179,7 +179,7 @@ pub(crate) enum PlannedWork {
     Replace,
     Reboot,
     ResetGpu,
-    /// A program that unloads the driver, and then a reboot.
+    /// Runs a program that unloads the GPU driver, and then reboots the machine.
     Upgrade,
     /// Like `Upgrade`, but the program fails on every third machine and leaves the driver unloaded.
     FlawedUpgrade,
@@ -241,7 +241,7 @@ pub(crate) enum CloudError {
     ServerError,
 }
 
-/// What an operator does to a machine under a cordon.
+/// The maintenance work that an operator performs on a cordoned machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Maintenance {

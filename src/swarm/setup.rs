@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{SwarmError, scenario::Remedy};
 
-/// The features of a run, from which its configuration file is written.
+/// The settings of a simulation run, from which Navarch's configuration file is generated.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Setup {
@@ -24,7 +24,7 @@ pub(crate) struct Setup {
     /// minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) site: Option<Site>,
-    /// How many consecutive machines share a rack. Without this, no location is known.
+    /// How many consecutive machines share a rack. With `None`, machines have no known location.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rack_size: Option<std::num::NonZeroUsize>,
 }
@@ -34,7 +34,7 @@ pub(crate) struct Setup {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Site {
     pub(crate) boot_minutes: u64,
-    /// How many machines each zone has on demand. Reservations are in the last zone.
+    /// The on-demand capacity of each zone, in machines. Reservations are in the last zone.
     pub(crate) zones: Vec<usize>,
     /// Whether a pool launches on demand once its reservation is full.
     pub(crate) falls_back: bool,
@@ -58,7 +58,7 @@ pub(crate) enum Workloads {
 #[serde(deny_unknown_fields)]
 pub(crate) struct PoolSetup {
     pub(crate) min_nodes: u32,
-    /// The target at the start.
+    /// The pool's initial target size.
     pub(crate) nodes: u32,
     pub(crate) max_nodes: u32,
     pub(crate) spares: u32,
@@ -66,7 +66,7 @@ pub(crate) struct PoolSetup {
     /// The repairs to try before a machine is replaced.
     pub(crate) repairs: Vec<Remedy>,
     pub(crate) preflight: Option<Preflight>,
-    /// Whether the machines fill a reservation, so that the cloud has no further ones.
+    /// Whether the pool's machines fill a capacity reservation, which leaves no room for more.
     pub(crate) reserved: bool,
     pub(crate) autoscaling: Option<Autoscaling>,
     /// The disruption budget.

@@ -4,7 +4,8 @@ use crate::{
 };
 
 impl Swarm {
-    /// Drops events from a scenario for as long as it still violates `invariant`.
+    /// Minimizes a failing scenario by removing the events that are not needed to violate
+    /// `invariant`.
     pub fn shrink(&self, mut scenario: Scenario, invariant: Invariant) -> Scenario {
         let mut size = scenario.events.len().div_ceil(2);
         while size > 0 {

@@ -34,7 +34,8 @@ const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[
     (50, Invariant::JobsSurvive, "a job is evicted long before the maintenance"),
 ];
 
-/// Draws a scenario in a cloud without zones and racks, for which the seeds in this file were found.
+/// Generates a scenario without zones or racks. The seeds that use this function were found in such
+/// scenarios.
 fn without_site(seed: u64) -> Scenario {
     let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
     (scenario.setup.site, scenario.setup.rack_size) = (None, None);

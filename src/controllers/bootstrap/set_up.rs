@@ -180,7 +180,6 @@ impl SetUp {
         ))
     }
 
-    /// Handles the result of an SSH session.
     pub(super) fn answered(&mut self, session: Session, now: Instant) -> Outcome {
         let output = match session {
             Session::Lost { why, has_begun } => return self.lost(&why, has_begun, now),

@@ -10,7 +10,6 @@ use navarch_fleet::{Instance, InstanceId};
 #[derive(Clone, Default)]
 pub(crate) struct SetUps(Arc<Mutex<BTreeMap<InstanceId, Progress>>>);
 
-/// The setup progress of one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
     /// Setup is running. Its timeouts apply instead of the registration timeout.

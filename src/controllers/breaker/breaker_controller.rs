@@ -137,8 +137,8 @@ impl BreakerInputs<'_> {
         }
     }
 
-    /// Like `step`, for a failure domain. Also updates a tripped breaker's counts and unreachable
-    /// nodes.
+    /// Plans the next change to a failure domain's breaker. Also updates a tripped breaker's counts
+    /// and unreachable nodes.
     fn domain_step(
         &self,
         key: &BreakerKey,

@@ -191,7 +191,7 @@ impl<'a> FailureRatios<'a> {
         self.wider_check(node).or_else(|| self.first_mass(domains))
     }
 
-    /// Like `breaker_check`, but only for the fleet, the pool and the zone.
+    /// Returns the fleet, pool or zone breaker of `node` that current failures would open, if any.
     pub(super) fn wider_check(&self, node: &Node) -> Option<BreakerKey> {
         self.first_mass(self.wider_groups(node))
     }

@@ -31,7 +31,6 @@ impl MissingInstances {
         self.lock().values().flatten().cloned().collect()
     }
 
-    /// Returns the total number of missing instances.
     pub(crate) fn count(&self) -> usize {
         self.lock().values().map(BTreeSet::len).sum()
     }

@@ -24,7 +24,6 @@ pub(crate) struct Adopter {
     providers: Arc<Providers>,
 }
 
-/// The result of listing one provider's machines.
 struct Listing {
     provider: String,
     machines: Result<Vec<Machine>, String>,

@@ -89,7 +89,7 @@ impl<'a> Disposal<'a> {
             return Some(match node.operation() {
                 Some(other) if !fleet.may_take_over(node, Cause::Orphan, self.now) => {
                     Obstacle::Kept(format!(
-                        "the machine's node {} has operation {}",
+                        "the machine's node {} has operation {} in progress",
                         node.id, other.id
                     ))
                 }

@@ -44,7 +44,7 @@ pub(crate) struct Findings {
     pub(crate) orphans: Vec<Machine>,
     /// Every listed machine without a record, including those that are not confirmed as orphans yet.
     pub(crate) unrecorded: Vec<Machine>,
-    /// Every listed machine with a closed record, including those that are not confirmed as late yet.
+    /// Every listed machine whose instance record is closed, even if it was listed only once.
     pub(crate) closed: Vec<Machine>,
     /// The number of listed machines that are not terminated or terminating.
     pub(crate) live: usize,

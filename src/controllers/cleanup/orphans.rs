@@ -190,8 +190,8 @@ impl Orphans {
         let unresolved = &self.unresolved_launches;
         let mut abandoned =
             known.listing_history.unanswered(&fleet, unresolved, &name, &machines, now, log_now);
-        // All other launch requests are retried with the same idempotency key until the provider
-        // responds.
+        // Only launch requests that a retry cannot resolve are abandoned. The rest are retried with
+        // the same idempotency key until the provider responds.
         abandoned.retain(|order| {
             forgets || unresolved.is_refused(&order.id) || unresolved.is_unneeded(&order.id)
         });

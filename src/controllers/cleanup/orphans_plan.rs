@@ -22,7 +22,7 @@ use crate::provisioning::{launch_response, shortage};
 const HELD: &str = "too many machines look like orphans; `navarch instance terminate --orphans` \
     allows their termination";
 
-/// Plans the steps for one listing of one provider.
+/// Plans the drain and termination of the orphaned machines that one provider has listed.
 struct Plan<'a> {
     fleet: &'a FleetState,
     provider: &'a str,
@@ -150,8 +150,8 @@ impl Plan<'_> {
         let Some(instance) = self.fleet.instance(instance_id) else { return };
         match self.disposal.obstacle(self.provider, machine, "") {
             Some(obstacle) => self.wait(machine, obstacle),
-            // Treated as an orphan, because only an orphan record can have a node ID other than the
-            // machine ID.
+            // The machine is treated as an orphan, because only an orphan's record can have a node
+            // ID other than the machine ID.
             None if self.differing_node_id(machine).is_some() => self.terminate(machine, ""),
             None => {
                 self.known.listing_history.forget(&machine.id);

@@ -55,7 +55,6 @@ struct TerminationAttempt {
 enum TerminationStatus {
     /// The machine is terminated. The value is the termination time, or 0 if unknown.
     Gone(u64),
-    /// The machine still exists.
     Present,
     /// A cloud is shutting the machine down, and needs no further request.
     ShuttingDown,
@@ -265,7 +264,7 @@ fn termination_status(
             TerminationStatus::Gone(machine.terminated_at_ms.unwrap_or_default())
         }
         _ if owner.is_some_and(|owner| wanted(owner.state)) => TerminationStatus::Gone(0),
-        // Other providers may need the request again, for example to repeat the wipe of a host.
+        // A non-cloud provider may need another termination request, such as to retry a host wipe.
         MachineState::Terminating if kind.is_some_and(ProviderType::is_cloud) => {
             TerminationStatus::ShuttingDown
         }

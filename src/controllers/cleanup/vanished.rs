@@ -35,10 +35,10 @@ impl Orphans {
     ) {
         let fleet = leader.view().fleet;
         let Ok(provider) = self.providers.get(&fleet, name) else { return };
-        // A lookup takes up to two calls.
+        // Looking up one machine takes up to two provider API calls.
         let pace = provider.call_interval() * 2;
         let count = (1..=MAX_LOOKUPS).rfind(|count| pace * *count <= MAX_PACING).unwrap_or(1);
-        // Lookups that decide nothing must not keep the other machines waiting.
+        // Rotate through the missing machines, so that inconclusive lookups do not starve the rest.
         if let Some(known) = self.known.get_mut(name).filter(|_| absent.len() > count as usize) {
             let first = known.next_lookup % absent.len();
             absent.rotate_left(first);

@@ -93,7 +93,7 @@ impl Controller for AlertSender {
             if let Err(error) = sent {
                 self.failing = true;
                 report.fail(format!("server.notifications: {error}"));
-                // A refusal affects only this alert, so the others are still sent.
+                // If the webhook rejects one alert, the other alerts are still sent.
                 if matches!(error, NotifyError::Refused(_)) {
                     continue;
                 }

@@ -25,7 +25,6 @@ pub(crate) struct Alerts {
 }
 
 impl Alerts {
-    /// Adds `source` as a further source of alert conditions.
     pub(crate) fn with_source(mut self, source: Box<dyn AlertSource>) -> Self {
         self.sources.push(source);
         self

@@ -50,7 +50,6 @@ impl<L: Ord + Clone + Send + 'static, T: Send + 'static> KeyedCalls<L, T> {
         self.busy_keys.lock().contains(key)
     }
 
-    /// Returns the number of this controller's in-flight calls.
     pub(crate) fn count(&self) -> usize {
         self.under_way.len()
     }

@@ -119,7 +119,7 @@ impl Fixture {
                 return;
             }
         }
-        panic!("the controllers do not come to rest: {:?}", self.world.events(""));
+        panic!("the controllers did not converge: {:?}", self.world.events(""));
     }
 
     pub(super) fn register(&self, node: &str, boot_id: &str) {

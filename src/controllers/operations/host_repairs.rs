@@ -107,7 +107,7 @@ fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
     let reason =
         operation.filter(|_| !node.health.latched).map_or(&node.health.reason, |one| &one.reason);
     let mut fault = HostFault::default();
-    // Each attempt has a new command, but the provider must recognize it as the same request.
+    // Retries create new commands, so the operation's ID is used to let the provider deduplicate.
     fault.id = operation
         .map_or(command.id.to_string(), |one| format!("{}-{}", one.id, one.created_at.as_ms()));
     fault.description = match fleet.unrepaired_gpu(node) {

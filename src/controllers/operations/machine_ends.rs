@@ -9,7 +9,7 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use crate::Providers;
 
-/// The interval between queries. After a node registers, the minimum is `SHORTEST_PERIOD`.
+/// How often machine expiry times are queried. A new node triggers an earlier query.
 const PERIOD: Duration = Duration::from_secs(60);
 const SHORTEST_PERIOD: Duration = Duration::from_secs(10);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,13 +21,13 @@ const LIMITED: [&str; 3] = ["capacity-block", "flex", "reservation-bound"];
 pub(crate) struct MachineEnds {
     providers: Arc<Providers>,
     queried_at: Option<Instant>,
-    /// Whether a node has registered since the last query.
-    is_behind: bool,
+    /// Whether a query was postponed because the previous query was too recent.
+    is_postponed: bool,
 }
 
 impl MachineEnds {
     pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        Self { providers, queried_at: None, is_behind: false }
+        Self { providers, queried_at: None, is_postponed: false }
     }
 
     async fn read(
@@ -45,8 +45,8 @@ impl MachineEnds {
     }
 }
 
-/// Returns the providers that may have machines with a time limit. A launch template can set one
-/// too.
+/// Returns the providers whose machines may have a time limit, set by either their purchase option
+/// or a launch template.
 fn limited_providers(fleet: &FleetState) -> BTreeSet<&str> {
     let mut names = BTreeSet::new();
     for pool in fleet.spec().into_iter().flat_map(|spec| &spec.pools) {
@@ -93,7 +93,7 @@ impl Controller for MachineEnds {
     }
 
     fn period(&self, _: &FleetState, _: u64) -> Duration {
-        if self.is_behind { SHORTEST_PERIOD } else { PERIOD }
+        if self.is_postponed { SHORTEST_PERIOD } else { PERIOD }
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
@@ -102,8 +102,8 @@ impl Controller for MachineEnds {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let (mut report, started) = (Report::default(), leader.store().clock().now());
-        self.is_behind = self.queried_at.is_some_and(|at| started.since(at) < SHORTEST_PERIOD);
-        if self.is_behind {
+        self.is_postponed = self.queried_at.is_some_and(|at| started.since(at) < SHORTEST_PERIOD);
+        if self.is_postponed {
             return report;
         }
         self.queried_at = Some(started);
@@ -120,7 +120,7 @@ impl Controller for MachineEnds {
                 }
                 // If the query fails, the expiry times that are already recorded stay in effect.
                 Err(error) => {
-                    report.fail(format!("cannot read when {name}'s machines end: {error}"))
+                    report.fail(format!("cannot query {name} for machine expiry times: {error}"))
                 }
             }
         }

@@ -3,13 +3,13 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `planner` | decides which steps start now, by asking the gate and the schedulers |
+//! | `planner` | decides which steps start now, subject to the safety gate and the schedulers |
 //! | `controller` | the controller that proposes those steps |
 //! | `rollouts` | the controller that creates the operations of rollouts |
 //! | `restarter` | the controller that restarts lost machines through their provider |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
-//! | `machine_ends` | the controller that records when providers will take machines |
-//! | `provider_steps` | records a provider's answer to either request |
+//! | `machine_ends` | the controller that records when providers will reclaim machines |
+//! | `provider_steps` | records a provider's response to a restart or host repair request |
 
 pub(super) mod controller;
 pub(super) mod host_repairs;

@@ -18,7 +18,7 @@ use crate::{
     scheduling::schedulers::{SchedulerAnswer, Schedulers},
 };
 
-/// Plans one pass over all operations.
+/// Plans the next step of every node operation, such as a repair or a replacement.
 pub(super) struct Planner<'a, N> {
     fleet: &'a FleetState,
     now: LogTime,
@@ -39,9 +39,9 @@ pub(super) struct Planner<'a, N> {
 enum Wait {
     /// The safety gate denied the step. Every replica can derive this reason from the fleet state.
     Denied(Denial),
-    /// Only the leader knows this reason, so it is recorded in the operation.
+    /// A reason for waiting that only the leader knows, and therefore records in the operation.
     Held(String),
-    /// Like `Held`, but for a routine wait, which is not shown in the pool's status.
+    /// A routine wait, which is recorded in the operation but not in the pool's status.
     Brief(String),
 }
 
@@ -153,7 +153,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         self.steps
     }
 
-    /// Plans what an operation can do now.
+    /// Plans the operation's next step, or returns why the step must wait.
     fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
         // `Step::Check` is started by the active checks controller, on all nodes of a check run
         // together.
@@ -178,7 +178,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         match step {
             Step::LaunchReplacement => return launch,
             _ if operation.started_at.is_some() => return Ok(()),
-            // The orphans controller terminates the machine, once a listing confirms it.
+            // The orphans controller terminates the machine after the provider lists it again.
             Step::Terminate if operation.cause == Cause::Orphan => {
                 return Err(Wait::Brief(
                     "waiting for the next listing of the provider's machines".to_owned(),
@@ -213,10 +213,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     /// Checks whether the safety gate and the leader's own observations allow `step`. Returns
     /// whether the scheduler reports the node as busy or idle.
     fn check(&mut self, node: &Node, operation: &Operation, step: Step) -> Result<Witness, Wait> {
-        let testimony = self.testimony(node, operation.cause);
+        let job_status = self.job_status(node, operation.cause);
         // A node whose running jobs are unknown counts as busy.
-        let witness = testimony.as_ref().map_or(Witness::Busy, |witness| *witness);
-        match (self.gate.check(node, step, witness), testimony) {
+        let witness = job_status.as_ref().map_or(Witness::Busy, |witness| *witness);
+        match (self.gate.check(node, step, witness), job_status) {
             (Err(Denial { rule: GateRule::Witness, .. }), Err(wait)) => return Err(wait),
             (Err(Denial { rule: GateRule::Witness, reason, .. }), Ok(_)) => {
                 return Err(Wait::Held(reason));
@@ -238,7 +238,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
 
     /// Returns whether the node's scheduler reports it as busy or idle, or else why the step must
     /// wait.
-    fn testimony(&self, node: &Node, cause: Cause) -> Result<Witness, Wait> {
+    fn job_status(&self, node: &Node, cause: Cause) -> Result<Witness, Wait> {
         let (fleet, now_ms) = (self.fleet, self.now.as_ms());
         let step = node.operation().and_then(Operation::step);
         let ends_machine = match cause {
@@ -281,7 +281,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let Some(instance) = fleet.instance_of(node) else { return Ok(()) };
         let Some(spec) = fleet.pool_spec(instance.pool.as_str()) else { return Ok(()) };
         let is_current = operation.step() == Some(Step::LaunchReplacement);
-        // The surplus already counts a machine that is leaving without waiting for its replacement.
+        // A machine that is being terminated ahead of its replacement is already subtracted from
+        // the pool's surplus, so it is added back here.
         let is_leaving = i64::from(!is_current && operation.goal == Step::Terminate);
         let is_needed = self.gate.surplus(node) + is_leaving < 1;
         let outcome = match is_needed {

@@ -42,7 +42,7 @@ pub(super) fn owner<'a>(fleet: &'a FleetState, command: &NodeCommand) -> Option<
     (operation.command.as_ref() == Some(&command.id)).then_some(operation)
 }
 
-/// Builds the proposal that records a setback. Below feature level 2, every setback is a failure.
+/// Records that a provider did not start a repair. Below feature level 2, the repair always fails.
 pub(super) fn record(fleet: &FleetState, command: &NodeCommand, setback: Setback) -> Kind {
     let (error, could_not_run) = match (setback, owner(fleet, command)) {
         (Setback::Refused(reason), Some(operation)) => {

@@ -32,12 +32,12 @@ pub(super) enum Boot {
     /// Every poll since this time on the replicated clock has found the machine missing,
     /// terminating or terminated. A single such response may be spurious.
     Gone(u64),
-    /// The machine is gone, and the provider names this reason.
+    /// The machine is gone, with the termination reason that the provider reported.
     Ended(ProviderError),
 }
 
-/// The polled state of one instance's machine, which is `None` if the provider has no such machine,
-/// or else what is known about its boot.
+/// The result of polling one instance's machine. `Ok(None)` means that the provider has no such
+/// machine. `Err` holds a poll error or the provider's reason for terminating the machine.
 type Reading = (InstanceId, Result<Option<MachineState>, Boot>);
 
 /// Polls providers for the machines that are not known to have booted.

@@ -30,7 +30,6 @@ pub(crate) struct LaunchPlanner<'a> {
 }
 
 impl<'a> LaunchPlanner<'a> {
-    /// Creates a planner for the given fleet state.
     pub(crate) fn new(fleet: &'a FleetState, providers: &'a Providers, now: LogTime) -> Self {
         Self { fleet, providers, now, launch_errors: BTreeMap::new() }
     }

@@ -49,7 +49,7 @@ impl UnresolvedLaunches {
         }
     }
 
-    /// See [`set_refused`](Self::set_refused).
+    /// Returns whether the launch's last attempt was unauthorized or did not reach the provider.
     pub(crate) fn is_refused(&self, id: &InstanceId) -> bool {
         self.lock().refused.contains(id)
     }
@@ -60,7 +60,7 @@ impl UnresolvedLaunches {
         self.lock().unneeded = ids;
     }
 
-    /// See [`set_unneeded`](Self::set_unneeded).
+    /// Returns whether the launch request is no longer needed, and so must not be resent.
     pub(crate) fn is_unneeded(&self, id: &InstanceId) -> bool {
         self.lock().unneeded.contains(id)
     }

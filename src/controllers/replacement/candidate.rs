@@ -14,7 +14,7 @@ use crate::{
 
 /// How long after an event (such as an XID error) marks a node unhealthy the node is replaced,
 /// regardless of how many health reports it sent: 10 minutes.
-const EVENT_PATIENCE_MS: u64 = 600_000;
+const EVENT_GRACE_MS: u64 = 600_000;
 
 /// A machine that its provider will reclaim within this time is drained immediately. The 65 minutes
 /// cover Google Cloud's advance notice.
@@ -36,8 +36,8 @@ pub(crate) struct ReplacementCandidate<'a> {
     pub(crate) protection: Option<Protection>,
 }
 
-/// Like [`assess`], but excludes a lost machine that is still running jobs. The jobs may take
-/// weeks, and the pool's other replacements must not wait for them.
+/// Returns a replacement candidate for the node, unless it is lost but still running jobs. The jobs
+/// may take weeks, and the pool's other replacements must not wait for them.
 pub(crate) fn candidate<'a>(
     fleet: &'a FleetState,
     node: &'a Node,
@@ -82,7 +82,7 @@ pub(super) fn assess<'a>(
     if let Liveness::Lost(loss) = &node.liveness
         && !stays
     {
-        if is_just_back(fleet, node, loss, now_ms) {
+        if just_repaired(fleet, node, loss, now_ms) {
             return None;
         }
         return case(FailureKind::NodeLost, format!("node {} is lost", node.id));
@@ -96,7 +96,7 @@ pub(super) fn assess<'a>(
 
 /// Returns whether a lost node's agent has just reported a finished repair. After a reboot, that
 /// report may arrive before the first heartbeat.
-fn is_just_back(fleet: &FleetState, node: &Node, loss: &Loss, now_ms: u64) -> bool {
+fn just_repaired(fleet: &FleetState, node: &Node, loss: &Loss, now_ms: u64) -> bool {
     let commands = fleet.commands_of(node.id.as_str());
     let repaired = commands
         .iter()
@@ -126,7 +126,7 @@ fn is_unhealthy(
         && health.latched_at.is_some_and(|at| now_ms < at.plus_ms(millis(DRIVER_GRACE)).as_ms());
     let often = health.unhealthy_reports >= spec.unhealthy_after.max(1) && !driver_may_start;
     let since = health.unhealthy_event_at;
-    let long = since.is_some_and(|at| at.plus_ms(EVENT_PATIENCE_MS).as_ms() <= now_ms);
+    let long = since.is_some_and(|at| at.plus_ms(EVENT_GRACE_MS).as_ms() <= now_ms);
     let is_known =
         repair.is_some_and(|repair| repair.step != RepairStep::Due || health.event.is_some());
     let leaves =
@@ -161,7 +161,6 @@ impl ReplacementCandidate<'_> {
         }
     }
 
-    /// Returns whether the candidate's node is lost.
     pub(crate) fn is_lost(&self) -> bool {
         self.kind == FailureKind::NodeLost
     }

@@ -74,7 +74,7 @@ async fn host_is_reported_to_provider_as_faulty_when_a_restart_does_not_recover_
     assert!(reports(&world)[0].description.contains("sends no heartbeats"));
 }
 
-/// A reservation would otherwise keep returning the same broken host.
+/// Without a host repair, the reservation would keep returning the same broken host.
 #[tokio::test(flavor = "current_thread")]
 async fn provider_is_asked_to_repair_the_host_if_a_new_machine_has_a_quarantined_gpu() {
     let world = reserved().await;

@@ -56,7 +56,7 @@ impl Budget {
 
 /// The progress of a candidate's repair or replacement.
 enum Stage<'a> {
-    /// Nothing has been started.
+    /// No repair or replacement has started.
     Fresh,
     /// A replacement instance has been requested.
     Ordered(&'a Instance),

@@ -37,7 +37,7 @@ async fn disruption_budget_limits_hourly_and_concurrent_replacements() {
     assert_eq!(held(&world, "a"), "disruption budget reached: too many machines are unavailable");
 }
 
-/// A flapping node would otherwise cause hundreds of launches per day.
+/// If canceled replacements did not count, a flapping node would cause hundreds of launches a day.
 #[tokio::test(flavor = "current_thread")]
 async fn canceled_node_replacement_counts_toward_the_hourly_disruption_budget() {
     let world = roomy(3);

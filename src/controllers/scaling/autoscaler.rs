@@ -91,7 +91,7 @@ fn plan(
         let unavailable = unavailable.get(name).copied().unwrap_or_default();
         let demand = match schedulers.of(fleet, &pool.name, now_ms) {
             _ if !spec.autoscaling.as_ref().is_some_and(needs_demand) => None,
-            // The pool is skipped, because the scheduler's first response arrives within seconds.
+            // Skip the pool until the first scheduler poll finishes, which takes only seconds.
             SchedulerAnswer::NotYet => return None,
             SchedulerAnswer::NoScheduler => Some(Demand::default()),
             SchedulerAnswer::Silent(why) => Some(Demand { nodes: None, figures: why }),

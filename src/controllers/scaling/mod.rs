@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `autoscaler` | the controller that sets each pool's target from its strategy and limits |
 //! | `scale_down` | the controller that drains and terminates instances above the target |
-//! | `removals` | the operations with which it does so |
+//! | `removals` | creates and cancels the operations that remove surplus machines |
 //! | `spares` | the controller that activates spares and turns surplus nodes into spares |
 //! | `retirement` | the controller that deletes removed pools and providers once they are empty |
 

@@ -37,7 +37,7 @@ pub(crate) struct ScaleDown {
     drain_backoff: DrainBackoff,
 }
 
-/// The decision for the machines of one pool.
+/// Which of a pool's machines a scale-down removes, and which it keeps.
 #[derive(Default)]
 struct Choice<'a> {
     removed: Vec<&'a Instance>,

@@ -21,7 +21,7 @@ pub(super) fn partition<'a>(fleet: &FleetState, spec: &'a PoolSpec) -> &'a str {
     }
 }
 
-/// Returns the pool's machines that are like those that it would launch now.
+/// Returns the pool's live instances that have not drifted from its current configuration.
 pub(super) fn current_instances<'a>(
     fleet: &'a FleetState,
     pool: &'a str,
@@ -32,8 +32,8 @@ pub(super) fn current_instances<'a>(
     fleet.instances_in_pool(pool).filter(|one| one.is_live() && is_current(one)).collect()
 }
 
-/// Returns the number of GPUs that the agents, the provider or the catalogue give for a pool's
-/// machines, or 0 if none does.
+/// Returns the GPU count of a pool's machines according to their agents, the provider or the
+/// instance type catalog, or 0 if it is unknown.
 pub(super) fn gpus_per_node(
     fleet: &FleetState,
     spec: &PoolSpec,
@@ -132,7 +132,8 @@ impl SchedulerView {
                 (_, Some(one)) if one.is_joining || one.verdict() == Verdict::FailedLaunch => {
                     usage.joining += 1;
                 }
-                // Scale-down keeps a protected node, and would remove a busy one in its place.
+                // Nodes that are protected from scale-down count toward demand. Otherwise the
+                // target would drop, and a busy node would be removed instead.
                 (Some(seen), _) if seen.protection.is_some() => {
                     match not_ready.is_some() || node.wants_attention() {
                         true => {

@@ -51,7 +51,7 @@ impl PoolMemories {
         }
     }
 
-    /// Notes that a poll has failed.
+    /// Resets the nodes' idle timers after a failed scheduler poll.
     pub(super) fn interrupt(&mut self) {
         self.checks.values_mut().for_each(IdleCheck::interrupt);
     }
@@ -165,7 +165,7 @@ fn is_stalled(fleet: &FleetState, spec: &PoolSpec) -> bool {
 fn nodes(waiting: &Demand, usage: &Usage<'_>, has_current: bool) -> u32 {
     let trial = u32::from(waiting.unknown_fit > 0);
     let for_jobs = waiting.nodes.max(if has_current { 0 } else { trial });
-    // Unusable machines count only while jobs need nodes, so that working ones are added.
+    // While jobs are waiting, unusable machines add to the demand so that the pool grows past them.
     let unusable = if for_jobs > 0 { usage.unusable } else { 0 };
     (usage.busy + usage.held + unusable).saturating_add(for_jobs.max(usage.protected)).max(trial)
 }
@@ -201,9 +201,9 @@ fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
     if !others.is_empty() {
         summary += &format!(" (jobs waiting for other reasons: {})", others.join(", "));
     }
-    // A wrong partition or label would otherwise look like an empty queue.
+    // Report jobs that match no pool, or a wrong partition or label would look like an empty queue.
     if let Some(unserved) = waiting.unserved.as_ref().filter(|_| waiting.jobs == 0) {
-        summary += &format!(" (for no pool: {unserved})");
+        summary += &format!(" (no matching pool: {unserved})");
     }
     summary
 }

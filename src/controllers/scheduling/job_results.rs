@@ -14,7 +14,7 @@ use crate::{Notifiers, notify::notifiers::schedulers};
 /// job (`MinJobAge`).
 const LAG_MS: u64 = 60_000;
 /// Jobs that ended longer ago than this are ignored, because they would be added to today's counts.
-const OLDEST_MS: u64 = 3_600_000;
+const MAX_AGE_MS: u64 = 3_600_000;
 
 /// The controller that adds the results of finished jobs to the track record (recent history) of
 /// each node.
@@ -32,7 +32,7 @@ fn records(
     let pool_of = |id: &str| fleet.pool(fleet.node(id)?.pool.as_ref()?.as_str());
     let entries = count_results(finished, |name, ended_ms| {
         let id = ids.get(name).copied()?.as_str();
-        // Another machine may have had the same name earlier.
+        // Skip jobs from before the node joined the pool: another machine may have had its name.
         let after_ms = pool_of(id)?.jobs_counted_ms.max(fleet.node(id)?.pool_since.as_ms());
         (after_ms < ended_ms && ended_ms <= until_ms).then_some(id)
     });
@@ -62,7 +62,7 @@ impl Controller for JobResults {
             let Some(view) = self.1.matched(spec, leader.now_ms()) else { continue };
             let Ok(scheduler) = self.0.scheduler(&fleet, spec) else { continue };
             let until_ms = view.at_ms.saturating_sub(LAG_MS);
-            match scheduler.finished_work(until_ms.saturating_sub(OLDEST_MS)).await {
+            match scheduler.finished_work(until_ms.saturating_sub(MAX_AGE_MS)).await {
                 Ok(finished) => {
                     let steps = records(&leader.view().fleet, &view, &finished, until_ms);
                     let _ = leader.apply_steps(steps, &mut report).await;

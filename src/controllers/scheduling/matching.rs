@@ -52,7 +52,8 @@ pub(super) fn view(
     view.gone.retain(|index| !known.contains(index));
     let nodes = snapshot.nodes.iter_mut().enumerate();
     for (index, seen) in nodes.filter(|(_, seen)| seen.is_there && !seen.work.is_empty()) {
-        // Until the earlier machine is known to be gone, the work may be on either machine.
+        // If a new machine has reused this scheduler node's address, the jobs may be on either
+        // machine until the old one is known to be gone.
         let is_contested =
             seen.is_responding && by_host(seen).is_some_and(|id| !view.indexes.contains_key(id));
         if is_contested || !known.contains(&index) {
@@ -65,8 +66,9 @@ pub(super) fn view(
     view
 }
 
-/// Finds out whether the scheduler knows none of several nodes that have joined it, in one pool or at
-/// all. A wrong cluster or lost state looks like that, and says nothing about their jobs.
+/// Detects that all joined nodes (at least two) of a pool or the fleet are missing from the
+/// scheduler. That suggests a wrong cluster or lost scheduler state, so the nodes may still be
+/// running jobs.
 fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut SchedulerView) {
     let has_joined = |node: &&Arc<Node>| {
         fleet.instance_of(node).is_some_and(|instance| instance.is_live())
@@ -88,8 +90,8 @@ fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut Schedu
     view.knows_no_node = view.indexes.is_empty() && is_suspicious(&all_missing);
 }
 
-/// Matches each fleet node to the best of its scheduler nodes. A renamed machine leaves a stale node
-/// behind, which would make it look idle and broken.
+/// Picks one scheduler node per fleet node, preferring responding and then busy nodes. A renamed
+/// machine leaves a stale scheduler node behind, which would make the machine look idle and broken.
 fn keep_best(
     matches: Vec<(String, usize)>,
     indexes: &mut BTreeMap<String, usize>,

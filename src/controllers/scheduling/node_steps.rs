@@ -6,7 +6,7 @@ use super::{lost_nodes::is_acted_on, occupation::describe_work};
 use crate::notify::drainer::{accept, finish};
 
 /// How long after its deadline a drain waits for evicted work to exit, in milliseconds.
-const ENDING_MS: u64 = 60_000;
+const EXIT_GRACE_MS: u64 = 60_000;
 
 /// A request to the scheduler about one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ fn drained(
     let eviction = if passed(0) { Eviction::Everything } else { Eviction::Graceful };
     let step = if seen.work.is_empty() {
         Some(finish(node, "no work is left on the node"))
-    } else if passed(ENDING_MS) {
+    } else if passed(EXIT_GRACE_MS) {
         Some(finish(
             node,
             &format!("the drain's deadline passed; still running: {}", describe_work(&seen.work)),

@@ -43,7 +43,7 @@ const RECORDS: usize = 1_000;
 pub(super) struct Memory {
     /// Since when each draining node has been unknown to the scheduler.
     unknown: BTreeMap<String, Instant>,
-    /// See [`SchedulerView::note_unresponsive`].
+    /// Since when each lost node has not responded to the scheduler, by node ID.
     unresponsive_since_ms: BTreeMap<String, u64>,
     /// The names of the scheduler nodes that had Navarch's cordon in the last poll.
     cordoned: BTreeSet<String>,
@@ -88,7 +88,7 @@ impl Pass {
         );
         let polled = view.as_deref().map_err(String::as_str);
         let demands = self.memory.pools.records(&fleet, &self.spec, polled);
-        // A change of demand needs no early poll to confirm it, so it does not count as a step.
+        // Demand updates are not counted as steps, because any step triggers an early poll.
         let _ = self.leader.apply_steps(demands, &mut report).await;
         report.steps = 0;
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {

@@ -1,4 +1,4 @@
-//! Decides what becomes of a node that its scheduler cannot use.
+//! Decides whether a node that its scheduler cannot use counts as a failed launch or as faulty.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ const OBSERVED_MS: u64 = 300_000;
 pub(super) type Observed = BTreeMap<String, u64>;
 
 impl SchedulerView {
-    /// Sets `not_ready` for the nodes of the scheduler `spec`.
+    /// Records which nodes the scheduler `spec` cannot use, why, and since when.
     pub(super) fn assess_readiness(
         &mut self,
         fleet: &FleetState,
@@ -46,7 +46,7 @@ impl SchedulerView {
                 if known.is_none() {
                     continue;
                 }
-                // A fault remains while a person or another operation works on the node.
+                // A node stays marked as faulty during maintenance or another expected outage.
                 let verdict = known.map(NotReady::verdict).filter(|one| *one == Verdict::Fault);
                 not_ready.set_verdict(verdict.unwrap_or_default());
             } else if !is_busy {
@@ -97,7 +97,7 @@ impl SchedulerView {
         let new_until_ms =
             ready_at.zip(fleet.join_timeout_ms(node)).map(|(at, ms)| at.plus_ms(ms).as_ms());
         let is_new = not_ready.is_joining || new_until_ms.is_some_and(|ms| not_ready.since_ms < ms);
-        // Only an administrator resumes a node that Slurm has drained.
+        // A new node that Slurm has drained fails at once, because Slurm never resumes it unaided.
         let is_rejected =
             |seen: &SchedulerNode| seen.is_cordoned_automatically && seen.is_responding;
         match self.node(node.id.as_str()) {

@@ -10,7 +10,7 @@ use navarch_scheduler::{SchedulerNode, Snapshot};
 
 /// Age in milliseconds after which a scheduler poll result is stale. A result reaches this age only
 /// if several later polls have failed or hung.
-const HOLDS_FOR_MS: u64 = 30_000;
+const MAX_AGE_MS: u64 = 30_000;
 
 /// Each scheduler's latest poll result. Not kept across leader sessions, so a new leader polls
 /// before it acts.
@@ -55,7 +55,7 @@ pub(crate) struct SchedulerView {
     pub(super) unmatched_busy: Vec<usize>,
     /// The pools whose nodes have joined the scheduler, and are all missing from it now.
     pub(super) unknown_pools: BTreeSet<String>,
-    /// Whether that is true of all nodes of the fleet.
+    /// Whether the scheduler lists no fleet node at all, although several had joined it.
     pub(super) knows_no_node: bool,
     /// The nodes that the scheduler cannot use, by node ID.
     pub(super) not_ready: BTreeMap<String, NotReady>,
@@ -64,13 +64,14 @@ pub(crate) struct SchedulerView {
 }
 
 impl SchedulerView {
-    /// Returns why this view says nothing about the jobs of a pool, or of nodes without one.
+    /// Returns an error message if the scheduler no longer lists any node of the pool or of
+    /// the fleet, in which case their jobs are unknown.
     pub(super) fn doubt(&self, pool: Option<&str>) -> Option<String> {
         let of = match pool.filter(|pool| self.unknown_pools.contains(*pool)) {
             Some(pool) => format!("pool {pool}"),
             None => self.knows_no_node.then(|| "the fleet".to_owned())?,
         };
-        Some(format!("{} knows no node of {of}; check the notifier", self.name))
+        Some(format!("{} knows no node of {of}; check the `notifier` settings", self.name))
     }
 
     /// Returns the scheduler node that matches a fleet node, if there is one.
@@ -103,7 +104,7 @@ impl Schedulers {
     pub(super) fn matched(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
-        let is_recent = now_ms <= poll.at_ms.saturating_add(HOLDS_FOR_MS);
+        let is_recent = now_ms <= poll.at_ms.saturating_add(MAX_AGE_MS);
         poll.what.as_ref().ok().filter(|view| is_recent && !view.indexes.is_empty()).cloned()
     }
 
@@ -132,7 +133,7 @@ impl Schedulers {
         };
         match &poll.what {
             Err(why) => SchedulerAnswer::Silent(why.clone()),
-            Ok(_) if poll.at_ms.saturating_add(HOLDS_FOR_MS) < now_ms => {
+            Ok(_) if poll.at_ms.saturating_add(MAX_AGE_MS) < now_ms => {
                 SchedulerAnswer::Silent(format!("{} has not responded recently", spec.r#type))
             }
             Ok(view) => match view.doubt(pool.map(PoolName::as_str)) {

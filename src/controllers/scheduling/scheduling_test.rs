@@ -220,7 +220,7 @@ async fn scale_down_keeps_nodes_that_the_scheduler_protects_and_reports_why() {
         world.scale_down();
         assert_eq!(is_leaving(&world), [false, true], "level {level}");
         assert_eq!(&*held(&world), "Slurm node n1 is protected, because it is reserved");
-        // Protection also cancels a removal that has begun.
+        // The scheduler's scale-down protection also cancels a removal in progress.
         protect(&world, "n2", Some("it is reserved"));
         world.poll().await;
         world.scale_down();

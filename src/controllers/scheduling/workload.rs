@@ -41,8 +41,8 @@ impl Workload for KnownWork {
     fn stays_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<bool> {
         match self.1.of_any(fleet, node.pool.as_ref(), now.as_ms()) {
             SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Some(false),
-            // A poll reads the nodes before their jobs, so it includes any job that started before
-            // the cordon. A poll from before this operation may show an earlier check's cordon.
+            // A poll reads nodes before jobs, so one that shows the cordon also shows all earlier
+            // jobs. Polls older than this operation are ignored: they may show a previous cordon.
             SchedulerAnswer::Fresh(view) => {
                 let is_held =
                     view.node(node.id.as_str()).is_none_or(|one| one.cordoned_by_us.is_some());

@@ -33,7 +33,6 @@ struct Script {
     locations: Option<Result<Vec<MachineLocation>, ProviderError>>,
 }
 
-/// A recorded provider call.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Call {
     Order(Order),
@@ -96,7 +95,6 @@ impl ScriptedCloud {
         self.script.lock().unwrap().listing = Some(machines);
     }
 
-    /// Disables support for idempotency keys.
     pub(crate) fn disable_idempotency(&self) {
         self.script.lock().unwrap().forgets_orders = true;
     }

@@ -44,7 +44,6 @@ impl ScriptedScheduler {
         });
     }
 
-    /// Modifies the scheduler node `name`.
     pub(crate) fn change(&self, name: &str, change: impl FnOnce(&mut SchedulerNode)) {
         let mut script = self.script();
         let node = script.snapshot.nodes.iter_mut().find(|node| node.name == name);

@@ -107,7 +107,8 @@ impl Mean {
         }
         let last = last_heartbeat(fleet, node, heartbeat, now_ms);
         let (at_ms, percent) = last.unwrap_or((0, UTILIZATION_UNKNOWN));
-        // An unhealthy node keeps its jobs, and scale-down would remove it first.
+        // An unhealthy node counts as possibly busy unless it reports idle GPUs, because it may
+        // still run jobs and a scale-down would remove it first.
         if percent == UTILIZATION_UNKNOWN || !in_service(node) {
             self.unknown += u32::from(node.gpu_count > 0 && percent > 0);
             self.has_unreporting_gpus |= node.gpu_count > 0 && last.is_some() && in_service(node);

@@ -120,7 +120,8 @@ impl Backups {
             waiting_ms: self.waiting.as_ref().map(|backup| backup.taken_ms),
             not_before_ms: match outcomes.failing() {
                 Some(failing) => failing.next_ms,
-                // A backup of a new, empty group would take the place of the first useful one.
+                // A new, empty fleet is not backed up, because that backup would delay the first
+                // useful one until the next backup interval.
                 None if fleet.pools().next().is_none()
                     && fleet.node_count() == 0
                     && fleet.tokens().next().is_none()

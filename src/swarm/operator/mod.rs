@@ -26,7 +26,7 @@ const REASON: &str = "by the scenario";
 
 #[derive(Default)]
 pub(crate) struct Operator {
-    /// What the operator still has to do, and when.
+    /// The simulated operator's scheduled follow-up actions, each with its due time.
     plans: Vec<(u64, Plan)>,
     /// Whether a restore is under way. The operator gives no other command meanwhile, because the
     /// restore would lose it.
@@ -52,7 +52,8 @@ struct Context<'a> {
 }
 
 impl Operator {
-    /// Gives a command unless it does not apply, and returns the number of its machine, if any.
+    /// Runs an operator command if it is applicable, and returns the number of the affected
+    /// machine, if any.
     pub(crate) fn command(
         &mut self,
         command: &Command,
@@ -147,8 +148,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Raises the feature level. The oracle then ignores the faults that the previous level did not
-    /// retain, and the steps that it counted as failed.
+    /// Raises the feature level. The invariant checks then ignore faults that the previous level
+    /// did not store, and repair attempts that it counted as failed.
     fn raise_level(&mut self) -> Result<(), SwarmError> {
         let (fleet, now) = (self.plane.fleet(), self.world.now);
         for machine in &mut self.world.machines {
@@ -350,7 +351,8 @@ impl Context<'_> {
             let has_rebooted = node.is_some_and(|node| node.boot_id() != machine.boots.to_string());
             machine.has_stale_record |=
                 is_cordon_forgotten || has_rebooted || affected.contains(&machine.number);
-            // Adopt mode records every machine that has the cluster's label.
+            // No orphans remain after a restore, because Navarch adopts every machine that has the
+            // cluster's label.
             machine.is_orphan = false;
             machine.has_news = true;
             machine.override_findings();

@@ -13,7 +13,8 @@ use crate::{
 
 /// How long Navarch may still act on a machine after the reason for the action has ended.
 const LAG: u64 = 5 * MINUTE;
-/// The number of attempts after which a step that cannot run is blocked (docs/repairs.md).
+/// The number of attempts after which Navarch marks a repair step that cannot run as blocked
+/// (docs/repairs.md).
 const ATTEMPTS: u32 = 5;
 
 /// One action of Navarch on a machine, with the context that is needed to check it.
@@ -250,7 +251,7 @@ impl Case<'_> {
             Act::Restart => self.pool.repairs.contains(&Remedy::Reboot),
             _ => !is_replaced || self.pool.auto_replace || self.world.applied_at >= self.out_since,
         };
-        (!is_allowed).then_some("although its pool does not allow that")
+        (!is_allowed).then_some("although its pool does not allow the action")
     }
 
     /// Returns whether the machine is in a rack of at least four machines that all became
@@ -271,7 +272,8 @@ impl Case<'_> {
 
     fn missing_reason(&self) -> Option<&'static str> {
         let machine = self.machine;
-        // An operation may run to its end after its reason is gone.
+        // A repair may finish after its fault has cleared, so any fault since shortly before the
+        // node left service justifies the action.
         let was_faulty = (machine.faulty_at > 0 && self.out_since < machine.faulty_at + LAG)
             || machine.awaits_reboot;
         let was_silent = self.out_since < machine.silent_at + LAG;
@@ -279,7 +281,7 @@ impl Case<'_> {
             return None;
         }
         match (self.act, self.failure) {
-            (Act::Run, _) => Some("although no running rollout asked for that"),
+            (Act::Run, _) => Some("although no running rollout requested the action"),
             (Act::Launch | Act::Evict, _) => None,
             (Act::Repair(_), _) => {
                 (!was_faulty && !was_silent).then_some("although it had no fault")

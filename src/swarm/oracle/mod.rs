@@ -22,7 +22,7 @@ use crate::{
     world::{Machine, World},
 };
 
-/// How long Navarch may take to react to something new.
+/// How long Navarch may take to react to a change, such as a fault or an operator's command.
 const REACTION: u64 = MINUTE;
 
 /// A promise that Navarch must keep in every run.
@@ -63,7 +63,7 @@ pub struct Violation {
     pub invariant: Invariant,
     /// The time since the start of the run, as `H:MM:SS`.
     pub at: String,
-    /// What happened.
+    /// A description of the violation.
     pub message: String,
 }
 
@@ -81,26 +81,26 @@ impl fmt::Display for Violation {
 
 type Finding = (Invariant, String);
 
-/// What the oracle remembers between checks.
+/// The invariant checker, with the history that it keeps between checks.
 #[derive(Default)]
 pub(crate) struct Oracle {
     /// The last time at which each machine's node was active, by machine number.
     active_at: BTreeMap<usize, u64>,
     /// The last time at which each pool had more machines than it needs.
     surplus_at: BTreeMap<usize, u64>,
-    /// The last time at which Navarch could not act, because of adopt mode or the scheduler.
+    /// The last time at which Navarch could not act, because of adopt mode or a scheduler outage.
     impaired_at: u64,
     /// The start time of each current condition that is a violation if it lasts too long.
     since: BTreeMap<(Invariant, String), u64>,
     /// The machines that were draining for a rollout at the last check.
     in_turn: BTreeSet<usize>,
-    /// What was unavailable in each pool with a rollout at the last check.
+    /// The unavailable machines of each pool that has a rollout, as of the last check.
     availability: BTreeMap<usize, rollouts::Availability>,
 }
 
 impl Oracle {
-    /// Judges what Navarch did since the last check, and the resulting state. Returns the first
-    /// violation.
+    /// Checks Navarch's actions since the last call, and the resulting state, against the
+    /// invariants. Returns the first violation.
     pub(crate) fn check(&mut self, world: &mut World, fleet: &FleetState) -> Option<Violation> {
         let disruptions = std::mem::take(&mut world.disruptions);
         let mut findings: Vec<_> =
@@ -118,7 +118,7 @@ impl Oracle {
             self.impaired_at = now;
         }
         for machine in world.machines.iter_mut().filter(|one| one.terminated_at.is_none()) {
-            // Adopt mode records an orphan as an instance.
+            // A machine stops being an orphan once Navarch has adopted it as an instance.
             machine.is_orphan = machine.is_orphan
                 && fleet.find_instance(&machine.id).is_none_or(|instance| !instance.is_live());
             if status(machine, fleet) == NodeStatus::Active && machine.has_live_agent(now) {

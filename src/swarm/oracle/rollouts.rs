@@ -11,7 +11,7 @@ use crate::{
     world::{Machine, World},
 };
 
-/// What Navarch displayed as unavailable in one pool.
+/// The machines of one pool that Navarch reports as unavailable.
 #[derive(Default)]
 pub(super) struct Availability {
     /// The machines whose nodes are out of service, except spares.
@@ -39,8 +39,8 @@ pub(super) fn was_taken_over(machine: &Machine, fleet: &FleetState) -> bool {
 
 impl Oracle {
     /// Checks `--max-unavailable` whenever a rollout has taken a node out of service. Other nodes
-    /// that became unavailable since the last check are not counted, because they may have done so
-    /// later.
+    /// that became unavailable since the last check are not counted, because they may still have
+    /// been available when the rollout acted.
     pub(super) fn judge_rollouts(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (pool, controls) in world.pools.iter().enumerate() {
@@ -49,7 +49,8 @@ impl Oracle {
             let now = availability(world, fleet, pool, before.size);
             let new = now.out.difference(&before.out).filter(|one| !before.reserved.contains(*one));
             let taken = new.filter(|one| is_in_turn(&world.machines[**one], fleet)).count();
-            // A scale-down can take a node in the same step in which it has returned to service.
+            // Nodes whose scale-down has just started are not counted, because they may have been
+            // back in service earlier in this simulation step.
             let stayed = now.out.intersection(&before.out).filter(|one| {
                 let operation =
                     fleet.node(&world.machines[**one].id).and_then(|node| node.operation());
@@ -102,6 +103,6 @@ pub(super) fn is_stalled(world: &World, fleet: &FleetState, pool: usize) -> Opti
         && world.members(pool).count() == wanted(world, fleet, pool)
         && world.live().filter(|one| one.pool == pool).all(is_fine)
         && !super::states::has_losses(world, pool);
-    let message = || format!("the rollout of {} has started no node", pool_name(pool));
+    let message = || format!("the rollout of {} is not making progress", pool_name(pool));
     is_stalled.then(|| (Invariant::RolloutsProgress, message()))
 }

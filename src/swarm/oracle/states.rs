@@ -78,7 +78,8 @@ fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Findin
 }
 
 fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding> {
-    // Slurm has one drain per node, so Navarch can set its own only after an operator's has ended.
+    // Slurm stores one drain per node, so Navarch needs time to drain a faulty node after an
+    // operator's drain has ended.
     let is_new = machine.job_until.is_some()
         && machine.job_since == world.now
         && machine.held_in_scheduler_at + REACTION < world.now;
@@ -119,16 +120,17 @@ fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Opt
         && !is_parked(machine, world)
         && node.status() == NodeStatus::Draining
         && node.administrative_reason.contains(ANNOUNCEMENT);
-    let message = || format!("the job of {} is drained long before its interruption", machine.id);
+    let message = || format!("busy node {} is draining long before its interruption", machine.id);
     is_early.then(|| (Invariant::JobsSurvive, message()))
 }
 
-/// A step that cannot run is retried every ten minutes, after each operation's first attempts.
+/// Detects retries without backoff. After an operation's first attempts, a step that cannot run
+/// should be retried only every ten minutes.
 fn lacks_backoff(machine: &Machine, world: &World) -> Option<Finding> {
     let attempts = u64::from(machine.attempts_not_run);
     let limit = 40 + (world.now - machine.launched_at) / (10 * MINUTE);
     let message =
-        || format!("a step for {} was tried {attempts} times without a pause", machine.id);
+        || format!("a step for {} was tried {attempts} times without backoff", machine.id);
     (attempts > limit).then(|| (Invariant::SafeguardsApply, message()))
 }
 
@@ -162,7 +164,8 @@ fn has_stale_fault(machine: &Machine, fleet: &FleetState) -> bool {
 
 fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
     let is_idle = machine.is_sound(world.now) && machine.job_until.is_none();
-    // More than three orphans may be held for an operator (docs/clouds.md, "Orphaned machines").
+    // With more than three orphans, Navarch may wait for an operator to approve their termination
+    // (docs/clouds.md, "Orphaned machines").
     let is_held =
         machine.is_orphan && world.machines.iter().filter(|one| one.is_orphan).count() > 3;
     let is_unused = is_idle
@@ -178,7 +181,7 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
     is_unused.then(|| (Invariant::MachinesAreUsed, message()))
 }
 
-/// Returns whether the pool's target follows its queue.
+/// Returns whether the pool is currently autoscaled by its job queue.
 fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
     let is_manual = world.now < world.pools[pool].scaled_at + HOUR;
     world.setup.pools[pool].has_queue() && !is_manual && !is_stopped(world, fleet, pool)
@@ -210,7 +213,7 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
     is_kept.then(|| (Invariant::MachinesAreUsed, message()))
 }
 
-/// Finds a pool that asks for no further machine while jobs that could run are waiting.
+/// Detects a pool that does not raise its target although runnable jobs are waiting.
 fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     let busy = world.members(pool).filter(|machine| machine.job_until.is_some()).count();
     let is_ignored = follows_queue(world, fleet, pool)
@@ -262,7 +265,8 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || is_interrupted(machine, now)
             || machine.faults.iter().any(|fault| fault.is_overridden)
             || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
-        // A repair's timeout can be longer than `PATIENCE`, so a running command excuses a machine.
+        // A machine with a command in progress counts toward the target, because a repair may take
+        // longer than the time for which a pool may stay below its target.
         is_parked(machine, world)
             || fleet.open_commands_of(&machine.id).next().is_some()
             || has_stale_fault(machine, fleet)

@@ -1,5 +1,5 @@
-//! The agents. They behave as `navarch-agent` does, and their requests take the same path through
-//! the health policy as in the API's handlers.
+//! Simulated agents. They behave like `navarch-agent`, and their health reports are evaluated by
+//! the same health policy code as in the API handlers.
 
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ pub(crate) struct AgentLink<'a> {
 }
 
 impl AgentLink<'_> {
-    /// Lets every agent that can reach the control plane send what is due.
+    /// Sends the pending requests of every agent that can reach the control plane.
     pub(crate) fn exchange(&self, world: &mut World) {
         for number in 0..world.machines.len() {
             if world.machines[number].has_live_agent(world.now) && self.register(world, number) {
@@ -115,7 +115,7 @@ impl AgentLink<'_> {
         let now = LogTime::from_ms(now);
         let evaluated = self.evaluator.evaluate_with_proposal(&fleet, node, &report, now, &id);
         if let Ok((_, verdict)) = self.plane.finish(evaluated) {
-            // The state machine copies the state if a reader still holds it.
+            // Drop the fleet state before proposing, so that the state machine need not copy it.
             drop(fleet);
             self.propose(machine, Kind::RecordVerdict(verdict));
         }
@@ -159,7 +159,7 @@ impl AgentLink<'_> {
 }
 
 impl World {
-    /// Continues a command, and returns its outcome once it has one.
+    /// Advances an agent's command, and returns the outcome once the command has finished.
     fn execute(&mut self, number: usize, command: &NodeCommand) -> Option<Outcome> {
         let (now, machine) = (self.now, &mut self.machines[number]);
         let parameter = |name: &str| command.parameters.get(name).map_or("", String::as_str);

@@ -1,4 +1,4 @@
-//! One cloud account. Every provider lists all of its machines.
+//! A simulated cloud account. All providers share it, so each provider lists every machine.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -21,7 +21,7 @@ const LISTED_FOR: u64 = 15 * MINUTE;
 
 #[derive(Default)]
 pub(crate) struct Cloud {
-    /// The error for launch requests, and when it ends.
+    /// The error with which the cloud rejects launch requests, and the time until which it does so.
     pub(crate) refusal: Option<(CloudError, u64)>,
     pub(crate) restart_errors: Vec<CloudError>,
     pub(crate) defects: Vec<Defect>,

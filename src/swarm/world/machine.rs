@@ -116,7 +116,7 @@ pub(crate) struct Hold {
     pub(crate) drain_deadline: Option<u64>,
 }
 
-/// An operator's `node repair`.
+/// A repair that an operator requested with `navarch node repair`.
 #[derive(Clone, Copy)]
 pub(crate) struct Request {
     pub(crate) action: Remedy,

@@ -25,7 +25,7 @@ use crate::{
 
 /// How long a machine is down for the maintenance that its cloud announced.
 pub(crate) const MAINTENANCE_WINDOW: u64 = 10 * MINUTE;
-/// How the message of every cloud notice starts.
+/// The prefix of every interruption notice's message.
 pub(crate) const ANNOUNCEMENT: &str = "the cloud announced";
 
 /// The rollout programs that agents newer than release 0.2.0 allow.
@@ -52,7 +52,7 @@ pub(crate) struct World {
     pub(crate) disruptions: Vec<Disruption>,
 }
 
-/// What the operator and the users have set for a pool.
+/// A pool's external inputs: the operator's commands and the users' queued jobs.
 #[derive(Clone, Default)]
 pub(crate) struct PoolControls {
     pub(crate) paused_since: Option<u64>,
@@ -72,7 +72,7 @@ pub(crate) struct UnplaceableJobs {
     pub(crate) is_evident: bool,
 }
 
-/// A rollout as the operator knows it.
+/// The simulated operator's record of a rollout that it started.
 #[derive(Clone)]
 pub(crate) struct OrderedRollout {
     pub(crate) id: RolloutId,
@@ -85,7 +85,7 @@ pub(crate) struct OrderedRollout {
     pub(crate) resumed_at: u64,
 }
 
-/// Something that Navarch did to a machine.
+/// An action that Navarch took on a machine, such as a reboot or a termination.
 pub(crate) struct Disruption {
     pub(crate) act: Act,
     /// The machine's state before the action.
@@ -99,7 +99,7 @@ pub(crate) enum Act {
     Launch,
     Evict,
     Repair(Remedy),
-    /// A rollout's program.
+    /// A rollout ran its program on the machine.
     Run,
     /// A reboot by the provider.
     Restart,
@@ -145,15 +145,16 @@ impl World {
         (number < self.machines.len()).then_some(number)
     }
 
-    /// Records an action of Navarch for the oracle. Every action but a launch ends the machine's
-    /// job.
+    /// Records an action of Navarch for the invariant checks. Every action except a launch ends the
+    /// machine's job.
     fn disrupt(&mut self, number: usize, act: Act, sent_at: u64) {
         let machine = &mut self.machines[number];
         self.disruptions.push(Disruption { act, machine: machine.clone(), sent_at });
         machine.job_until = None;
     }
 
-    /// Lets time pass: faults end, the cloud does what it announced, and jobs start and finish.
+    /// Advances the simulation to `now`: temporary faults clear, announced interruptions happen,
+    /// and jobs start and finish.
     pub(crate) fn advance_to(&mut self, now: u64, fleet: &FleetState) {
         self.now = now;
         for number in 0..self.machines.len() {

@@ -180,7 +180,7 @@ impl Deadlines {
         scene.sleep(80 * MINUTE).await;
         self.check_loss(scene, opened_ms);
         self.check_registration(scene);
-        self.check_illness(scene);
+        self.check_unhealthy_node(scene);
         self.check_scaling(scene);
         self.check_backoff(scene);
         self.after(scene, "command-expired", |_| true, 20 * MINUTE);
@@ -250,7 +250,7 @@ impl Deadlines {
 
     /// Asserts that a node is drained ten minutes after an unhealthy event, and replaced after the
     /// one-hour drain deadline.
-    fn check_illness(&self, scene: &Scene) {
+    fn check_unhealthy_node(&self, scene: &Scene) {
         let ill = format!("node/{}", self.ill);
         let began_ms = self.since_start(scene, "node-draining", |subject| subject == ill)[0];
         // While no node has an operation, the operations controller runs every five seconds.

@@ -34,7 +34,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{ControllerParts, Providers, testing::workloads::ScriptedWorkloads};
 
-/// The agents' heartbeat interval.
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(HEARTBEAT_INTERVAL_MS);
 pub(super) const HEARTBEAT_INTERVAL_MS: u64 = 30_000;
 

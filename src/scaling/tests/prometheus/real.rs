@@ -49,7 +49,7 @@ async fn queries_to_real_prometheus_yield_a_value_or_a_reason_for_missing_data()
         assert!(clock.now() < deadline, "{values:?}");
         clock.sleep(Duration::from_millis(100)).await;
     }
-    // The other queries of the last round may have preceded the first scrape.
+    // Query again, because some of the previous queries may have run before the first scrape.
     let values = fixture.values(ALL, now_ms).await;
     assert_eq!(values.pending_jobs, MetricValue::known(60, now_ms));
     assert_eq!(values.utilization, MetricValue::known(50.5, now_ms));
