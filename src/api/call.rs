@@ -214,8 +214,9 @@ impl Api {
         Builder::from_unix_timestamp_millis(self.clock().wall_ms(), &random).into_uuid().to_string()
     }
 
-    /// Returns the evaluator that decides whether operations may proceed, for `view` at the current
-    /// time. Use one per response, because each evaluator scans a pool only once.
+    /// Returns the evaluator that decides whether node operations may proceed, for `view` at the
+    /// current time. Reuse the evaluator for a whole response, because it caches its scan of each
+    /// pool.
     pub(super) fn gate<'a>(&self, view: &'a View) -> Gate<'a> {
         view.fleet.gate(LogTime::from_ms(self.store.log_time_ms()))
     }
@@ -262,8 +263,8 @@ pub(super) struct CallContext {
     pub may_be_retry: bool,
     /// Whether the caller knows only this replica and therefore cannot fail over.
     pub knows_one_replica: bool,
-    /// The number of addresses that the caller has for the group. Only Navarch's clients state it;
-    /// it is 0 for others.
+    /// The number of replica addresses that the caller is configured with. It is 0 for third-party
+    /// clients, which do not report the number.
     pub address_count: u32,
     /// The replica that forwarded the call to this one, if any.
     pub forwarded_by: Option<ReplicaId>,

@@ -41,7 +41,8 @@ impl ReplicaAddresses {
     }
 }
 
-/// Returns the number of addresses that the caller has for the group, or 0 if it does not say.
+/// Returns the number of replica addresses that the caller is configured with, or 0 if the caller
+/// does not report it.
 pub(super) fn address_count(headers: &HeaderMap) -> u32 {
     headers.get(SERVERS).and_then(|count| count.to_str().ok()?.parse().ok()).unwrap_or(0)
 }

@@ -18,7 +18,7 @@ pub(crate) fn left_out(count: usize) -> String {
     }
 }
 
-/// Returns a warning for each cost budget that leaves out machines.
+/// Returns a warning for each pool that has a cost budget and also has machines without a price.
 pub(crate) fn cost_warnings(fleet: &FleetState) -> Vec<String> {
     let pools = fleet.spec().into_iter().flat_map(|spec| &spec.pools);
     let counts = pools

@@ -109,7 +109,7 @@ enum NoticeCloud {
 }
 
 impl AgentArguments {
-    /// Returns whether this runs the agent, rather than a single check.
+    /// Returns whether the command runs the long-lived agent, rather than `navarch agent check`.
     pub(crate) fn serves(&self) -> bool {
         self.command.is_none()
     }

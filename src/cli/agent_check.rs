@@ -132,8 +132,8 @@ impl CheckArguments {
         let report = report.map_err(|error| format!("cannot check the machine: {error}"))?;
         let mut checks: Vec<Row> = report.results.into_iter().map(Row::from).collect();
         checks.sort_by_key(|row| std::cmp::Reverse(row.status));
-        // `port-counters` does not affect the status, because many healthy cards have unreadable
-        // counters.
+        // The `port-counters` check does not affect the exit status, because many healthy network
+        // cards have unreadable counters.
         let decisive = checks.iter().filter(|row| row.check != "port-counters");
         let status = decisive.map(|row| row.status).max().unwrap_or(Status::Ok);
         Ok(Output { status, checks, facts: report.facts })

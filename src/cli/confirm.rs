@@ -25,7 +25,8 @@ impl Confirmation {
         count > 1 && !self.yes && io::stdin().is_terminal()
     }
 
-    /// Prompts for confirmation of the action `what` on the resources `names`, if [`Self::asks`].
+    /// Prompts for confirmation of the action `what` on the resources `names`. Does nothing if
+    /// [`Self::asks`] returns false.
     pub(crate) async fn ask(self, what: &str, names: &[String]) -> Result<(), Failure> {
         if !self.asks(names.len()) {
             return Ok(());

@@ -100,7 +100,7 @@ impl ContextFile {
                 false => format!("available contexts: {}", names.join(", ")),
             }));
         };
-        // A context's token replaces the shared one, whichever key names it.
+        // If a context sets `token_env` or `token_file`, it inherits neither from the top level.
         let (token_env, token_file) = match (context.token_env, context.token_file) {
             (None, None) => (self.token_env, self.token_file),
             own => own,

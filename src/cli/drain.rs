@@ -85,7 +85,7 @@ impl DrainArguments {
     }
 }
 
-/// The caveat for commands that disrupt a machine after draining it.
+/// The warning about running jobs, shown by commands that drain a machine and then disrupt it.
 pub(crate) const UNSEEN_JOBS: &str = "without a workload system, the drain does not wait for jobs";
 
 /// Describes what a drain with this `--deadline` does to the jobs of a workload system.

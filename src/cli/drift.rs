@@ -39,9 +39,9 @@ pub(crate) struct DriftArguments {
 struct Group {
     pool: String,
     component: &'static str,
-    /// `None` for the nodes that report none.
+    /// The component's version, or `None` if these nodes report no version.
     version: Option<String>,
-    /// `all`, `most`, `minority`, `tied` or `unknown`.
+    /// How common the version is in the pool: `all`, `most`, `minority`, `tied` or `unknown`.
     share: &'static str,
     nodes: Vec<String>,
 }
@@ -101,7 +101,8 @@ impl Group {
     }
 }
 
-/// Agents of earlier releases report only the driver and the kernel, when they register.
+/// Returns a node's version of `component`. Falls back to the node's registration, because agents
+/// of earlier releases report only the driver and kernel versions, and only when they register.
 fn version<'a>(node: &'a NodeInfo, component: &str) -> Option<&'a str> {
     let registered = match component {
         "driver" => node.gpus.first().map(|gpu| &gpu.driver_version),

@@ -254,7 +254,11 @@ fn grouped(messages: &[String]) -> Vec<String> {
     let lines = |group: Vec<(&String, &str)>| match &group[..] {
         [(first, _), others @ ..] if others.len() > 2 => {
             let ids: Vec<_> = others.iter().map(|(_, id)| *id).collect();
-            vec![format!("{first}\n  and the same for {} more: {}", ids.len(), ids.join(", "))]
+            vec![format!(
+                "{first}\n  the same error occurred for {} more: {}",
+                ids.len(),
+                ids.join(", ")
+            )]
         }
         few => few.iter().map(|(message, _)| (*message).clone()).collect(),
     };
@@ -326,7 +330,7 @@ mod tests {
         assert_eq!(
             grouped(&messages),
             [
-                format!("{}\n  and the same for 3 more: n2, n3, n4", messages[0]),
+                format!("{}\n  the same error occurred for 3 more: n2, n3, n4", messages[0]),
                 messages[4].clone()
             ]
         );

@@ -23,7 +23,8 @@ pub(crate) struct FileArgument {
 }
 
 impl FileArgument {
-    /// Returns the file's text and its configuration. It is read once, because it may be a pipe.
+    /// Returns the file's text and the parsed configuration. The file is read only once, because it
+    /// may be a pipe.
     pub(crate) fn load(&self) -> Result<(String, Config, ExtraConfig), Failure> {
         let (text, path) = self.read()?;
         let (config, extra) =
@@ -31,7 +32,7 @@ impl FileArgument {
         Ok((text, config, extra))
     }
 
-    /// Returns the text without validating it, and the path to which its paths are relative.
+    /// Returns the file's unvalidated text, and the base path for the relative paths in it.
     pub(crate) fn read(&self) -> Result<(String, PathBuf), Failure> {
         navarch_config::read_source(self.path()).map_err(Failure::invalid_file)
     }

@@ -85,10 +85,10 @@ impl InitArguments {
         navarch_config::parse(&self.configuration(0), "--hosts").map_err(Failure::invalid_file)?;
         let name = self.directory.display().to_string();
         let failed = |error| Failure::refused(format!("cannot create {name}: {error}"));
-        DirBuilder::new()
-            .mode(0o700)
-            .create(&self.directory)
-            .map_err(|error| failed(error).help("name a new directory inside an existing one"))?;
+        DirBuilder::new().mode(0o700).create(&self.directory).map_err(|error| {
+            failed(error)
+                .help("specify a directory that does not exist yet, and whose parent exists")
+        })?;
         if let Err(error) = self.write() {
             let _ = fs::remove_dir_all(&self.directory);
             return Err(failed(error));
@@ -101,7 +101,7 @@ impl InitArguments {
                 format!("{name}/r{number}: the files of the replica at {}", host.address(0))
             })
             .collect();
-        lines.push(format!("{name}/client.env: sets up your shell as an admin"));
+        lines.push(format!("{name}/client.env: source this file to use the CLI as an admin"));
         lines.push(format!("{name}/certs: keep ca-key.pem offline"));
         lines.push("docs/deploy.md shows how to start the replicas.".to_owned());
         invocation.printer.result(

@@ -1,4 +1,4 @@
-//! What all commands that print one list have in common: `--watch` and `-o csv`.
+//! The `--watch` and `-o csv` options, which all list commands share.
 
 use std::time::Duration;
 
@@ -85,7 +85,7 @@ pub(crate) fn require_one_list(name: &str, flags: &ArgMatches) -> Result<(), Fai
     Ok(())
 }
 
-/// Repeats a command until it is interrupted. An outage of the group does not end it.
+/// Repeats a command until it is interrupted, even while the replicas are unreachable.
 pub(crate) async fn watch(
     matches: &ArgMatches,
     invocation: &mut Invocation,

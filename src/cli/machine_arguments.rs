@@ -14,7 +14,7 @@ use super::invocation::Invocation;
 /// Maximum value of `--fake-gpus`.
 const MAX_FAKE_GPUS: i64 = 64;
 
-/// Where the machine's state is read.
+/// Flags that select where the agent reads the machine's state, and what it checks.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct MachineArguments {
     /// Simulate N GPUs instead of querying NVML
@@ -60,7 +60,7 @@ impl MachineArguments {
     pub(crate) fn check_kernel_log(&self) -> Result<(), String> {
         match self.kmsg.as_ref().filter(|one| one.as_os_str() != "none" && !one.exists()) {
             Some(path) => Err(format!(
-                "--kmsg {} does not exist; name the kernel log, or `none`",
+                "--kmsg {} does not exist; specify the kernel log's path, or `none`",
                 path.display()
             )),
             None => Ok(()),
@@ -68,12 +68,13 @@ impl MachineArguments {
     }
 
     pub(crate) fn options(&self) -> Result<MachineOptions, String> {
-        // Without this, a mistyped path would make every expected port look missing.
+        // Validate `--sys-dir`, because a mistyped path would make every expected network port
+        // appear to be missing.
         if let Some(path) =
             self.sys_dir.as_ref().filter(|one| one.as_os_str() != "none" && !one.is_dir())
         {
             return Err(format!(
-                "--sys-dir {} is not a directory; name the mount point of sysfs",
+                "--sys-dir {} is not a directory; specify the mount point of sysfs",
                 path.display()
             ));
         }

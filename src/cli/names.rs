@@ -15,7 +15,8 @@ use super::{
     output::{message, one_line_of},
 };
 
-/// A warning must not delay a command for long while the group is down.
+/// Timeout for looking up pool names. It is short, so that the lookup does not delay a command for
+/// long while the replicas are down.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns a clause that proposes the nearest known name, or nothing if none is similar.
@@ -34,7 +35,8 @@ pub(crate) async fn check_pools(flags: &ArgMatches, invocation: &Invocation) {
     let Ok(answer) = client.call::<ListPools>(Default::default(), &options).await else { return };
     let known = || answer.message.pools.iter().map(|pool| pool.name.as_str());
     for name in named.filter(|name| !name.is_empty() && !known().any(|known| known == *name)) {
-        // Standalone nodes may name a pool that is not configured.
+        // Also look for nodes in the pool, because standalone nodes may report a pool that is not
+        // configured.
         let request = ListNodesRequest { pool: name.clone(), page_size: 1, ..Default::default() };
         if !client
             .call::<ListNodes>(request, &options)
@@ -48,7 +50,8 @@ pub(crate) async fn check_pools(flags: &ArgMatches, invocation: &Invocation) {
     }
 }
 
-/// Warns about an unknown kind of event. That is not an error, because the group may be newer.
+/// Warns about an unknown event kind. It is not an error, because the replicas may run a newer
+/// release than the CLI.
 pub(crate) fn check_event_kind(kind: &str) {
     let known = || EventKind::ALL.iter().map(|kind| kind.as_str());
     if !kind.is_empty() && !known().any(|known| known == kind) {

@@ -31,7 +31,7 @@ pub(crate) enum OperationCommand {
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Retry a step that could not run now, or start a failed operation again
+    /// Immediately retry a step that could not run, or start a failed operation again
     Retry {
         /// Operation ID, such as op-17
         operation_id: String,

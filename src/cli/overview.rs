@@ -65,7 +65,8 @@ impl Overview {
         if !self.fleet.unhealthy_nodes.is_empty() {
             parts.push("Nodes that need attention".to_owned());
             parts.extend(section(&self.fleet.unhealthy_nodes, now_ms, wide, screen));
-            // The wide table already has a column for the causes.
+            // The causes are listed separately only without `-o wide`, whose table has a column for
+            // them.
             parts.extend(self.causes(screen).filter(|_| !wide));
         }
         parts.join("\n\n")

@@ -55,7 +55,7 @@ fn status_answered_by_a_follower_omits_replica_reachability_and_replication_prog
 }
 
 #[test]
-fn status_with_require_majority_flag_fails_without_quorum_or_leader() {
+fn status_fails_without_quorum_or_leader() {
     let mut overview = overview();
     assert!(overview.require_majority().is_ok());
     overview.group.replicas[0].state = "unreachable".to_owned();

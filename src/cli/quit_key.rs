@@ -6,11 +6,12 @@ use navarch_host::Spawner;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 use tokio_util::sync::CancellationToken;
 
-/// Restores the terminal's settings when it is dropped.
+/// A guard that restores the terminal's settings on drop.
 pub(crate) struct QuitKey(Termios);
 
 impl QuitKey {
-    /// Cancels `stop` on `q`. Does nothing unless the process is in a terminal's foreground.
+    /// Cancels `stop` when the user presses `q`. Does nothing unless the process runs in the
+    /// foreground of a terminal.
     pub(crate) fn watch(
         stop: CancellationToken,
         spawner: &(dyn Spawner + 'static),

@@ -61,9 +61,9 @@ impl From<RepairChoice> for RepairAction {
     }
 }
 
-/// How the selected nodes are repaired.
+/// The selected nodes, split into those repaired immediately and those repaired in a rollout.
 #[derive(Default)]
-struct Division {
+struct RepairPlan {
     /// The nodes repaired immediately, without a rollout. This takes at most one node out of
     /// service.
     direct: Vec<String>,
@@ -80,7 +80,7 @@ impl RepairArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (ids, dry_run) =
             (self.nodes.resolve(invocation, |_| true).await?, self.confirmation.dry_run);
-        let Division { direct, rollout, mut failures } = self.divide(&ids, invocation).await?;
+        let RepairPlan { direct, rollout, mut failures } = self.plan(&ids, invocation).await?;
         let planned = rollout.iter().flat_map(|(request, _)| &request.node_ids);
         let all: Vec<_> = direct.iter().chain(planned).cloned().collect();
         let what = self.summary(direct.len(), all.len() - direct.len());
@@ -132,9 +132,9 @@ impl RepairArguments {
         }
     }
 
-    async fn divide(&self, ids: &[String], invocation: &Invocation) -> Result<Division, Failure> {
+    async fn plan(&self, ids: &[String], invocation: &Invocation) -> Result<RepairPlan, Failure> {
         if ids.len() < 2 && !self.confirmation.dry_run {
-            return Ok(Division { direct: ids.to_vec(), ..Division::default() });
+            return Ok(RepairPlan { direct: ids.to_vec(), ..RepairPlan::default() });
         }
         let (nodes, mut failures) = self.nodes.read(invocation).await?;
         let id = |node: &api::NodeInfo| node.node_id.clone();
@@ -143,7 +143,7 @@ impl RepairArguments {
             level::require(LIFECYCLE_LEVEL, "--max-unavailable", invocation).await?;
         }
         if serving.len() < 2 || level::read(invocation).await?.level < LIFECYCLE_LEVEL {
-            return Ok(Division {
+            return Ok(RepairPlan {
                 direct: nodes.iter().map(id).collect(),
                 rollout: None,
                 failures,
@@ -159,8 +159,8 @@ impl RepairArguments {
             ..api::StartRolloutRequest::default()
         };
         let mut plan = request_plan(&request, invocation).await?;
-        // The default limit is raised if nodes that stay unavailable would block the repairs
-        // forever.
+        // Raise the default `--max-unavailable` if nodes that will stay unavailable already use it
+        // up, because the rollout would never make progress.
         let repaired =
             out.iter().filter(|node| node.status() == api::NodeStatus::Unhealthy).count();
         let staying = plan.unavailable.saturating_sub(repaired.try_into().unwrap_or(u32::MAX));
@@ -174,7 +174,7 @@ impl RepairArguments {
         request.node_ids = plan.nodes.iter().map(|node| node.node_id.clone()).collect();
         request.exclude_unsuitable = false;
         let rollout = (!request.node_ids.is_empty()).then_some((request, plan));
-        Ok(Division { direct: out.into_iter().map(id).collect(), rollout, failures })
+        Ok(RepairPlan { direct: out.into_iter().map(id).collect(), rollout, failures })
     }
 
     async fn repair(

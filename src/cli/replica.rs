@@ -118,7 +118,10 @@ async fn add(arguments: AddArguments, invocation: &mut Invocation) -> Result<(),
             "cannot {what}: it is still a member at {}",
             kept.address
         ))
-        .help("a leader of 0.2.0 or earlier cannot move a replica; upgrade it first"));
+        .help(
+            "a leader that runs 0.2.0 or earlier cannot change a replica's address; upgrade the \
+            leader first",
+        ));
     }
     changed(invocation, answer.replica, &what)
 }

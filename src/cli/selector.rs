@@ -99,7 +99,10 @@ impl Selectors {
         let key = &all.find(|one| one.is_negated && !keys.contains(one.key.as_str()))?.key;
         let hint = suggestion(key, keys);
         (!nodes.is_empty()).then(|| {
-            format!("none of the nodes has the label `{key}`, so it excludes nothing{hint}")
+            format!(
+                "none of the nodes has the label `{key}`, so that part of the selector \
+                excludes nothing{hint}"
+            )
         })
     }
 }
@@ -127,7 +130,8 @@ impl Selector {
             let is_accepted = |value: &String| one.values.is_empty() || one.values.contains(value);
             label(&one.key).is_some_and(is_accepted) != one.is_negated
         };
-        // Unlike in Kubernetes, a label's value may contain commas.
+        // The whole selector is also tried as one `key=value`, because a label's value may contain
+        // commas, unlike in Kubernetes.
         let is_label = |(key, value): (&str, &str)| label(key).is_some_and(|own| own == value);
         (!self.requirements.is_empty() && self.requirements.iter().all(holds))
             || self.text.split_once('=').is_some_and(is_label)

@@ -17,7 +17,7 @@ use super::{
 /// Refresh interval of `--watch`.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often `status` asks again during an election.
+/// Interval between status requests while a leader election is in progress.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Default timeout for `status`. It is short because the command is often run during an outage.
@@ -177,8 +177,8 @@ fn value(overview: &Overview) -> Result<Value, Failure> {
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));
         object.insert("voters".to_owned(), json!(redundancy.voters()));
-        // Existing clients expect the next field to be a number. A follower cannot know which
-        // voters are reachable, so it counts only the leader.
+        // Existing clients expect the count of reachable voters to be a number, never null. A
+        // follower cannot know which voters are reachable, so it counts only the leader.
         let reachable_voters =
             redundancy.reachable().unwrap_or(usize::from(overview.group.leader_id != 0));
         object.insert("voters_heard".to_owned(), json!(reachable_voters));

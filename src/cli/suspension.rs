@@ -20,7 +20,7 @@ impl Suspension {
         let status = invocation.call::<GetFleetStatus>("read the status", request).await.ok()?;
         if !status.superseded.is_empty() {
             let cause = "a group that was restored from a snapshot has taken over the fleet";
-            return Some(Self { cause, end: "send the command to that group" });
+            return Some(Self { cause, end: "send the command to the restored group" });
         }
         status.adopt_mode.map(|_| Self {
             cause: "the fleet is in adopt mode after a snapshot restore",

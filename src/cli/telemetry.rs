@@ -26,7 +26,8 @@ pub struct FilterError {
     reason: String,
 }
 
-/// The AWS SDK logs each read of its files and repeats the errors that Navarch reports.
+/// A log filter that quiets the AWS SDK, which logs each read of its configuration files and
+/// repeats errors that Navarch already reports.
 const QUIET: &str = "aws_config=error,aws_runtime=error";
 
 /// Starts logging to stderr for the rest of the process. `level` is a level or a filter in

@@ -55,7 +55,7 @@ impl TerminateArguments {
             return Err(Failure::refused(why).help(format!("no node was drained; {end}")));
         }
         let what = match (self.force, counted(instances.len(), "instance")) {
-            (true, count) => format!("terminates {count} at once, with their jobs"),
+            (true, count) => format!("terminates {count} at once, and kills their jobs"),
             (false, count) => format!(
                 "drains and terminates {count} at once, {} ({})",
                 drain::jobs_text(self.deadline),
@@ -98,7 +98,8 @@ impl TerminateArguments {
         Failure::of_many(failures, instances.len())
     }
 
-    /// Reads all instances first, so that a mistyped ID changes nothing.
+    /// Fetches all selected instances before any is terminated, so that a mistyped ID changes
+    /// nothing.
     async fn read(&self, invocation: &Invocation) -> Result<Vec<api::InstanceInfo>, Failure> {
         let mut instances = Vec::<api::InstanceInfo>::new();
         for id in &self.instance_id {
@@ -148,8 +149,8 @@ impl TerminateArguments {
         if !instance.pool_name.is_empty() {
             let pool = &instance.pool_name;
             text += &format!(
-                "; pool {pool} keeps its target, so it may launch a replacement unless you lower it \
-                 with `navarch pool scale {pool}`"
+                "; pool {pool} keeps its target, so it may launch a replacement unless you lower \
+                 the target with `navarch pool scale {pool}`"
             );
         }
         let value =
@@ -175,8 +176,8 @@ impl TerminateArguments {
         invocation.printer.list(&orphans, "no orphaned machines are on hold")?;
         if !(dry_run || orphans.is_empty()) {
             message(
-                "these machines will be terminated after their nodes are drained; if one is kept, \
-                 `navarch status` shows why",
+                "these machines will be terminated after their nodes are drained; if a machine is \
+                 not terminated, `navarch status` shows why",
             );
         }
         Ok(())

@@ -82,8 +82,8 @@ pub(super) fn pack(plain: &[u8]) -> io::Result<Bytes> {
     Ok(encoder.finish()?.into())
 }
 
-/// Returns the uncompressed size that the trailer declares (ISIZE in RFC 1952, section 2.3.1), or
-/// the most that `packed` can hold if that is less.
+/// Returns the uncompressed size that the gzip trailer declares (ISIZE in RFC 1952, section 2.3.1),
+/// capped at the largest size to which `packed` could expand.
 fn declared_size(packed: &[u8]) -> usize {
     // Source: https://zlib.net/zlib_tech.html, "Maximum Compression Factor".
     const MAX_RATIO: usize = 1032;

@@ -10,7 +10,8 @@ use tonic::Status;
 
 /// The tolerated difference between the provider's clock and the replica's.
 const LEEWAY_MS: u64 = 120_000;
-/// Older tokens are refused, which bounds how long a used token must be remembered.
+/// The maximum age of an ID token. It bounds how long a used token must be remembered to prevent
+/// replay.
 const MAX_AGE_MS: u64 = 86_400_000;
 
 /// A verified user.
@@ -82,11 +83,11 @@ impl Expected<'_> {
             return Err(wrong(
                 claims,
                 "azp",
-                &format!("{audience}, because it has several audiences"),
+                &format!("{audience}, because the token has several audiences"),
             ));
         }
         if self.nonce.as_ref().is_some_and(|nonce| claims["nonce"] != *nonce) {
-            return Err(wrong(claims, "nonce", "that of this sign-in"));
+            return Err(wrong(claims, "nonce", "the nonce of this sign-in"));
         }
         Ok(())
     }

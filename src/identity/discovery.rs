@@ -25,7 +25,8 @@ const MAX_URL_BYTES: usize = 2_048;
 /// Maximum concurrent requests to one provider. Unauthenticated callers can trigger them.
 const MAX_CONCURRENT: usize = 16;
 const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(5);
-/// A key that the provider withdraws is accepted for this long.
+/// How long signing keys are cached before they are fetched again. A key that the provider
+/// withdraws is still accepted for up to this long.
 const FRESH_FOR: Duration = Duration::from_mins(10);
 /// How long cached signing keys stay usable while the provider is unavailable.
 const USABLE_FOR: Duration = Duration::from_hours(24);
@@ -35,7 +36,8 @@ const USABLE_FOR: Duration = Duration::from_hours(24);
 pub(crate) struct Metadata {
     pub(crate) issuer: String,
     jwks_uri: String,
-    /// The issuers of CI systems and of Kubernetes have no endpoints.
+    /// The URL for browser sign-in. It is optional, because the token issuers of CI systems and
+    /// Kubernetes have no sign-in endpoints.
     pub(crate) authorization_endpoint: Option<String>,
     pub(crate) token_endpoint: Option<String>,
     pub(crate) device_authorization_endpoint: Option<String>,
@@ -63,7 +65,8 @@ pub(crate) struct Provider {
     requests: Semaphore,
 }
 
-/// The code is not `unavailable`, which would make clients retry at other replicas.
+/// Builds the error for a problem with an identity provider. It avoids the gRPC code `unavailable`,
+/// which would make clients retry at other replicas.
 pub(crate) fn failed(issuer: &Issuer, problem: impl Display) -> Status {
     Status::failed_precondition(format!("identity provider {}: {problem}", issuer.name))
 }
@@ -135,7 +138,7 @@ impl Provider {
             let named = quote(metadata.issuer.as_bytes());
             return Err(failed(
                 &self.issuer,
-                format!("its issuer is {named}, not {base}; correct `url`"),
+                format!("its issuer is {named}, not {base}; correct `url` in identity.issuers"),
             ));
         }
         self.endpoint(Some(&metadata.jwks_uri), "jwks_uri")
@@ -154,7 +157,8 @@ impl Provider {
         Err(failed(&self.issuer, problem))
     }
 
-    /// Checks that the provider has an endpoint, and that it is safe to use.
+    /// Returns the URL of the provider's endpoint `name`. Fails if the URL is missing, too long or
+    /// insecure.
     pub(crate) fn endpoint<'a>(&self, url: Option<&'a str>, name: &str) -> Result<&'a str, Status> {
         match url {
             Some(url) if url.len() > MAX_URL_BYTES => {

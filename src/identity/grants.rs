@@ -186,7 +186,7 @@ fn field(provider: &Provider, body: &Value, name: &str) -> Result<String, Status
             "invalid_client" => "check `audience` and `client_secret_env`",
             "invalid_scope" => "check `scopes`",
             "invalid_request" | "unauthorized_client" | "unsupported_grant_type" => {
-                "check the client's settings at the provider"
+                "check the OAuth client's settings at the identity provider"
             }
             _ => "sign in again",
         };

@@ -86,7 +86,7 @@ impl IdentityProviders {
         let mut documents = provider.documents(false).await?;
         let mut verified = signature::verify(&token, &documents.keys)?;
         if verified.is_none() {
-            // The provider may have rotated its keys.
+            // Fetch the signing keys again, because the provider may have rotated them.
             documents = provider.documents(true).await?;
             verified = signature::verify(&token, &documents.keys)?;
         }

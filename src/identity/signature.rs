@@ -26,7 +26,7 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    /// Returns `None` for a key that has another purpose or an unsupported type.
+    /// Parses a JSON Web Key. Returns `None` if it is not a signing key or has an unsupported type.
     pub(crate) fn from_jwk(jwk: &Value) -> Option<Self> {
         let algorithm = match (jwk["kty"].as_str()?, jwk["crv"].as_str(), jwk["alg"].as_str()) {
             ("RSA", _, None | Some("RS256")) => Algorithm::RS256,

@@ -46,8 +46,8 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
     match JoinKey::load(&path) {
         Ok(key) => Some(key),
         Err(error) => {
-            tracing::error!(path = %path.display(), %error, "cluster.join_key cannot be used: new instances cannot register with launch \
-                 credentials");
+            tracing::error!(path = %path.display(), %error, "cluster.join_key cannot be used: new \
+                instances cannot register with join credentials");
             None
         }
     }

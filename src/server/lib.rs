@@ -119,7 +119,8 @@ impl Server {
         Self::start_boxed(options).await
     }
 
-    /// With a boxed future, the server is compiled once, instead of in every crate that awaits it.
+    /// Boxes the startup future, so that its code is compiled once instead of in every calling
+    /// crate.
     fn start_boxed(options: Options) -> BoxFuture<'static, Result<Self, ServerError>> {
         Box::pin(Self::assemble(options))
     }

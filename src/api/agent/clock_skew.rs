@@ -10,10 +10,11 @@ use navarch_reports::machine_checks::{Action, Rule, problem, result};
 
 /// The name of the check.
 pub(super) const CLOCK: &str = "clock";
-/// The number of consecutive heartbeats that must show the skew, because one may have been delayed.
+/// The number of consecutive heartbeats that must show clock skew before it is reported. A single
+/// heartbeat is not enough, because it may have been delayed in transit.
 const HEARTBEATS: u32 = 3;
-/// How long the record of a node without heartbeats is kept.
-const KEEP_MS: u64 = 600_000;
+/// How long a node's recorded clock skew is kept after its last heartbeat.
+const RETENTION_MS: u64 = 600_000;
 
 /// The nodes whose last heartbeat showed a clock skew above the limit.
 #[derive(Default)]
@@ -42,11 +43,12 @@ impl ClockSkews {
         self.lock().by_node.contains_key(node_id)
     }
 
-    /// Records a heartbeat that was sent at `own_ms` and received at `seen_ms`.
+    /// Records the clock skew of a heartbeat that was sent at `own_ms` on the node's clock and
+    /// received at `seen_ms` on the leader's.
     pub(super) fn note(&self, node_id: &str, (own_ms, seen_ms): (u64, u64), rule: Rule) {
         let (ms, mut skews) = (own_ms.abs_diff(seen_ms), self.lock());
-        if seen_ms.abs_diff(skews.swept_ms) > KEEP_MS {
-            skews.by_node.retain(|_, one| seen_ms.abs_diff(one.seen_ms) < KEEP_MS);
+        if seen_ms.abs_diff(skews.swept_ms) > RETENTION_MS {
+            skews.by_node.retain(|_, one| seen_ms.abs_diff(one.seen_ms) < RETENTION_MS);
             skews.swept_ms = seen_ms;
         }
         let before = skews.by_node.remove(node_id).map_or(0, |one| one.heartbeats);
@@ -68,7 +70,8 @@ impl ClockSkews {
         let skews = self.lock();
         let skew = skews.by_node.get(node_id);
         let skew = skew.filter(|one| one.heartbeats >= HEARTBEATS && rule.action != Action::Off)?;
-        // The skew is rounded, so that the condition does not change with each report.
+        // The skew is rounded to seconds, so that the node condition's message does not change with
+        // each health report.
         let seconds = (skew.ms + 500) / 1_000;
         let way = if skew.is_ahead { "ahead of" } else { "behind" };
         let text = format!("the node's clock is {seconds} s {way} the leader's");

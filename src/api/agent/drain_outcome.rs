@@ -10,8 +10,8 @@ use crate::call::Call;
 
 /// The minimum interval between checks of the event log.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
-/// The response is sent this long before the caller's deadline. Capped at a tenth of the remaining
-/// time.
+/// How long before the caller's deadline the response is sent. The margin is capped at a tenth of
+/// the remaining time.
 const MARGIN: Duration = Duration::from_millis(500);
 
 /// Waits for the workload system to accept or refuse a committed drain. If there is no workload

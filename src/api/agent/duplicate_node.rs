@@ -24,8 +24,9 @@ pub(super) fn refusal(
 }
 
 /// Describes how the registering machine differs from the registered one, or returns `None` if they
-/// may be the same. At least two identifiers must differ and none may match, because a reboot
-/// changes the boot id, a repair the GPUs, and a DHCP lease the address.
+/// may be the same machine. The boot id, the GPUs and the IP address are compared. At least two
+/// must differ and none may match, because a reboot, a GPU repair or a new DHCP lease changes one
+/// of them on the same machine.
 fn difference(node: &Node, request: &RegisterNodeRequest) -> Option<String> {
     let inventory = node.inventory();
     let before = inventory.metadata.unwrap_or_default();

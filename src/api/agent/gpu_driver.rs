@@ -44,8 +44,8 @@ pub(super) fn evaluate(
     }
     results.retain(|result| DriverReport::of(result).is_none());
     if fleet.level() < 2 && grace_ends(node).is_some_and(|end| now < end) {
-        // During the grace period, only failed checks are kept. An empty report neither triggers a
-        // repair nor resets the count of consecutive failures.
+        // During the driver's grace period, only failed checks are kept. If that leaves the report
+        // empty, it neither triggers a repair nor resets the count of consecutive failures.
         results.retain(|result| result.status() == HealthStatus::Unhealthy);
         return;
     }

@@ -43,7 +43,8 @@ pub(crate) async fn issue_command(
     Ok(Answer { message, index: committed.index })
 }
 
-/// Returns the feature level that a command needs. An earlier leader would ignore a cordon's expiry.
+/// Returns the feature level that a command needs. A leader of an earlier release would ignore a
+/// cordon's expiry.
 pub(crate) fn level_of_command(frame: &Bytes) -> u32 {
     let expires = frame::decode::<IssueCommandRequest>(frame.clone()).is_ok_and(|request| {
         request.command_type() == NodeCommandType::Cordon && request.parameters.contains_key("for")

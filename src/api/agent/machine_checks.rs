@@ -18,12 +18,13 @@ use tonic::Status;
 use super::clock_skew::CLOCK;
 use crate::call::{Answer, Api, Call, require_node_id, unknown_node};
 
-/// How long a pool's majority hardware counts are cached, because computing them scans the pool.
-const REUSE_MS: u64 = 10_000;
-/// The percentage of similar nodes that forms a majority. It takes at least `LEAST_PEERS` similar
-/// nodes to compute one.
+/// How long the hardware counts shared by most of a pool's nodes are cached. Computing them scans
+/// the whole pool.
+const CACHE_TTL_MS: u64 = 10_000;
+/// The percentage of a pool's similar nodes that must reach a hardware count before that count is
+/// expected of all of them. This applies only with at least `MIN_PEERS` similar nodes.
 const MAJORITY_PERCENT: usize = 80;
-const LEAST_PEERS: usize = 5;
+const MIN_PEERS: usize = 5;
 
 /// The hardware counts that most nodes have, by pool and [`kind`] of machine, with the time at
 /// which they were computed.
@@ -43,7 +44,8 @@ pub(crate) async fn get_machine_checks(
     Ok(Answer { message: settings(&call.api, &view.fleet, node), index: view.index })
 }
 
-/// Returns the digest of a node's settings, or 0 if the group accepts no machine checks.
+/// Returns the digest of a node's machine check settings, or 0 if the replica group does not accept
+/// machine checks.
 pub(super) fn digest(api: &Api, node_id: &str) -> u64 {
     let fleet = api.store.view().fleet;
     fleet.node(node_id).map_or(0, |node| settings(api, &fleet, node).digest)
@@ -91,7 +93,7 @@ fn limit_action(pool: &MachineChecks, result: &mut HealthCheckResult) {
     }
 }
 
-/// Returns the settings that the node's pool configures.
+/// Returns the machine check settings of the node's pool.
 fn of_pool<'a>(fleet: &'a FleetState, node: &Node) -> Option<&'a MachineChecks> {
     fleet.pool_spec(node.pool.as_ref()?.as_str())?.machine_checks.as_ref()
 }
@@ -112,17 +114,17 @@ impl Majorities {
     fn of(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<MachineExpectations> {
         let pool = node.pool.as_ref().filter(|_| node.machine_facts().next().is_some())?.as_str();
         let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if pools.get(pool).is_none_or(|(at_ms, _)| now_ms.abs_diff(*at_ms) >= REUSE_MS) {
-            pools.retain(|_, (at_ms, _)| now_ms.abs_diff(*at_ms) < REUSE_MS);
+        if pools.get(pool).is_none_or(|(at_ms, _)| now_ms.abs_diff(*at_ms) >= CACHE_TTL_MS) {
+            pools.retain(|_, (at_ms, _)| now_ms.abs_diff(*at_ms) < CACHE_TTL_MS);
             pools.insert(pool.to_owned(), (now_ms, count(fleet, pool)));
         }
         pools.get(pool)?.1.get(&kind(fleet, node)).cloned()
     }
 }
 
-/// Identifies the nodes of a pool that should have the same parts. A machine that was launched with
-/// other settings, such as without EFA, is of another kind. Every heartbeat calls this, so it avoids
-/// `FleetState::settings_of`, which hashes the pool's user data.
+/// Returns a key that is equal for the nodes of a pool that should have the same hardware. Machines
+/// launched with different settings, such as with and without EFA, get different keys. This runs on
+/// every heartbeat, so it avoids `FleetState::settings_of`, which hashes the pool's user data.
 fn kind(fleet: &FleetState, node: &Node) -> String {
     let settings = fleet.instance_of(node).and_then(|one| one.launched_with.as_deref());
     format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
@@ -154,7 +156,7 @@ fn count(fleet: &FleetState, pool: &str) -> ByKind {
 fn majority(mut values: Vec<u32>) -> Option<u32> {
     values.sort_unstable();
     let minority = values.len() - (values.len() * MAJORITY_PERCENT).div_ceil(100);
-    values.get(minority).copied().filter(|value| *value > 0 && values.len() >= LEAST_PEERS)
+    values.get(minority).copied().filter(|value| *value > 0 && values.len() >= MIN_PEERS)
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use tonic::Status;
 
 use crate::call::{Answer, Call, Consistency, require_node_id, unknown_node};
 
-/// A poll with a shorter timeout than this asks for the currently pending commands, so even an
-/// empty response must be up to date. Agents use such polls to learn that a repair was canceled.
+/// The shortest timeout at which a poll may get an empty response from local state. A shorter poll
+/// needs a linearizable read, because agents use short polls to learn that a repair was canceled.
 const SHORTEST_LOCAL_POLL: Duration = Duration::from_secs(10);
 
 /// Returns the node's unacknowledged commands. If there are none, waits for one until shortly
@@ -32,7 +32,8 @@ pub(crate) async fn poll_commands(
         let mut index = view.index;
         needs_quorum |= view.fleet.node(node_id).is_none()
             || view.fleet.commands_for_agent(node_id).next().is_some();
-        // Holding the view would keep an old copy of the fleet in memory for minutes.
+        // Drop the state snapshot before waiting, or it would keep an old copy of the fleet in
+        // memory for minutes.
         drop(view);
         if std::mem::take(&mut needs_quorum) {
             let answer = Box::pin(confirmed_commands(&call, node_id, &secrets)).await?;

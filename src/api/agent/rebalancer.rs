@@ -16,8 +16,8 @@ use navarch_store::liveness::interval_hint_ms;
 
 use crate::{call::Api, redundancy::Redundancy};
 
-/// A replica may serve this percentage of an even share of the agents, or `TOLERATED_AGENTS` more
-/// than an even share.
+/// Agents are moved off a replica only if it serves more than this percentage of the average number
+/// of agents per replica, and also more than `TOLERATED_AGENTS` above that average.
 const TOLERATED_PERCENT: u64 = 115;
 const TOLERATED_AGENTS: u64 = 5;
 /// The maximum number of agents that are asked to leave one replica, per second.
@@ -26,7 +26,7 @@ const MOVES_PER_SECOND: u64 = 100;
 /// the window is one heartbeat interval.
 const WINDOW_MS: (u64, u64) = (1_000, 120_000);
 
-/// The heartbeats of the current window, by the replica that forwarded them.
+/// The number of heartbeats that each replica received in the current counting window.
 #[derive(Default)]
 pub(crate) struct Rebalancer(Mutex<BTreeMap<Option<ReplicaId>, Load>>);
 
@@ -75,7 +75,8 @@ impl Rebalancer {
         let tolerated = (share * TOLERATED_PERCENT / 100).max(share + TOLERATED_AGENTS);
         for load in loads.values_mut() {
             let agents = std::mem::take(&mut load.heartbeats);
-            // The count includes the agents that just left, so only half of the excess is moved.
+            // The heartbeat count still includes agents that have just left the replica, so only
+            // half of its excess agents are moved.
             let moves = || ((agents - share) / 2).min(MOVES_PER_SECOND * window.as_secs());
             load.move_every = (agents > tolerated).then(|| agents.div_ceil(moves()));
         }

@@ -47,7 +47,7 @@ pub(crate) async fn register_node(
         request.secret_hash.clear();
     }
     if let Some(metadata) = request.metadata.as_mut().filter(|_| fleet.level() == 0) {
-        // Replicas of the first release would drop the boot id from the log entry.
+        // Omit the boot id, because replicas that run 0.1.0 would drop it from the log entry.
         metadata.boot_id.clear();
     }
     let author = agent_author(&request.node_id);

@@ -13,9 +13,9 @@ use navarch_store::View;
 use super::machine_checks;
 use crate::call::{Api, Call};
 
-/// The request ID of each node's last proposed report, until it is known to be applied. After a
-/// timeout the ID is kept, so that the next report also goes through the Raft log and the two stay
-/// in order.
+/// The request ID of each node's last health report that was proposed to the Raft log but is not
+/// known to be applied. The ID is kept after a timeout, so that the node's next report also goes
+/// through the log and cannot overtake the earlier report.
 #[derive(Default)]
 pub(crate) struct PendingReports(Mutex<BTreeMap<String, Arc<str>>>);
 
@@ -46,9 +46,9 @@ pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<Vie
     view.fleet.is_unchanged_by(verdict, call.now()).then_some(view)
 }
 
-/// Returns a hash of all inputs to the evaluation of a healthy node's report, or 0 if the agent
-/// must send every report. That is needed because operations wait for reports, and faults are
-/// confirmed by counting reports.
+/// Returns a hash of all inputs to the evaluation of a healthy node's report, which lets the agent
+/// skip unchanged reports. Returns 0 if the agent must send every report, such as when an operation
+/// waits for reports or a fault is being confirmed by counting them.
 pub(super) fn health_version(api: &Api, fleet: &FleetState, node: &Node) -> u64 {
     let is_settled = fleet.has_operations()
         && node.health.verdict == HealthStatus::Healthy

@@ -120,8 +120,8 @@ impl TokenAuthorizer {
     }
 
     fn context(&self, headers: &HeaderMap, principal: Principal) -> Result<CallContext, Status> {
-        // `dispatcher` applies the caller's timeout later, from the gRPC header that Connect's
-        // timeout header is also converted to.
+        // This deadline is only the default. `dispatcher` applies the caller's timeout later, from
+        // `grpc-timeout`. Connect's timeout header is converted to that header too.
         let deadline = self.api.clock().now() + DEFAULT_TIMEOUT;
         let given = headers.get(REQUEST_ID);
         let request_id = match given {

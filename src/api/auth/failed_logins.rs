@@ -22,10 +22,10 @@ const MAX_DELAYED: u32 = 10_000;
 
 /// Counts the authentication failures of the current second.
 #[derive(Debug, Default)]
-pub(crate) struct AuthFailureDelay(Mutex<Refused>);
+pub(crate) struct AuthFailureDelay(Mutex<FailureCounts>);
 
 #[derive(Debug, Default)]
-struct Refused {
+struct FailureCounts {
     since: Option<Instant>,
     total: u32,
     by_address: HashMap<IpAddr, u32>,
@@ -36,7 +36,7 @@ impl AuthFailureDelay {
     pub(crate) fn delay(&self, address: IpAddr, now: Instant) -> Duration {
         let mut refused = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if refused.since.is_none_or(|since| now.since(since) >= SECOND) {
-            *refused = Refused { since: Some(now), ..Refused::default() };
+            *refused = FailureCounts { since: Some(now), ..FailureCounts::default() };
         }
         refused.total = refused.total.saturating_add(1);
         if refused.total > MAX_DELAYED {

@@ -24,7 +24,8 @@ pub(crate) fn check(
         return Err(Status::permission_denied(message));
     }
     let Some(instance) = fleet.instance(instance_id) else {
-        // A restored group rediscovers the instance by its tags, so a retry can succeed.
+        // After a snapshot restore, the leader rediscovers unknown instances by their tags, so the
+        // agent's retry can succeed.
         return Err(Status::failed_precondition(format!(
             "instance {instance_id} is not known to this replica yet; the agent will retry"
         )));

@@ -12,7 +12,8 @@ use tonic::Status;
 pub(crate) const TOKEN_PREFIX: &str = "nvr_";
 /// The actor prefix of named tokens in the event log.
 const NAMED: &str = "token:";
-/// The prefix of a session's id in forwarded calls. A user can have several sessions.
+/// The prefix of a single sign-on session's id in forwarded calls. The user's name would be
+/// ambiguous, because a user can have several sessions.
 const SESSION: &str = "session:";
 /// The prefix of every single sign-on session id. The ids of named tokens are hexadecimal.
 pub(crate) const SESSION_ID: &str = "sso";

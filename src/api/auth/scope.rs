@@ -33,7 +33,7 @@ pub(crate) enum ScopeRule {
     },
 }
 
-/// The first field of every agent request.
+/// Decodes only the node id, which is the first field of every agent request.
 #[derive(Clone, PartialEq, Message)]
 struct NodeIdField {
     #[prost(string, tag = "1")]
@@ -101,8 +101,8 @@ pub(crate) fn subject<Q: HasSubject>(frame: &Bytes) -> Result<String, Status> {
     Ok(request.subject())
 }
 
-/// Returns the pool of a request's subject. A finished operation whose node has since moved belongs
-/// to no pool, because retrying it would change the other pool.
+/// Returns the pool of the object that a request changes. Returns `None` for a finished operation
+/// whose node has since moved to another pool, because a retry would affect that other pool.
 pub(crate) fn pool_of<'a>(fleet: &'a FleetState, subject: &'a str) -> Option<&'a str> {
     let Some(id) = subject.strip_prefix("operation/") else { return fleet.pool_of(subject) };
     let operation = fleet.operation(id.parse().ok()?)?;

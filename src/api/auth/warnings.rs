@@ -113,7 +113,7 @@ pub(crate) fn warnings(
     warnings.extend(security.certificate_problems.all());
     warnings
         .extend(security.certificates.iter().filter_map(|(_, path)| expiry_warning(path, wall)));
-    // Both ports may use the same file.
+    // Remove duplicate warnings, because the API port and the peer port may share a certificate.
     warnings.dedup();
     let soon = now.plus_ms(TOKEN_WARNING_MS);
     let expiring = fleet.tokens().filter_map(|token| {

@@ -1,4 +1,4 @@
-//! Warnings about clocks that disagree.
+//! Warnings about clock skew between replicas.
 
 use navarch_cluster::GroupStatus;
 use navarch_config::format_millis;
@@ -6,11 +6,11 @@ use navarch_store::LeadershipState;
 
 use crate::call::Api;
 
-/// The smallest difference that is reported. Synchronized clocks differ by far less.
-const LEAST_MS: u64 = 10_000;
+/// The smallest clock skew that causes a warning. Synchronized clocks differ by far less.
+const MIN_SKEW_MS: u64 = 10_000;
 
-/// Compares this replica's wall clock with those of the others and, on the leader, with the fleet's
-/// time.
+/// Returns warnings about skew between this replica's wall clock and those of the other replicas.
+/// The leader also compares its wall clock with the replicated clock.
 pub(super) fn warnings(api: &Api, status: &GroupStatus) -> Vec<String> {
     let own = &status.name;
     let of_peers = status.replicas.iter().filter_map(|peer| {
@@ -34,5 +34,5 @@ pub(super) fn warnings(api: &Api, status: &GroupStatus) -> Vec<String> {
 fn offset(ahead_ms: i64) -> Option<String> {
     let rounded = (ahead_ms.unsigned_abs() + 500) / 1_000 * 1_000;
     let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
-    (rounded >= LEAST_MS).then(|| format!("{} {direction}", format_millis(rounded)))
+    (rounded >= MIN_SKEW_MS).then(|| format!("{} {direction}", format_millis(rounded)))
 }

@@ -105,7 +105,8 @@ impl Inner {
         let checked = self.api.store.require_level((route.level)(&frame)).await;
         checked.map_err(|error| from_propose(&error))?;
         let (api, started) = (Arc::clone(&self.api), self.api.clock().now());
-        // The URI would keep the connection's header buffer alive.
+        // Copy the method name, because holding the URI would keep the connection's header buffer
+        // in memory.
         let method = routes::method_name(uri.path()).map(str::to_owned);
         let record = move |answer: &Result<Response<Body>, Status>| {
             let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);

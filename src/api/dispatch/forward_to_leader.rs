@@ -236,8 +236,8 @@ fn failed(effect: Effect, message: String) -> Attempt {
     }
 }
 
-/// Sleeps for backoff number `count`, or until leadership changes. Returns false if the backoff
-/// would pass the caller's deadline and leadership has not changed.
+/// Sleeps for the backoff delay of retry number `count`, or until leadership changes. Returns false
+/// if the delay would pass the caller's deadline and leadership has not changed.
 async fn pause(api: &Api, leader_watch: &mut LeaderWatch, count: u32, deadline: Instant) -> bool {
     let clock = api.clock();
     let longest = (FIRST_PAUSE * 2_u32.pow(count.clamp(1, 8) - 1)).min(LONGEST_PAUSE);

@@ -10,9 +10,9 @@ use navarch_host::Instant;
 /// further node gets a new slot on every request.
 const MAX_TRACKED: usize = 200_000;
 /// A node that has still not registered this long after its assigned time is assigned a new time.
-const MISSED: Duration = Duration::from_secs(60);
-/// The longest delay that is assigned. Nodes beyond it all get this delay.
-const HORIZON: Duration = Duration::from_secs(600);
+const SLOT_TTL: Duration = Duration::from_secs(60);
+/// The maximum registration delay. Nodes whose slot would be later all get this delay.
+const MAX_DELAY: Duration = Duration::from_secs(600);
 
 /// Assigns each unknown node a time slot in which to register, so that a group that lost its node
 /// records is not flooded with simultaneous registrations.
@@ -33,16 +33,17 @@ impl RegistrationLimiter {
     /// Repeated requests from a node return the same slot.
     pub(crate) fn turn(&self, node_id: &str, now: Instant, per_second: u32) -> Duration {
         let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(turn) = slots.assigned.get(node_id).filter(|turn| now.since(**turn) <= MISSED) {
+        if let Some(turn) = slots.assigned.get(node_id).filter(|turn| now.since(**turn) <= SLOT_TTL)
+        {
             return turn.since(now);
         }
         let turn = slots.next.map_or(now, |next| if next > now { next } else { now });
-        let turn = if turn.since(now) > HORIZON { now + HORIZON } else { turn };
+        let turn = if turn.since(now) > MAX_DELAY { now + MAX_DELAY } else { turn };
         slots.next = Some(turn + Duration::from_secs(1) / per_second.max(1));
-        let sweep_due = slots.swept.is_none_or(|swept| now.since(swept) > MISSED);
+        let sweep_due = slots.swept.is_none_or(|swept| now.since(swept) > SLOT_TTL);
         if slots.assigned.len() >= MAX_TRACKED && sweep_due {
             slots.swept = Some(now);
-            slots.assigned.retain(|_, turn| now.since(*turn) <= MISSED);
+            slots.assigned.retain(|_, turn| now.since(*turn) <= SLOT_TTL);
         }
         if slots.assigned.len() < MAX_TRACKED {
             slots.assigned.insert(node_id.to_owned(), turn);
@@ -80,7 +81,7 @@ mod tests {
         let now = Clock::fake(FakeClock::new(0)).now();
         let limiter = RegistrationLimiter::default();
         let longest = (0..300_000).map(|node: u32| limiter.turn(&node.to_string(), now, 100)).max();
-        assert_eq!(longest, Some(HORIZON));
+        assert_eq!(longest, Some(MAX_DELAY));
         assert_eq!(limiter.0.lock().unwrap().assigned.len(), MAX_TRACKED);
     }
 }

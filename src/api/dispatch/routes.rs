@@ -155,7 +155,7 @@ impl Route {
         };
         match self.scope_rule {
             ScopeRule::View | ScopeRule::Node { .. } => Ok(()),
-            // This case covers an agent that calls `WhoAmI`.
+            // Callers that are not limited to any pools pass, such as an agent that calls `WhoAmI`.
             _ if scope.is_all() => Ok(()),
             ScopeRule::Fleet => Err(Status::permission_denied(format!(
                 "{} is limited to pool {}, and this call affects the whole fleet",

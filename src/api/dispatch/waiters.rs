@@ -68,8 +68,8 @@ impl Waiters {
         }
     }
 
-    /// Wakes all polls while the replica is cut off from its group, because it would not learn of
-    /// their commands. Never returns.
+    /// Wakes all long polls while this replica is partitioned from its group, because the replica
+    /// would not learn of new commands. Never returns.
     pub(crate) async fn watch_leader(&self, replica: &Replica, clock: &Clock) {
         loop {
             clock.sleep(LEADER_CHECK_INTERVAL).await;

@@ -38,7 +38,7 @@ pub(crate) struct Watchers {
     open: AtomicUsize,
     chunks: Mutex<VecDeque<EventChunk>>,
     /// The time at which everything sent so far would have finished sending at the allowed rate.
-    paid_until: Mutex<Option<Instant>>,
+    busy_until: Mutex<Option<Instant>>,
 }
 
 /// Consecutive events, encoded once for all watchers.
@@ -70,12 +70,12 @@ impl Watchers {
     /// watcher's next send.
     pub(crate) fn charge(&self, bytes: usize, now: Instant) -> Instant {
         let cost = Duration::from_nanos(bytes as u64 * 1_000_000_000 / BYTES_PER_SECOND);
-        let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
-        let until = paid_until.map_or(now, |until| until.max(now)) + cost;
+        let mut busy_until = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = busy_until.map_or(now, |until| until.max(now)) + cost;
         // The accumulated rate limit delay is capped, so that data sent to watchers that have since
         // disconnected does not delay the remaining watchers for long.
         let until = until.min(now + LONGEST_WAIT);
-        *paid_until = Some(until);
+        *busy_until = Some(until);
         now.max(until - BURST)
     }
 

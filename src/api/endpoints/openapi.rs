@@ -93,7 +93,8 @@ fn message(descriptor: &MessageDescriptor, schemas: &mut Schemas) -> Value {
     }
     let name = descriptor.full_name().trim_start_matches("navarch.");
     if !schemas.contains_key(name) {
-        // The name is reserved first, because a message can contain itself.
+        // Insert a placeholder schema first, so that a recursive message type does not cause
+        // infinite recursion.
         schemas.insert(name.to_owned(), Value::Null);
         let properties: Map<_, _> = descriptor
             .fields()

@@ -10,15 +10,15 @@ use axum::{
 
 use crate::{auth::authorizer::TokenAuthorizer, call::Api, metrics::registry};
 
-/// A replica is not ready if it cannot confirm within this time that it is up to date. Two failed
-/// probes fit within the two seconds in which a partitioned follower must report itself not ready.
+/// How long a readiness probe waits to confirm that the replica is up to date. A partitioned
+/// follower must report itself not ready within two seconds, and two timeouts fit into that time.
 const READY_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Returns the unauthenticated routes `/healthz` (the process is running), `/readyz` (it can serve
 /// up-to-date reads) and `/metrics`.
 pub fn probes(api: Arc<Api>) -> Router {
     let metrics = Router::new().route("/metrics", get(expose)).with_state(Arc::clone(&api));
-    probes_beside(api, metrics)
+    with_probes(api, metrics)
 }
 
 /// Returns the routes `/healthz`, `/readyz` and `/metrics`, where `/metrics` requires a token that
@@ -31,10 +31,10 @@ pub fn probes_behind(api: Arc<Api>, gate: Arc<TokenAuthorizer>) -> Router {
         }
     });
     let metrics = Router::new().route("/metrics", metrics).with_state(Arc::clone(&api));
-    probes_beside(api, metrics)
+    with_probes(api, metrics)
 }
 
-fn probes_beside(api: Arc<Api>, metrics: Router) -> Router {
+fn with_probes(api: Arc<Api>, metrics: Router) -> Router {
     Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))

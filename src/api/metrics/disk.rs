@@ -30,7 +30,7 @@ pub(crate) async fn publish_vitals(
     clock: &Clock,
     settings: &OnceLock<SecuritySettings>,
 ) {
-    /// Matches the interval at which replicas poll each other.
+    /// The publishing interval, which equals the interval at which replicas poll each other.
     const INTERVAL: Duration = Duration::from_secs(5);
     loop {
         let settings = settings.get();

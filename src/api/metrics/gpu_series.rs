@@ -12,7 +12,8 @@ use prometheus_client::{
 
 const STATES: [&str; 6] = ["schedulable", "spare", "cordoned", "draining", "unhealthy", "silent"];
 const XID_WINDOW_MS: u64 = 3_600_000;
-/// Higher numbers share the label `other`, so that agents cannot create unlimited series.
+/// The highest XID with its own label value. Higher XIDs share the value `other`, so that agents
+/// cannot create unlimited series.
 const HIGHEST_XID: u32 = 255;
 
 type ByPool = Family<[(&'static str, String); 2], Gauge>;
@@ -51,7 +52,8 @@ pub(crate) fn register(
     registry.register("quarantined_gpus", "GPUs in quarantine", quarantined);
 }
 
-/// An agent may name any pool, so only configured pools become labels.
+/// Returns a node's `pool` label, which is empty unless the pool is configured. That bounds the
+/// number of series, because an agent may report any pool name.
 pub(super) fn pool_label<'a>(fleet: &FleetState, node: &'a Node) -> &'a str {
     let pool = node.pool.as_ref().map(|pool| pool.as_str());
     pool.filter(|pool| fleet.pool_spec(pool).is_some()).unwrap_or_default()

@@ -99,5 +99,5 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
     }
     registry.register("operations", "Current operations, by cause, step and state", operations);
     registry.register("node_conditions", "Conditions of nodes, by class", conditions);
-    registry.register("node_holds", "Holds that keep work away from nodes, by owner", holds);
+    registry.register("node_holds", "Holds that make nodes unschedulable, by owner", holds);
 }

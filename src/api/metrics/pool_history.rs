@@ -21,7 +21,7 @@ pub(crate) const SAMPLES: usize = 288;
 const INTERVAL_MS: u64 = 300_000;
 const FILE: &str = "pool-history.json";
 
-/// The samples of each pool, by the number of their interval since the Unix epoch.
+/// The samples of each pool, keyed by the number of sampling intervals since the Unix epoch.
 type Samples = BTreeMap<String, BTreeMap<u64, Sample>>;
 
 /// A pool's target, size and utilization at one point in time.
@@ -37,8 +37,8 @@ pub(crate) struct Sample {
 pub(crate) struct PoolHistory(Mutex<Samples>);
 
 impl PoolHistory {
-    /// Returns a pool's `SAMPLES` samples, ending with a current one. Those from a time when this
-    /// replica did not run are `None`.
+    /// Returns a pool's samples of the last 24 hours, ending with a current sample. A sample is
+    /// `None` if this replica was not running at that time.
     pub(crate) fn of(
         &self,
         store: &FleetStore,

@@ -133,7 +133,8 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     gauge(registry, "raft_replicas", help, status.replicas.len() as u64);
     let help = "Index of the last log entry in the latest snapshot";
     gauge(registry, "raft_snapshot_index", help, status.snapshot);
-    let help = "Health reports that this replica proposed to the log; others changed nothing";
+    let help = "Health reports that this replica proposed to the Raft log; excludes reports that \
+        were skipped because they changed nothing";
     counter(registry, "health_reports_logged", help, api.metrics.logged_reports.get());
     let syncs = status.log_syncs;
     let help = "Batches written to the log and synced since this replica started";

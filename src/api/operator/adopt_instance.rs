@@ -54,8 +54,8 @@ pub(crate) async fn adopt_instance(
     let tags = tags(cluster_id(&call.api, &fleet), &fleet, instance);
     within(&call, provider.set_labels(id, &tags)).await.map_err(|error| {
         let outcome = format!(
-            "the machine was added to pool {pool}, but without tags a snapshot restore would \
-                 not find it; run the command again"
+            "the machine was added to pool {pool}, but it would not be found after a snapshot \
+             restore until it is tagged; run the command again"
         );
         not_tagged(&request, &error, &outcome)
     })?;
@@ -202,7 +202,8 @@ fn tags(cluster_id: String, fleet: &FleetState, instance: &Instance) -> BTreeMap
 fn not_tagged(request: &AdoptInstanceRequest, error: &ProviderError, outcome: &str) -> Status {
     let AdoptInstanceRequest { provider, provider_ref: id, .. } = request;
     let reason = match error {
-        // This error's default message describes a launch, so only its reason is used.
+        // The full message of `ProviderError::Invalid` refers to a launch, so only its reason is
+        // shown.
         ProviderError::Invalid(reason) => reason.clone(),
         other => other.to_string(),
     };

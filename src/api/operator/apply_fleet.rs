@@ -31,7 +31,8 @@ pub(crate) async fn apply_fleet(
     loop {
         let view = call.api.store.view();
         match attempt(&call, &request, &view).await {
-            // A concurrent configuration change won, so merge and authorize this request again.
+            // Another configuration change was committed first, so merge and authorize this request
+            // again.
             Err(status)
                 if status.code() == Code::Aborted
                     && call.api.store.view().fleet.spec_revision()
@@ -147,7 +148,7 @@ fn wanted(
     parsed.map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// A policy that does not compile must never enter the log.
+/// Checks that the health policy compiles, so that an invalid policy never enters the Raft log.
 fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
     let policy = Policy::compile(&wanted.policy_yaml, 0)
         .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;

@@ -26,7 +26,7 @@ use crate::call::{Answer, Call};
 /// The `topic` of the launch request test in the response. API clients match on this text.
 const LAUNCH: &str = "buy machines";
 /// The maximum number of locations that are tested for each provider entry of a pool.
-const MAX_PLACES: usize = 8;
+const MAX_LOCATIONS: usize = 8;
 /// The longest wait before a throttled test is repeated.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
@@ -158,7 +158,7 @@ impl Checker<'_> {
         let (provider, regions) = (entry.name.clone(), regions(pool, entry, self.spec).to_vec());
         let why = match places.list(&PlacementState::default(), self.now, offered) {
             Ok(places) => {
-                for place in places.iter().take(MAX_PLACES) {
+                for place in places.iter().take(MAX_LOCATIONS) {
                     self.check_place(place, user_data.clone(), checks).await;
                 }
                 return;
@@ -173,8 +173,8 @@ impl Checker<'_> {
                 regions,
             },
         };
-        // This is a warning instead of a failure if the pool may not need this entry now, because
-        // it has other provider entries or its reservation has not started yet.
+        // An untestable provider entry is only a warning if the pool may not need it now: the pool
+        // has other provider entries, or the entry's reservation has not started yet.
         match pool.providers.len() > 1 || is_awaited {
             true => checks.warn(LAUNCH, of_pool(&format!("not tested, because {why}"))),
             false => checks.fail(LAUNCH, of_pool(&why)),

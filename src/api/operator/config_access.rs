@@ -28,7 +28,7 @@ const OPERATOR_OPTIONS: [&str; 10] = [
     "schedule_timeout",
 ];
 
-/// Returns the values that may contain secrets, by key.
+/// Returns the configuration values that may contain secrets, by configuration key.
 fn sensitive(spec: &mut FleetSpec) -> BTreeMap<String, &mut String> {
     let (mut headers, mut values) = (Vec::new(), BTreeMap::new());
     if let Some(settings) = &mut spec.settings {
@@ -150,7 +150,8 @@ pub(super) fn require_admin_for_new_destinations(
 /// Returns the security-sensitive settings of `spec` as pairs of configuration path and value.
 fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
     let providers = spec.providers.iter().flat_map(provider_destinations);
-    // SSH keys are not listed per pool, so an operator may add a key that another pool already has.
+    // SSH keys are compared across the whole fleet, so a non-admin may add a key to a pool if
+    // another pool already has that key.
     let ssh_keys = spec.pools.iter().flat_map(|pool| &pool.ssh_keys);
     let ssh_keys = ssh_keys.map(|key| ("ssh_keys".to_owned(), key.clone()));
     let pools = spec.pools.iter().filter_map(|pool| {
@@ -172,7 +173,8 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
     let images = spec.pools.iter().flat_map(|pool| {
         let disks = pool.providers.iter().map(|entry| &entry.boot_disk).chain([&pool.boot_disk]);
         let images = disks.flatten().map(|disk| ("image", &disk.image));
-        // Templates and networks decide what a machine runs, and who can reach it.
+        // Launch options are sensitive too, because launch templates and networks determine what a
+        // machine runs and who can reach it.
         let options = pool.providers.iter().flat_map(|entry| &entry.launch_options);
         let options = options.chain(&pool.launch_options).map(|(key, value)| (key.as_str(), value));
         images.chain(options).map(|(key, one)| (format!("pools.{}.{key}", pool.name), one.clone()))

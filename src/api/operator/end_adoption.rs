@@ -37,8 +37,8 @@ pub(crate) async fn end_adoption(
     // proposed, because the first attempt may have ended adopt mode.
     if view.fleet.adoption().is_some() && !message.objections.is_empty() && !request.force {
         return Err(Status::failed_precondition(format!(
-            "the fleet is paused after a snapshot restore, and this adopt mode should not end \
-             yet: {}; resolve this, or end it anyway with --force",
+            "adopt mode (the pause after a snapshot restore) should not end yet: {}; resolve \
+             this, or end it anyway with --force",
             message.objections.join("; ")
         )));
     }
@@ -63,8 +63,9 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
     message
 }
 
-/// Describes a drain or a repair that can end the node's jobs once adopt mode has ended. A drain's
-/// deadline keeps running in adopt mode, although no scheduler learns of the drain.
+/// Describes a drain or repair that can kill the node's jobs once adopt mode (the pause after a
+/// restore) ends. A drain's deadline keeps running in that mode, although the workload scheduler is
+/// not notified of the drain.
 pub(super) fn disruption(node: &Node, now: LogTime) -> Option<String> {
     if let SchedulingState::Draining(Drain { deadline: Some(at), drained: false, .. }) =
         node.administrative

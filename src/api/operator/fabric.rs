@@ -1,4 +1,5 @@
-//! Sweeps of active checks, suspect nodes, and imported topology.
+//! Handlers for sweeps (runs of an active check across a pool), nodes that fail repeatedly, and
+//! topology imports.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -24,7 +25,7 @@ fn find(fleet: &FleetState, id: u64) -> Result<Sweep, Status> {
     })
 }
 
-/// Checks that a pool is known, unless no pool is named.
+/// Fails if a request filters by an unknown pool. An empty name means no filter.
 fn check_filter(fleet: &FleetState, pool: &str) -> Result<(), Status> {
     if pool.is_empty() || fleet.node_count_in_pool(pool) > 0 {
         Ok(())
@@ -33,7 +34,7 @@ fn check_filter(fleet: &FleetState, pool: &str) -> Result<(), Status> {
     }
 }
 
-/// Starts a sweep of a pool's nodes.
+/// Starts a sweep, which runs an active check on a pool's nodes.
 pub(crate) async fn start_sweep(
     call: Call,
     request: StartSweepRequest,
@@ -52,7 +53,7 @@ pub(crate) async fn start_sweep(
     Ok(Answer { message: StartSweepResponse { sweep }, index: committed.index })
 }
 
-/// Lists sweeps without their runs, newest first.
+/// Lists sweeps of active checks, newest first, without their individual check runs.
 pub(crate) async fn list_sweeps(
     call: Call,
     request: ListSweepsRequest,
@@ -64,7 +65,7 @@ pub(crate) async fn list_sweeps(
     Ok(Answer { message: ListSweepsResponse { sweeps }, index: view.index })
 }
 
-/// Returns one sweep with its runs.
+/// Returns one sweep of an active check, with its individual check runs.
 pub(crate) async fn get_sweep(
     call: Call,
     request: GetSweepRequest,
@@ -74,7 +75,7 @@ pub(crate) async fn get_sweep(
     Ok(Answer { message: GetSweepResponse { sweep }, index: view.index })
 }
 
-/// Cancels a sweep.
+/// Cancels a sweep of an active check.
 pub(crate) async fn cancel_sweep(
     call: Call,
     request: CancelSweepRequest,

@@ -61,7 +61,7 @@ pub(crate) async fn list_config_revisions(
     Ok(Answer { message: ListConfigRevisionsResponse { revisions }, index: view.index })
 }
 
-/// Returns a revision of the configuration. 0 is the current one.
+/// Returns revision `number` of the configuration, or the current revision if `number` is 0.
 pub(super) fn revision(fleet: &FleetState, number: u64) -> Result<FleetSpec, Status> {
     if [0, fleet.spec_revision()].contains(&number) {
         return fleet.spec().map(|spec| configured(spec)).ok_or_else(|| {

@@ -98,7 +98,7 @@ pub(super) fn costs(
     }
 }
 
-/// Returns the name of the row for a day or its month.
+/// Returns the cost table's row label for `day`: its date, or its month when grouping by month.
 fn period(by: CostGroup, day: u32) -> String {
     date(day)[..if by == CostGroup::Month { 7 } else { 10 }].to_owned()
 }

@@ -22,8 +22,8 @@ pub(crate) async fn get_gpu_history(
         .flat_map(|record| record.incidents())
         .filter(|incident| {
             let node = fleet.node(&incident.node_id);
-            // A GPU stays quarantined after its node's record is deleted, so the incident that
-            // caused the quarantine stays visible too.
+            // A pool-scoped token also sees the incident that caused a quarantine, because the GPU
+            // stays quarantined after its node's record is deleted.
             let quarantines = quarantined.is_some_and(|gpu| gpu.at == Some(incident.at));
             let is_own = node.is_some_and(|node| incident.at >= node.pool_since);
             scope.is_all() || is_own || quarantines

@@ -67,12 +67,13 @@ pub(super) fn wire_scope(scope: BreakerScope) -> fleet::BreakerScope {
     }
 }
 
-/// Returns a clause that states when a breaker closes, if it is open only until its time window
-/// passes. The clause is appended to the breaker's reason.
+/// Returns a suffix for an open breaker's reason that states when the breaker will close. The
+/// suffix is empty if the breaker is overridden or has no closing time yet.
 pub(crate) fn recovery(info: &BreakerInfo) -> String {
     let closes_at = info.closes_at.filter(|_| info.r#override.is_empty());
-    closes_at
-        .map_or_else(String::new, |at| format!("; few nodes are failing now, so it closes at {at}"))
+    closes_at.map_or_else(String::new, |at| {
+        format!("; few nodes are failing now, so the breaker closes at {at}")
+    })
 }
 
 /// Summarizes a breaker in one line, such as `pool training is open: 6 silent of 9 ...`.
@@ -98,7 +99,9 @@ mod tests {
             BreakerInfo { open: true, reason: "6 of 9".into(), ..BreakerInfo::default() };
         assert_eq!(line(&info), "the fleet is open: 6 of 9");
         info.closes_at = Some(LogTime::from_ms(60_000).to_timestamp());
-        assert!(line(&info).ends_with("failing now, so it closes at 1970-01-01T00:01:00Z"));
+        assert!(
+            line(&info).ends_with("failing now, so the breaker closes at 1970-01-01T00:01:00Z")
+        );
     }
 
     #[test]

@@ -1,8 +1,9 @@
 use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_proto::{api::MaintenanceInfo, timestamp::to_unix_ms};
 
-/// Maintenance that has lasted this long may have been forgotten: 24 hours.
-const LONG_MS: u64 = 86_400_000;
+/// After this time (24 hours), a node in maintenance is reported, because the operator may have
+/// forgotten it.
+const REPORT_AFTER_MS: u64 = 86_400_000;
 
 /// Returns the nodes that have been in maintenance for more than 24 hours, oldest hold first.
 pub(super) fn long_maintenance(fleet: &FleetState, now: LogTime) -> Vec<MaintenanceInfo> {
@@ -18,7 +19,7 @@ fn of_node(fleet: &FleetState, node: &Node, now: LogTime) -> Option<(u64, Mainte
         .filter(|hold| matches!(hold.owner.as_str(), "operator" | "scheduler"))
         .filter_map(|hold| Some((to_unix_ms(hold.since.as_ref()?), hold)))
         .min_by_key(|(since_ms, _)| *since_ms)?;
-    let lasted_ms = now.as_ms().checked_sub(since_ms).filter(|ms| *ms > LONG_MS)?;
+    let lasted_ms = now.as_ms().checked_sub(since_ms).filter(|ms| *ms > REPORT_AFTER_MS)?;
     let hours = std::time::Duration::from_millis(lasted_ms).as_secs_f64() / 3_600.0;
     let price = fleet.instance_of(node).map(|one| one.price_per_hour).filter(|price| *price > 0.0);
     let dollars = price.map(|price| price * hours);

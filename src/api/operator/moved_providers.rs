@@ -1,5 +1,5 @@
-//! Finds changes to a provider after which it could no longer see its machines. They would count as
-//! gone while they keep running.
+//! Detects configuration changes after which a provider could no longer find its machines. Navarch
+//! would consider those machines gone although they keep running.
 
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::{FleetSpec, ProviderSpec};
@@ -48,7 +48,7 @@ fn dropped_region(
     after: &ProviderSpec,
 ) -> Option<HiddenMachines> {
     let (name, [listed, kept]) = (&after.name, [before, after].map(configured_aws_regions));
-    // Without a listed region, the provider uses that of its environment.
+    // If no region is configured, the AWS provider uses the region from the replica's environment.
     let is_dropped = |region: &str| {
         !kept.iter().any(|one| one == region)
             && (listed.iter().any(|one| one == region) || listed.is_empty() && !kept.is_empty())
@@ -66,7 +66,8 @@ fn dropped_region(
         remedy: match kept.is_empty() {
             true => "keep the region, or apply with --force if it is the replicas' AWS_REGION",
             false => {
-                "keep the region until they are terminated, or apply with --force to abandon them"
+                "keep the region until its machines are terminated, or apply with --force to \
+                 abandon them"
             }
         },
     })

@@ -7,7 +7,8 @@ use navarch_proto::{
     fleet::{FleetSpec, ProviderSpec},
 };
 
-/// Returns the operations that observe mode holds back. It does not hold back a preflight check.
+/// Returns the operations that can proceed once their provider leaves observe mode. Preflight
+/// checks are excluded, because observe mode does not block them.
 pub(super) fn released_operations(
     fleet: &FleetState,
     wanted: &FleetSpec,

@@ -98,9 +98,11 @@ pub(crate) async fn cancel_operation(
     let cancel = CancelOperation { operation_id: id.0, reason: request.reason, by_operator: true };
     let before = info(&call, &call.local_view(), id);
     let committed = call.propose(Kind::CancelOperation(cancel), &author).await?;
-    // A canceled active check leaves no operation record, so its earlier state is used instead.
+    // Canceling an active check deletes its operation record, so the response is built from the
+    // record as it was before the cancellation.
     let operation = info(&call, &call.local_view(), id).or_else(|| {
-        let (state, message) = ("canceled".to_owned(), "the check has no result".to_owned());
+        let (state, message) =
+            ("canceled".to_owned(), "the check ended without a result".to_owned());
         Some(OperationInfo { state, message, step: String::new(), steps: Vec::new(), ..before? })
     });
     Ok(Answer { message: CancelOperationResponse { operation }, index: committed.index })

@@ -94,7 +94,8 @@ fn dry_run(
     Ok(Answer { message, index: view.index })
 }
 
-/// Returns the feature level that a request needs. An earlier leader would ignore `dry_run`.
+/// Returns the feature level that a repair request needs. A leader of an earlier release would
+/// ignore `dry_run`.
 pub(crate) fn level_of_repair(frame: &Bytes) -> u32 {
     let request = frame::decode::<RepairNodeRequest>(frame.clone());
     if request.is_ok_and(|request| request.dry_run) { LIFECYCLE_LEVEL } else { 1 }

@@ -85,7 +85,7 @@ pub(crate) async fn pause_rollout(
     Ok(Answer { message: PauseRolloutResponse { rollout }, index })
 }
 
-/// Resumes a rollout, with a new limit if the request has one.
+/// Resumes a rollout, and changes its `max_unavailable` if the request sets that field.
 pub(crate) async fn resume_rollout(
     call: Call,
     request: ResumeRolloutRequest,

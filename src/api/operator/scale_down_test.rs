@@ -30,7 +30,7 @@ fn scaled_to_one(store: &FleetStore, liveness: &Liveness) -> (Vec<String>, Strin
     (response.surplus.into_iter().map(|one| one.node_id).collect(), response.warning)
 }
 
-/// Returns what `explain pool` says about the surplus.
+/// Returns what `explain pool` prints about the machines above the pool's target.
 fn explained(store: &FleetStore, liveness: &Liveness) -> String {
     let fleet = store.view().fleet;
     let response = explain_pool(&fleet, "a", &Autoscalers::default(), liveness, now(store));
@@ -95,7 +95,7 @@ async fn scale_down_removes_no_healthy_machine_while_another_operation_is_removi
     let skip = AdvanceOperation { operation_id, node_id, step, change, ..Default::default() };
     accept(&store, Kind::AdvanceOperation(skip));
     assert_eq!(scaled_to_one(&store, &liveness), (vec![], String::new()));
-    assert_eq!(explained(&store, &liveness), "1 will leave through another operation");
+    assert_eq!(explained(&store, &liveness), "1 will be removed by another operation");
 }
 
 #[tokio::test(flavor = "current_thread")]

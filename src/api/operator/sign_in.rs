@@ -123,7 +123,10 @@ fn issuer<'a>(fleet: &'a FleetState, name: &str) -> Result<&'a Issuer, Status> {
         ([only], "") => Ok(only),
         (all, _) => all.iter().find(|one| one.name == name).ok_or_else(|| {
             let names: Vec<_> = all.iter().map(|one| one.name.as_str()).collect();
-            Status::invalid_argument(format!("name one of these issuers: {}", names.join(", ")))
+            Status::invalid_argument(format!(
+                "the issuer is missing or unknown; name one of these issuers: {}",
+                names.join(", ")
+            ))
         }),
     }
 }

@@ -22,7 +22,8 @@ pub(crate) async fn terminate_instance(
     let author = call.operator_once("TerminateInstance", &request);
     let fleet = call.api.store.view().fleet;
     let instance = require_instance(&fleet, &request.instance_id)?;
-    // A retry of a request that took effect finds the instance terminating.
+    // An instance that is already terminating is not checked for workloads, so that a retried
+    // request succeeds.
     if !request.force && instance.is_live() {
         require_no_work(&fleet, instance)?;
     }
@@ -42,8 +43,9 @@ pub(crate) async fn terminate_instance(
     Ok(Answer { message: TerminateInstanceResponse { instance }, index: committed.index })
 }
 
-/// Approves the termination of orphaned machines that the leader has kept because there are too
-/// many. The orphans controller drains and terminates them, and names the caller in the events.
+/// Approves the termination of orphaned machines that the leader put on hold because it found too
+/// many. The orphans controller then drains and terminates them, and names the caller in the
+/// events.
 pub(crate) async fn terminate_orphans(
     call: Call,
     request: TerminateOrphansRequest,

@@ -99,7 +99,7 @@ pub(super) async fn of_node(
                     call(&ui, &principal, &path, &form.request, &request).await;
                 return done.map(|_| None);
             }
-            _ => return Err(unclear(&form)),
+            _ => return Err(invalid_action(&form)),
         };
         let request = IssueCommandRequest {
             node_id: named.id.clone(),
@@ -203,7 +203,7 @@ pub(super) async fn of_pool(
                     call(&ui, &principal, &path, &form.request, &request).await;
                 done.map(drop)
             }
-            _ => Err(unclear(&form)),
+            _ => Err(invalid_action(&form)),
         }
     };
     answer(&ui, done.await, &format::pool_url(&named.name)).await
@@ -237,13 +237,13 @@ pub(super) async fn of_rollout(
                 let done = call(&ui, &principal, &path("Cancel"), id, &request).await;
                 done.map(drop::<api::CancelRolloutResponse>)
             }
-            _ => Err(unclear(&form)),
+            _ => Err(invalid_action(&form)),
         }
     };
     answer(&ui, done.await, "/ui/").await
 }
 
-fn unclear(form: &ActionForm) -> Status {
+fn invalid_action(form: &ActionForm) -> Status {
     Status::invalid_argument(match form.what.as_str() {
         "" => "nothing was changed, because the form names no action; use one of its buttons"
             .to_owned(),
@@ -317,7 +317,8 @@ pub(super) async fn call<Q: Message, R: Message + Default>(
         principal: principal.clone(),
         origin: None,
         request_id: id.into(),
-        // A sign-in also waits for the identity provider.
+        // Anonymous calls are sign-ins. They get a longer timeout, because they also wait for the
+        // identity provider.
         deadline: ui.api.clock().now()
             + CALL_TIMEOUT * if *principal == Principal::Anonymous { 4 } else { 1 },
         consistency: Consistency::Linearizable,

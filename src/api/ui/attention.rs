@@ -15,9 +15,9 @@ use super::{
 };
 use crate::redundancy::Redundancy;
 
-/// The maximum number of entries for nodes. The node table has the rest.
+/// The maximum number of node problems that are listed. The Nodes page shows the rest.
 const MAX_LISTED: usize = 10;
-/// More problems of one kind than this are listed as one entry.
+/// If there are more than this many problems of one kind, they are combined into one entry.
 const MAX_UNGROUPED: usize = 3;
 
 /// One problem in the "Needs attention" list.
@@ -93,7 +93,7 @@ fn of_pool(ctx: &PageContext, pool: &Pool) -> Vec<Problem> {
         if budget.at_percent.iter().any(|mark| percent >= f64::from(*mark)) {
             let (spent, limit) = (money(spent), money(limit));
             let why = format!(
-                "it has spent {percent} % of its budget for this month: {spent} of {limit}"
+                "it has spent {percent} % of its cost budget for this month: {spent} of {limit}"
             );
             problems.push(problem("has reached a budget threshold", None, &why));
         }
@@ -219,7 +219,8 @@ fn obstacle(node: &Node) -> Option<&str> {
 pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
     let replaced = ctx.fleet.instance_of(node);
     let successor = replaced.and_then(|one| one.replaced_by.as_ref());
-    // The reason of the last cordon, drain or uncordon does not explain a fault.
+    // A faulty node shows its health or heartbeat problem, because the reason given for its last
+    // cordon, drain or uncordon would not explain the fault.
     let reason = match (Square::of(node, ctx), &node.liveness) {
         (Square::Unhealthy | Square::Degraded, _) => node.health.description(),
         (Square::Silent, Liveness::Lost(loss)) => loss.reason.to_string(),

@@ -1,5 +1,5 @@
-//! Actions on many nodes. The review page carries the nodes' IDs, so the action never reaches a node
-//! that begins to match the filter later.
+//! Bulk actions on nodes. The review page submits node IDs instead of the filter, so an action
+//! never affects a node that starts to match the filter after the review.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

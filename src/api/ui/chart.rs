@@ -49,7 +49,7 @@ pub(super) fn with_axes(samples: &[Option<Sample>], now: LogTime) -> Markup {
             }
         }
     };
-    html! { (plot("Machines, and their target as a line", top(samples), chart(samples))) (plot("GPU utilization, in percent", 100, utilization)) }
+    html! { (plot("Machines (the line shows the target)", top(samples), chart(samples))) (plot("GPU utilization, in percent", 100, utilization)) }
 }
 
 pub(super) fn chart(samples: &[Option<Sample>]) -> Markup {

@@ -75,7 +75,7 @@ fn row(gpu: &GpuInfo, gpu_metrics: Option<&GpuMetrics>, week: &Week, now: LogTim
             }
             td data-l="ECC events" { (count(week.ecc_events)) }
             td data-l="Other faults" { (count(week.other_faults)) }
-            td class="week full" { (week.picture(now)) }
+            td class="week full" { (week.timeline(now)) }
         }
     }
 }
@@ -134,7 +134,7 @@ impl Week {
         week
     }
 
-    fn picture(&self, now: LogTime) -> Markup {
+    fn timeline(&self, now: LogTime) -> Markup {
         let midnight = now.as_ms() % 86_400_000 / UNIT_MS;
         let mut days = String::new();
         for day in 0..7 {

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::operator::{condition_findings, operation_findings};
 
-/// Renders the cards. They show the findings of `navarch explain node`.
+/// Renders the cards for a node's conditions, holds and operation, with the same text as `navarch
+/// explain node`.
 pub(super) fn cards(ctx: &PageContext, node: &Node) -> Markup {
     if !ctx.fleet.has_operations() {
         return Markup::default();
@@ -25,8 +26,8 @@ pub(super) fn cards(ctx: &PageContext, node: &Node) -> Markup {
         }
         section class="card" id="operation" data-live {
             header { h2 { "Operation" } }
-            // The steps refresh separately, because the script skips a section whose form is in
-            // use.
+            // The steps have their own live-updating element, because live updates skip the
+            // enclosing section while its form is in use.
             div id="steps" data-live { (list(&operation)) }
             (actions(ctx, node))
         }
@@ -41,7 +42,8 @@ fn list(findings: &[Finding]) -> Markup {
     }
 }
 
-/// Renders the buttons for the node's operation, or else for its last one.
+/// Renders the buttons for the node's current operation, or for its last operation if none is in
+/// progress.
 fn actions(ctx: &PageContext, node: &Node) -> Markup {
     let last = || ctx.fleet.finished_operations().rfind(|one| one.node_id == node.id);
     let operation = node.operation().or_else(|| last().map(|one| &**one));

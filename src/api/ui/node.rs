@@ -18,8 +18,8 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
     let pool = node.pool.as_ref().map(|pool| pool.as_str());
     let main = html! {
         div class="head of-one" id="head" data-live {
-            // The script does not refresh `head` while its form is in use, but still refreshes this
-            // nested part.
+            // The node's state has its own live-updating element, because live updates skip the
+            // enclosing `head` element while its form is in use.
             div id="state" data-live {
                 nav class="crumbs" aria-label="Breadcrumb" {
                     a href="/ui/" { "Fleet" }

@@ -26,11 +26,12 @@ pub(super) const STATES: [&str; 10] = [
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct NodeFilter {
-    /// Words that must all match.
+    /// The search words. A node must match all of them.
     pub(super) q: String,
     pub(super) pool: String,
     pub(super) state: String,
-    /// A column's name, with a leading `-` for descending order. Problems come first by default.
+    /// The column to sort by, with a leading `-` for descending order. By default, nodes with
+    /// problems come first.
     pub(super) sort: String,
     /// The page's number, from 0.
     pub(super) page: usize,
@@ -96,8 +97,8 @@ impl NodeFilter {
     }
 }
 
-/// A word of the form `key=value` must equal a label. Other words match a part of any name, address,
-/// label, GPU or reason.
+/// Returns whether a node matches all search words. A word of the form `key=value` must equal a
+/// label. Other words match a part of any name, address, label, GPU or reason.
 fn has_words(node: &Node, square: Square, words: &[&str]) -> bool {
     if words.is_empty() {
         return true;

@@ -22,7 +22,7 @@ use super::{
 };
 
 const PAGE: usize = 50;
-/// A larger fleet's table is not refreshed, because each refresh scans the fleet.
+/// The largest fleet whose node table refreshes automatically. Each refresh scans the whole fleet.
 const MAX_LIVE_NODES: usize = 20_000;
 
 pub(super) async fn show(

@@ -95,7 +95,7 @@ fn fault(reason: &str) -> Option<String> {
     let mut parts = head.split(", ");
     let rule = parts.next().filter(|rule| !rule.contains(' '))?;
     let source = parts.find(|part| part.starts_with("GPU ")).unwrap_or("the machine");
-    // Navarch appends its own clauses with a semicolon.
+    // Text after a semicolon was appended by Navarch, so it stays outside the quotation marks.
     let (message, after) = message.split_at(message.find("; ").unwrap_or(message.len()));
     Some(format!(
         "{before}{source} reported “{}” (rule {rule}){after}",
@@ -133,7 +133,7 @@ pub(super) fn what(event: &FleetEvent) -> String {
         "session-opened" => "leader elected",
         "fleet-spec-applied" => "configuration applied",
         "spare-reserved" => "became a spare",
-        "spare-activated" => "took over as a spare",
+        "spare-activated" => "changed from spare to active",
         "token-created" if !value("subject").is_empty() => "signed in",
         kind => kind.strip_prefix(subject).unwrap_or(kind).trim_start_matches('-'),
     };

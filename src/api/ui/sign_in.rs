@@ -31,7 +31,8 @@ pub(super) async fn show(State(ui): State<Arc<Ui>>, Query(entry): Query<Entry>) 
     form(&ui, &entry.to, "")
 }
 
-/// Only UI paths are allowed, to prevent an open redirect such as `//other.example`.
+/// Returns the path to redirect to after signing in. Only UI paths are allowed, to prevent an open
+/// redirect such as `//other.example`.
 pub(super) fn destination(to: &str) -> &str {
     if to.starts_with("/ui/") && to.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\') {
         to
@@ -107,7 +108,7 @@ pub(super) async fn leave(State(ui): State<Arc<Ui>>, uri: Uri, headers: HeaderMa
                 &ui,
                 "",
                 &format!(
-                    "This browser is signed out, but the group could not end the session: {}",
+                    "This browser is signed out, but the server could not end the session: {}",
                     status.message()
                 ),
             )

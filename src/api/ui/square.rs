@@ -81,8 +81,8 @@ impl Square {
         }
     }
 
-    /// Returns the name of a node's state. Unlike the square, it distinguishes `lost` and
-    /// `drained`.
+    /// Returns the name of a node's state, including `lost` and `drained`, which have no status
+    /// square of their own.
     pub(super) fn word_for(self, node: &Node) -> &'static str {
         match (self, node.administrative) {
             (Self::Silent, _) if node.is_lost() => "lost",

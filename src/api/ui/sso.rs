@@ -48,7 +48,8 @@ struct Site {
 }
 
 impl Site {
-    /// Only loopback may use plain HTTP. Elsewhere, a proxy must provide TLS if the replica does not.
+    /// Determines the site from the request. Only loopback hosts may use plain HTTP. For other
+    /// hosts, a proxy must provide TLS if the replica does not.
     fn of(ui: &Ui, uri: &Uri, headers: &HeaderMap) -> Self {
         let host = uri
             .authority()

@@ -1,4 +1,5 @@
-//! Nodes' locations: a pool's nodes by topology, and the incidents of domains.
+//! Renders network topology: a pool's nodes grouped by location, and the failure domains (switches
+//! or NVLink domains) whose nodes fail together.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -85,7 +86,9 @@ pub(super) fn incidents(
         });
         let failing: Vec<_> = failing.map(|(_, node)| node).collect();
         covered.extend(failing.iter().map(|node| node.number));
-        // An agent can report any text as its NVLink domain, and commands get pasted into shells.
+        // The suggested command includes the domain's name only if the name is valid, because an
+        // agent can report any text as its NVLink domain and operators paste the command into a
+        // shell.
         let (Domain::Switch(own) | Domain::Nvlink(own)) = domain;
         let argument = if check_path(own).is_ok() { breaker.name.as_str() } else { "NAME" };
         let why = html! {

@@ -45,7 +45,7 @@ fn check_command_succeeds_only_if_it_finishes_with_a_passing_node_and_no_faulty_
     for (state, verdicts, expected) in [
         (Finished, [Passed, Unknown], ""),
         (Finished, [Passed, Faulty], "check-3 found 1 faulty node: n1"),
-        (Finished, [Unknown, Unknown], "check-3 reached a verdict on no node"),
+        (Finished, [Unknown, Unknown], "check-3 produced no verdict for any node"),
         (Stopped, [Passed, Passed], "check-3 was stopped: why"),
         (Canceled, [Faulty, Faulty], "check-3 found 2 faulty nodes: n0, n1; it was canceled: why"),
     ] {
@@ -59,8 +59,8 @@ fn check_output_lists_each_node_without_a_verdict_and_the_reason() {
     use CheckVerdict::{Faulty, Passed, Unknown, Unspecified};
     let sweep = sweep(SweepState::Canceled, &[Unknown, Passed, Unspecified, Faulty, Unknown]);
     let expected = [
-        "not checked, or not often enough: n0, n4: it runs a job",
-        "not checked, or not often enough: n2: the check ended first",
+        "too few check runs for a verdict: n0, n4: it runs a job",
+        "too few check runs for a verdict: n2: the check ended first",
     ];
     assert_eq!(run::without_verdict(&sweep), expected);
 }

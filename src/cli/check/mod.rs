@@ -122,7 +122,8 @@ fn present(sweep: Option<Sweep>) -> Result<Sweep, Failure> {
     sweep.ok_or_else(|| Failure::refused("the response contains no check"))
 }
 
-/// Prints a sweep with its nodes and runs. The narrow table leaves out the runs that passed.
+/// Prints an active check's nodes and runs. Tables omit the runs that passed, except with `-o
+/// wide`.
 fn print(sweep: &Sweep, invocation: &mut Invocation) -> Result<(), Failure> {
     let printer = &mut invocation.printer;
     printer.one(sweep)?;

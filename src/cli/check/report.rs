@@ -216,7 +216,8 @@ fn table<const N: usize>(headers: [&str; N], rows: impl Iterator<Item = [String;
     html + "</table>\n"
 }
 
-/// All text of the report passes through this function, and none is put into an attribute.
+/// Renders an HTML element with its text escaped. All text of the report passes through this
+/// function, and none is put into an attribute.
 fn element(tag: &str, text: &str) -> String {
     let text = one_line_of(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     format!("<{tag}>{text}</{tag}>")

@@ -53,7 +53,8 @@ impl RunArguments {
         let mut report = None;
         if let Some(path) = self.report {
             report::check_writable(&path)?;
-            // A faulty machine may be replaced, and its record deleted, before the sweep ends.
+            // Read the machine records for the report now, because a faulty machine may be
+            // replaced, and its record deleted, before the check ends.
             report = Some((path, Machines::read(&self.pool, invocation).await?));
         }
         let request = StartSweepRequest {
@@ -101,7 +102,7 @@ impl RunArguments {
     }
 }
 
-/// Shows a sweep's progress until it ends.
+/// Shows the progress of a sweep (an active check across a pool) until it ends.
 async fn wait(
     mut sweep: Sweep,
     progress: &Progress,
@@ -121,7 +122,8 @@ async fn wait(
                 sweep = current;
                 progress_text(&sweep)
             }
-            // A sweep can outlast an election, or an outage of the group.
+            // Keep polling, because the check continues after an election or a control plane
+            // outage.
             Err(error) if error.is_transient() => one_line_of(&format!("{error}; retrying")),
             Err(error) => return Err(error),
         };
@@ -150,7 +152,7 @@ pub(super) fn progress_text(sweep: &Sweep) -> String {
     )
 }
 
-/// Returns one line for each reason why nodes of an ended sweep have neither passed nor failed.
+/// Lists the nodes that a finished check left without a verdict, with one line per reason.
 pub(super) fn without_verdict(sweep: &Sweep) -> Vec<String> {
     let nodes = members(sweep);
     let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -158,7 +160,7 @@ pub(super) fn without_verdict(sweep: &Sweep) -> Vec<String> {
         groups.entry(&node.reason).or_default().push(&node.node_id);
     }
     let line = |(reason, ids): (&str, Vec<&str>)| {
-        one_line_of(&format!("not checked, or not often enough: {}: {reason}", names(&ids)))
+        one_line_of(&format!("too few check runs for a verdict: {}: {reason}", names(&ids)))
     };
     groups.into_iter().map(line).collect()
 }
@@ -196,7 +198,7 @@ pub(super) fn outcome(sweep: &Sweep) -> Result<(), Failure> {
         SweepState::Stopped => problems.push(format!("was stopped: {}", sweep.message)),
         SweepState::Canceled => problems.push(format!("was canceled: {}", sweep.message)),
         _ if faulty.is_empty() && with(CheckVerdict::Passed).is_empty() => {
-            problems.push("reached a verdict on no node".to_owned());
+            problems.push("produced no verdict for any node".to_owned());
         }
         _ => {}
     }

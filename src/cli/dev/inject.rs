@@ -1,4 +1,5 @@
-//! `navarch dev inject`. It reaches only the group of a data directory, and only simulated machines.
+//! `navarch dev inject`, which injects faults into the local group that runs in a data directory.
+//! It affects only that group and its simulated machines.
 
 use std::{collections::BTreeMap, fs};
 
@@ -16,9 +17,9 @@ use crate::{
     list, status,
 };
 
-/// An uncontained memory error, which a reset of the GPU repairs.
+/// The default XID to inject: an uncontained memory error, which a GPU reset repairs.
 const DEFAULT_XID: u32 = 95;
-/// AWS announces a spot interruption this early.
+/// The notice period of a simulated spot interruption, which is the same as on AWS.
 const SPOT_NOTICE_SECONDS: u64 = 120;
 
 #[derive(Clone, Debug, Args)]
@@ -189,7 +190,7 @@ async fn dark_rack(
 ) -> Result<(String, Vec<String>), Failure> {
     let name = rack(node);
     if name.is_empty() {
-        return Err(Failure::refused(format!("node {} is in no rack", node.node_id))
+        return Err(Failure::refused(format!("node {} is not in a rack", node.node_id))
             .help("choose a node of a pool that has the label `fake-cloud.racks`"));
     }
     let ids: Vec<_> =
@@ -228,7 +229,8 @@ async fn call_cloud(
         .ok_or_else(|| failed(navarch_outbound::quote(&reply.body)))
 }
 
-/// Returns a replica's process. Its command line is checked, because the ID may have been reused.
+/// Returns the PID of a running replica. The process's command line is verified, because the PID
+/// may have been reused.
 fn process(plan: &Plan, replica: &ReplicaPlan) -> Option<Pid> {
     let pid: i32 = fs::read_to_string(replica.data_dir.join("pid")).ok()?.trim().parse().ok()?;
     let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;

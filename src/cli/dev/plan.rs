@@ -223,8 +223,8 @@ impl Plan {
         arguments
     }
 
-    /// Generates the join key, and peer certificates. Without those, any local user could
-    /// impersonate a replica.
+    /// Generates the join key and the peer certificates. Without the certificates, any local user
+    /// could impersonate a replica.
     pub(super) fn make_certificates(&mut self) -> Result<(), Failure> {
         let made = init_tls(&self.directory.join("tls"), &[HOST.to_owned()]);
         let made = made.map_err(|error| {

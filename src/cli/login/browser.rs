@@ -19,7 +19,8 @@ use crate::{
 
 const WAIT: Duration = Duration::from_mins(10);
 
-/// Fills in the code of `request`, with its verifier and its redirect URI.
+/// Has the user sign in with a browser, then stores the authorization code, PKCE verifier and
+/// redirect URI in `request`.
 pub(super) async fn authorize(
     request: &mut SignInRequest,
     port: u16,
@@ -52,7 +53,7 @@ pub(super) async fn authorize(
     invocation.spawner.spawn("sign-in callback", async { drop(server.await) });
     message(&format!("Sign in with a browser on this machine:\n{url}"));
     if io::stderr().is_terminal() && navarch_config::is_protected_url(&url) {
-        // Without a desktop, the user opens the printed link.
+        // A failure to start the browser is ignored, because the user can open the printed link.
         let _ = Command::new("xdg-open")
             .arg(&url)
             .stdin(Stdio::null())

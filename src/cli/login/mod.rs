@@ -53,7 +53,7 @@ impl LoginArguments {
             ..Default::default()
         };
         let response = if self.device {
-            on_device(request, invocation).await?
+            device_sign_in(request, invocation).await?
         } else {
             match &self.jwt_file {
                 Some(path) => request.id_token = read_jwt(path)?,
@@ -122,8 +122,8 @@ fn new_code_verifier() -> String {
     navarch_host::hex(&rand::random::<[u8; 32]>())
 }
 
-/// Polls as RFC 8628, 3.5 prescribes.
-async fn on_device(
+/// Signs in with the OAuth device grant, and polls until the user approves (RFC 8628, 3.5).
+async fn device_sign_in(
     request: SignInRequest,
     invocation: &Invocation,
 ) -> Result<SignInResponse, Failure> {
@@ -153,7 +153,7 @@ fn read_jwt(path: &Path) -> Result<String, Failure> {
     let bytes = crate::file_argument::read_file_or_stdin(path, limit as u64);
     let bytes = bytes.map_err(|error| failed(error.to_string()))?.unwrap_or_default();
     let text = String::from_utf8(bytes)
-        .map_err(|_| failed("it is not UTF-8 text; save it as UTF-8".to_owned()))?;
+        .map_err(|_| failed("the file is not UTF-8 text; save it as UTF-8".to_owned()))?;
     let token: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();
     if token.is_empty() {
         return Err(failed(format!("expected an ID token of 1 to {limit} bytes")));

@@ -40,7 +40,8 @@ pub(super) fn write(endpoints: &[String], token: &str) -> Result<(), Failure> {
     })
 }
 
-/// A file that remains does no harm, because its session has ended.
+/// Deletes the saved session tokens. Errors are ignored, because the token of an ended session is
+/// harmless.
 pub(super) fn remove(endpoints: &[String]) {
     for path in endpoints.iter().filter_map(|endpoint| path(endpoint)) {
         let _ = fs::remove_file(path);

@@ -4,17 +4,18 @@
 /// <https://owasp.org/www-community/attacks/CSV_Injection>.
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
-/// Formats the texts of a table's cells, which have no line breaks, as one line.
+/// Formats a table row as one CSV line. The cells must not contain line breaks.
 pub(super) fn line<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
     cells.into_iter().map(field).collect::<Vec<_>>().join(",")
 }
 
 fn field(text: &str) -> String {
-    // Tables show an empty cell as a dash.
+    // The dash that tables show for an empty cell becomes an empty CSV field.
     if text == "-" {
         return String::new();
     }
-    // In many locales, a spreadsheet also starts a cell after a semicolon.
+    // Formulas are also escaped after each semicolon, because spreadsheets in many locales treat it
+    // as a cell separator.
     let text = text.split(';').map(without_formula).collect::<Vec<_>>().join(";");
     if text.contains([',', '"', ';']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
 }

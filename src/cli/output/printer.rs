@@ -65,12 +65,12 @@ impl Printer {
         self.is_csv = true;
     }
 
-    /// Measures the terminal again.
+    /// Rereads the terminal's width, which may have changed.
     pub(crate) fn resize(&mut self) {
         self.screen.width = self.screen.width.map(|before| terminal_width().unwrap_or(before));
     }
 
-    /// Keeps all output for [`Printer::take_captured`].
+    /// Buffers all output instead of printing it, until [`Printer::take_captured`] is called.
     pub(crate) fn capture(&mut self) {
         self.captured = Some(Captured::default());
     }

@@ -47,7 +47,7 @@ pub(super) fn read(arguments: &[String]) -> Result<Vec<PolicyInput>, Failure> {
             value => vec![value],
         };
         for (position, mut value) in values.into_iter().enumerate() {
-            // Protobuf would read null as GPU 0.
+            // Convert a null GPU index to -1 (no GPU), because protobuf would parse null as GPU 0.
             for key in ["gpuIndex", "gpu_index"] {
                 if let Some(index) = value.get_mut(key).filter(|index| index.is_null()) {
                     *index = Value::from(-1);

@@ -57,7 +57,7 @@ pub(crate) enum RolloutCommand {
     Cancel(Target),
 }
 
-/// Checks the syntax of a limit. The leader converts a percentage to a number.
+/// Checks the syntax of `--max-unavailable`. The leader converts a percentage to a node count.
 pub(crate) fn parse_unavailable(text: &str) -> Result<String, String> {
     navarch_config::Amount::parse_unavailable(text).map(|_| text.to_owned())
 }

@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Maximum number of nodes listed in the rollout plan that precedes the confirmation prompt.
-const CONFIRMED_NODES: usize = 10;
+const MAX_LISTED_NODES: usize = 10;
 const COLUMNS: &[Column] = &[
     Column::always("Order"),
     Column::always("Node"),
@@ -52,10 +52,11 @@ pub(crate) struct StartArguments {
     /// with --diagnostic NAME=/PROGRAM
     #[arg(long, value_parser = parse_action)]
     action: String,
-    /// Reboot each machine after the program of run:NAME
+    /// With --action run:NAME: reboot each machine after the program has run
     #[arg(long, value_parser = ["reboot"])]
     then: Option<String>,
-    /// Nodes of the selected pools that may be out of service, for whatever reason [default: 10%]
+    /// Maximum number of nodes in the selected pools that may be out of service for any reason
+    /// [default: 10%]
     #[arg(long, value_name = "N|N%", value_parser = parse_unavailable)]
     max_unavailable: Option<String>,
     /// With --action replace: launch up to this many extra machines before terminating old ones; 0
@@ -117,7 +118,7 @@ impl StartArguments {
         }
         if !yes {
             let plan = request_plan(&request, invocation).await?;
-            message(&plan_text(&plan, CONFIRMED_NODES, screen));
+            message(&plan_text(&plan, MAX_LISTED_NODES, screen));
             let question =
                 format!("This starts {} on {}", plan.action, counted(plan.nodes.len(), "node"));
             confirm(&question, "yes", "--yes").await?;
@@ -189,7 +190,7 @@ async fn select(
         .filter(|node| node.status() != NodeStatus::Terminated)
         .map(|node| node.node_id)
         .collect();
-    // A request without IDs would select the whole pool.
+    // Fail if no node matches, because a request without node IDs would select the whole pool.
     if request.node_ids.is_empty() {
         return Err(Failure::refused("no nodes match the selection")
             .help("`navarch get NODE` shows a node's labels"));
@@ -225,7 +226,7 @@ pub(crate) fn plan_text(plan: &RolloutPlan, limit: usize, screen: Screen) -> Str
         });
     let (limit, at_once) = (plan.max_unavailable, plan.concurrency);
     let duration = format!(
-        "about {}, plus any wait for jobs and windows; {} for each node ({})",
+        "about {}, plus any wait for jobs and maintenance windows; {} for each node ({})",
         time(plan.expected_seconds),
         time(plan.node_seconds),
         plan.basis

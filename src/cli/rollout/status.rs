@@ -91,7 +91,7 @@ pub(super) async fn watch(id: &str, invocation: &mut Invocation) -> Result<(), F
         invocation.clock.sleep(POLL_INTERVAL).await;
         match fetch(id, &client, invocation).await {
             Ok(current) => rollout = current,
-            // A rollout can outlast an outage of the group.
+            // Keep polling, because the rollout continues after a control plane outage.
             Err(error) if error.is_transient() => {
                 rollout.message =
                     format!("showing the last known state; cannot refresh it: {error}");

@@ -94,7 +94,8 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
         let text = format!("scale-down held: {}", pool.scale_down_held);
         return Cell::styled(text, CellStyle::Warning);
     }
-    // The reason dates from the last scaling decision, while the demand is current.
+    // Prefer the scheduler's current demand to the pool's stored reason, which dates from the last
+    // scaling decision.
     let is_manual = pool.hold_until.is_some_and(|until| to_unix_ms(&until) > now_ms);
     let reason = match pool.demand.is_empty() || is_manual {
         true => pool.reason.clone(),

@@ -52,7 +52,7 @@ pub(super) async fn run(
         Format::Name => invocation.printer.line(&cheapest.to_string()),
         Format::Table | Format::Wide => {
             let hint = match totals.iter().all(|(spares, _)| *spares <= cheapest) {
-                true => "; no higher number was tried",
+                true => "; no higher number of spares was tried",
                 false => "",
             };
             let table = render(COLUMNS, &rows, true, invocation.printer.screen());

@@ -23,7 +23,8 @@ pub(crate) struct SwarmArguments {
     /// First seed
     #[arg(long, value_name = "N", default_value_t = 0)]
     first: u32,
-    /// Feature level; level 1 runs the planner of release 0.2.0, which has known violations
+    /// Feature level to simulate; level 1 runs the planner of release 0.2.0, which is known to
+    /// violate some invariants
     #[arg(
         long,
         value_name = "LEVEL",
@@ -47,7 +48,8 @@ struct Summary {
 impl SwarmArguments {
     pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         if let Some(file) = &self.replay {
-            let (name, bytes) = read_limited(file, MAX_SCENARIO_MIB, "remove some of its events")?;
+            let (name, bytes) =
+                read_limited(file, MAX_SCENARIO_MIB, "remove some of the scenario's events")?;
             let scenario = Scenario::from_yaml(&String::from_utf8_lossy(&bytes))
                 .map_err(|error| Failure::usage(format!("{name}: {error}")))?;
             return replay(scenario, invocation).await;

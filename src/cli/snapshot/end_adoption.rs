@@ -94,7 +94,7 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
     };
     let sections = [
         ("Due to be terminated:", &forecast.terminations),
-        ("Nodes whose jobs can be ended:", &forecast.disruptions),
+        ("Nodes whose jobs may be killed by a drain or repair:", &forecast.disruptions),
         ("Will be terminated unless their agents register in time:", &forecast.unregistered),
         (
             "Nodes that have sent no heartbeat to this leader yet. They count toward the pool's \

@@ -54,9 +54,9 @@ struct NodeRow<'a> {
     node_id: &'a str,
     /// The node's switch path according to the `ibnetdiscover` output.
     path: Option<String>,
-    /// `guid` or `hostname`.
+    /// How the node was matched to its InfiniBand adapters: by `guid` or by `hostname`.
     matched_by: Option<&'static str>,
-    /// `new`, `moved`, `unchanged`, `ignored` or `unmatched`.
+    /// The import's result for the node: `new`, `moved`, `unchanged`, `ignored` or `unmatched`.
     result: &'static str,
     note: String,
 }
@@ -95,7 +95,10 @@ impl ImportArguments {
         };
         report.print(&mut invocation.printer)?;
         if entries.is_empty() {
-            return Err(Failure::refused("no node's location was found in the listing").help(
+            return Err(Failure::refused(
+                "no node's location was found in the `ibnetdiscover` output",
+            )
+            .help(
                 "run `ibnetdiscover` on the nodes' fabric; `navarch list -o wide` shows their host \
                  names and the label navarch.ib-guids",
             ));
@@ -106,7 +109,7 @@ impl ImportArguments {
 
 fn read(file: &Path) -> Result<Listing, Failure> {
     let (name, bytes) = read_limited(file, MAX_LISTING_MIB, "import one fabric at a time")?;
-    // A node description may contain any bytes.
+    // Invalid UTF-8 is tolerated, because an InfiniBand node description may contain any bytes.
     Listing::parse(&String::from_utf8_lossy(&bytes))
         .map_err(|error| Failure::usage(format!("cannot import {name}: {error}")))
 }

@@ -39,7 +39,7 @@ const COLUMNS: [Column; 10] = [
 
 #[derive(Debug, Serialize)]
 struct Row<'a> {
-    /// `switch`, `nvlink` or `unknown`.
+    /// The kind of topology domain: `switch`, `nvlink` or `unknown`.
     kind: &'static str,
     /// The name of the domain's breaker, or `None` for the nodes with an unknown location.
     name: Option<String>,

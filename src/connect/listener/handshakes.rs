@@ -30,7 +30,7 @@ impl HandshakeQueue {
     pub(super) async fn admit(&self, stream: &TcpStream) -> io::Result<()> {
         let Ok(_turn) = self.clock.timeout(LONGEST_WAIT, self.turns.acquire()).await else {
             self.counts.record_refusal();
-            return Err(io::Error::other("too many handshakes are waiting"));
+            return Err(io::Error::other("too many TLS handshakes are waiting"));
         };
         tokio::task::yield_now().await;
         match stream.ready(Interest::READABLE).await?.is_read_closed() {

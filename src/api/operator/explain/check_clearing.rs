@@ -34,7 +34,8 @@ pub(super) fn clears(
         }
         "gpu-slowdown" => "when the check passes".to_owned(),
         _ if is_counter && repair.is_some() => return counter("when the machine reboots", check),
-        // Kernel log messages also trigger these two checks, regardless of the configured window.
+        // Kernel log messages also fail the two memory checks, and the configured time window does
+        // not apply to those failures.
         "memory-uncorrectable" | "memory-warning" => {
             let logged = if check == "memory-warning" { "a day" } else { "until the next boot" };
             let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });

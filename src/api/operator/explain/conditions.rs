@@ -38,8 +38,8 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     findings
 }
 
-/// Describes the holds that conditions cause. Each rule is named once, although a check has one
-/// condition per failed component.
+/// Describes the scheduling holds that a node's conditions cause. Each rule is named only once,
+/// even if it has raised conditions for several components.
 fn held_by(conditions: &[NodeHold]) -> Option<String> {
     let names: BTreeSet<_> = conditions.iter().map(|one| one.name.as_str()).collect();
     let names = Vec::from_iter(names).join(", ");
@@ -50,7 +50,8 @@ fn held_by(conditions: &[NodeHold]) -> Option<String> {
     }
 }
 
-/// Describes a node that its scheduler cannot use, although no fault is recorded for that.
+/// Describes a node that its workload scheduler cannot use, when no stored fault covers the
+/// problem.
 pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     let (not_ready, timeout_ms) = fleet.not_ready(node).zip(fleet.join_timeout_ms(node))?;
     let since = LogTime::from_ms(not_ready.since_ms);
@@ -59,7 +60,7 @@ pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option
         Verdict::FailedLaunch => "the launch has failed".to_owned(),
         Verdict::Fault => "the node has a fault".to_owned(),
         Verdict::Unspecified if node.maintenance_since().is_some() => {
-            "the machine is kept during its maintenance".to_owned()
+            "the machine is kept while the node is in maintenance".to_owned()
         }
         Verdict::Unspecified if now < due => {
             format!("`workload.join_timeout` ends {}", relative(due, now))
@@ -73,7 +74,8 @@ pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option
 
 fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> String {
     let reports = match one.count {
-        // Repeats of an advisory or a hold are not recorded.
+        // Advisory and hold conditions show no report count, because repeated reports of them are
+        // not recorded.
         _ if one.class <= ConditionClass::Hold => String::new(),
         0 => ", not reported since the maintenance ended".to_owned(),
         1 => ", reported once".to_owned(),
@@ -90,7 +92,7 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
     if let Some(at) = one.interrupts_at() {
         let what = if one.is_reboot { "reboots" } else { "interrupts" };
         parts.push(format!(
-            "a notice announces that the cloud {what} the machine at {} ({})",
+            "the cloud provider has announced that it {what} the machine at {} ({})",
             at.to_timestamp(),
             relative(at, now)
         ));

@@ -112,7 +112,7 @@ fn administrative(node: &Node, now: LogTime) -> String {
 fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let health = &node.health;
     let mut text = word(health.verdict.as_str_name(), "HEALTH_STATUS_");
-    // A reason that starts with the rule's name is shown in place of the name.
+    // If the reason already starts with the health rule's name, the name is not repeated.
     let names_rule =
         !health.rule.is_empty() && health.reason.starts_with(&format!("rule {}", health.rule));
     let cause: &str = if names_rule { &health.reason } else { &health.rule };
@@ -223,7 +223,7 @@ fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
 }
 
 /// Explains why a node is not linked to an instance.
-fn unjoined(fleet: &FleetState, node: &Node) -> String {
+fn why_no_instance(fleet: &FleetState, node: &Node) -> String {
     let providers = fleet.spec().map_or(&[][..], |spec| &spec.providers).iter();
     let has_machine = |name: &&str| {
         let instance = fleet.instance_by_ref(name, node.id.as_str());
@@ -243,7 +243,7 @@ fn unjoined(fleet: &FleetState, node: &Node) -> String {
 
 fn instance(fleet: &FleetState, node: &Node) -> Vec<Finding> {
     let Some(id) = &node.instance_id else {
-        return vec![finding("instance", unjoined(fleet, node))];
+        return vec![finding("instance", why_no_instance(fleet, node))];
     };
     let Some(instance) = fleet.instance(id.as_str()) else { return Vec::new() };
     let text = format!("{id} of pool {}, {}", instance.pool, instance.state);

@@ -16,8 +16,8 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
             let OperationInfo { id, cause, state, message, .. } = info;
             finding("last operation", format!("{id} ({cause}) ended as {state} {at}: {message}"))
         });
-        let none =
-            why_none(fleet, node, now).map(|why| finding("operation", format!("none: {why}")));
+        let none = why_no_operation(fleet, node, now)
+            .map(|why| finding("operation", format!("none: {why}")));
         return none.into_iter().chain(last).collect();
     };
     let info = fleet.operation_info(operation, &mut gate);
@@ -76,7 +76,7 @@ pub(crate) fn outlook(info: &OperationInfo) -> String {
 }
 
 /// Returns why a faulty or lost node has no operation. Returns `None` for any other node.
-fn why_none(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+fn why_no_operation(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     if node.is_gone() || (node.faults().next().is_none() && !node.is_lost()) {
         return None;
     }

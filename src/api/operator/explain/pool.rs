@@ -62,8 +62,8 @@ pub(in crate::operator) fn explain(
     })
 }
 
-/// Returns the keys of the fleet breaker and the pool's breaker. If the fleet has state stored for
-/// any breaker, also returns the keys of the breakers of the pool's zones and domains.
+/// Returns the keys of the circuit breakers that can affect a pool. Zone and domain breakers are
+/// skipped if no breaker in the fleet has stored state.
 fn breakers_of(fleet: &FleetState, pool: &str) -> Vec<BreakerKey> {
     let mut keys = vec![BreakerKey::fleet(), BreakerKey::pool(pool)];
     if fleet.breakers().next().is_some() {

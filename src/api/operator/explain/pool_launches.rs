@@ -14,7 +14,8 @@ pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
     let settings = fleet.settings();
     let full = fleet.node_count() >= settings.max_registered_nodes as usize;
     let hint = if full {
-        "no more nodes may register: raise server.max_registered_nodes, or forget nodes that are gone"
+        "no more nodes may register: raise server.max_registered_nodes, or delete the records of \
+         nodes that are gone with `navarch node forget`"
     } else {
         "if the machine booted, check its image, the agent's log, the agent's token and the \
          firewall"

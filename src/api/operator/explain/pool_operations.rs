@@ -111,7 +111,7 @@ pub(super) fn surplus(
     };
     let parts = [
         (removed, "will be terminated".to_owned()),
-        (plan.leaving, "will leave through another operation".to_owned()),
+        (plan.leaving, "will be removed by another operation".to_owned()),
         (staying, format!("above the target will stay {why}")),
     ];
     let parts = parts.iter().filter(|(count, _)| *count > 0);

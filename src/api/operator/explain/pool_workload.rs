@@ -1,4 +1,4 @@
-//! Reports what a pool's workload scheduler needs, and what it says about the pool's nodes.
+//! Reports the workload scheduler's demand for a pool, and its view of the pool's nodes.
 
 use navarch_fleet::{FleetState, LogTime, Pool};
 use navarch_proto::{api::Finding, fleet::PoolSpec};

@@ -30,7 +30,7 @@ pub(crate) const PADDED: u8 = 8;
 /// The timeout after which a test that waits for the server fails.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a flood waits for a blocked write.
+/// How long a test that floods the server waits for a blocked write.
 const FLOOD_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Encodes a frame with the correct length.
