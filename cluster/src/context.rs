@@ -277,7 +277,8 @@ impl Context {
         })?;
         let envelope =
             envelope.ok_or_else(|| Status::invalid_argument("the peer message has no envelope"))?;
-        // Only the committed membership counts, so a leader can revert an uncommitted change.
+        // The sender is checked against the committed membership, not the latest one, so that a
+        // leader can still revert an uncommitted membership change.
         let stored = self.committed_membership();
         let membership = stored.as_deref();
         let check = EnvelopeCheck {
@@ -303,6 +304,7 @@ struct EnvelopeCheck<'a> {
 }
 
 impl EnvelopeCheck<'_> {
+    /// Checks the envelope's cluster, recipient and sender, and returns the sender's replica ID.
     /// `store_of` returns a replica's store ID in the latest committed membership.
     fn admit<'m>(
         &self,

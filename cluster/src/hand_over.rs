@@ -40,8 +40,8 @@ pub(crate) async fn transfer_leadership(
         let other = |leader: Option<u64>| leader.filter(|&id| id != own_id.0);
         let taken = metrics.wait_until(|metrics| other(metrics.current_leader).is_some());
         let taken = taken.await.map_err(|_| MembershipError::Stopping)?;
-        // Another task publishes this replica's leadership. Until it has run, a caller that retries
-        // would still take this replica for the leader.
+        // Wait until the leader watch task has published the loss of leadership. Until then, a
+        // caller that retries would still treat this replica as the leader.
         let mut published = context.leadership.subscribe();
         let _ = published.wait_for(|leadership| !leadership.local).await;
         Ok(other(taken.current_leader).map_or(target, ReplicaId))

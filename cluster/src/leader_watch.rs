@@ -69,7 +69,8 @@ fn current(context: &Context, running: &Running) -> Leadership {
     let local = age.is_some_and(|age| age <= context.lease());
     let just_elected = leads && age.is_none();
     let cut_off = age.is_some_and(|age| age > context.lease());
-    // Raft keeps reporting a dead leader until another replica starts an election.
+    // Raft keeps reporting a dead leader until another replica starts an election, so a remote
+    // leader is reported only if a message from it arrived within the last lease.
     let reachable = || {
         let contact = context.leader_contact();
         contact.is_some_and(|contact| contact <= context.lease())

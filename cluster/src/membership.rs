@@ -63,8 +63,8 @@ impl Membership {
         let id = match id {
             Some(id) => self.readdress(running, id, &info, deadline).await.map(|()| id)?,
             None => {
-                // Each change is based on a different membership log index, so IDs derived from
-                // that index are never reused.
+                // The new replica ID is derived from the log index of the current membership. Every
+                // membership change raises that index, so IDs are never reused.
                 let stored = stored(running);
                 let id = index_of(&stored) + FIRST_ADDED_ID;
                 let change = ChangeMembers::AddNodes([(id, info.clone())].into());

@@ -39,8 +39,9 @@ pub(crate) async fn require_current_log(
     match peer.append(&heartbeat).await {
         Ok(Ok(_) | Err(AppendError::HigherVote(_))) => Ok(()),
         Ok(Err(AppendError::Conflict { .. })) => {
-            let reason = "its data directory is an outdated copy, which lacks acknowledged writes; \
-                 move the latest directory, or remove the replica and add it with an empty one";
+            let reason = "its data directory is an outdated copy, which lacks acknowledged \
+                writes; move its latest data directory to the new address, or remove the replica \
+                and add it again with an empty directory";
             Err(MembershipError::Refused { name, address, reason: reason.to_owned() })
         }
         Err(error) => {

@@ -105,12 +105,13 @@ impl Replica {
         self.inner.relay.relay(body, deadline, Urgency::Batched).await
     }
 
-    /// Returns the state of another replica's clock and certificate files, if it responds.
+    /// Returns a peer's clock offset and certificate load errors, or `None` if the peer is not
+    /// responding.
     pub fn peer_report(&self, id: ReplicaId) -> Option<PeerReport> {
         self.inner.context.vitals.reports().get(&id.0).cloned().flatten()
     }
 
-    /// Sets the problems with certificate files that this replica reports to the others.
+    /// Sets the certificate load errors that this replica reports to its peers.
     pub fn set_certificate_problems(&self, problems: Vec<String>) {
         *self.inner.context.vitals.certificate_problems() = problems;
     }

@@ -81,8 +81,8 @@ impl Started {
 
 type StartResult = Result<(Arc<Context>, Services, Started), StartError>;
 
-/// Starts a replica on a dedicated runtime. The future is boxed, because every crate that awaits an
-/// `async fn` compiles it again with all that it awaits, which here is the whole of openraft.
+/// Starts a replica on a dedicated runtime. The future is boxed to save compile time: every crate
+/// that awaits an `async fn` recompiles it and everything that it awaits, here all of openraft.
 pub(crate) fn start(config: ReplicaConfig, parts: ReplicaParts) -> BoxFuture<'static, StartResult> {
     Box::pin(start_on_new_runtime(config, parts))
 }

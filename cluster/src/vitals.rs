@@ -55,12 +55,13 @@ pub(crate) struct AllVitals {
 }
 
 impl AllVitals {
-    /// Locks this replica's own problems with certificate files.
+    /// Locks and returns this replica's certificate load errors.
     pub(crate) fn certificate_problems(&self) -> MutexGuard<'_, Vec<String>> {
         self.certificate_problems.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Locks the report of each peer, which is `None` if the last call to it failed.
+    /// Locks and returns the peers' reports. A report is `None` if the last call to that peer
+    /// failed.
     pub(crate) fn reports(&self) -> MutexGuard<'_, BTreeMap<u64, Option<PeerReport>>> {
         self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -5,7 +5,8 @@ use navarch_host::Instant;
 
 use crate::{context::Context, replica_error::ReadError, transport::send_hello};
 
-/// The maximum clock skew at which a majority of clocks is trusted without querying the rest.
+/// If the wall clocks of the first majority of voters to respond differ by at most this much, the
+/// remaining voters are not awaited.
 const MAX_SKEW_MS: u64 = 10_000;
 /// How long to wait for the remaining voters when the skew exceeds the maximum.
 const TIE_BREAK_WAIT: Duration = Duration::from_millis(300);
@@ -13,9 +14,9 @@ const TIE_BREAK_WAIT: Duration = Duration::from_millis(300);
 /// Returns the lower median of the wall clocks of a majority of voters, in milliseconds since the
 /// Unix epoch, so that a single wrong clock has no effect.
 ///
-/// If those clocks disagree, the remaining voters are included to break the tie. Otherwise, a group
-/// formed by a replica whose clock is a year behind would start in the past, and all its tokens
-/// would expire under the next leader.
+/// If those clocks disagree, the remaining voters are included to break the tie. Without this tie
+/// break, a group formed by a replica whose clock is a year behind would start in the past, and all
+/// its tokens would expire under the next leader.
 pub(crate) async fn majority_wall_clock(
     context: &Context,
     deadline: Instant,

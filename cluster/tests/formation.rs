@@ -7,8 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 use common::{ReplicaSetup, TestReplica, leader, setups, start_all, wipe, within};
 use navarch_cluster::{InitialReplica, MemoryDisk, StartError, StorageKind};
 
-/// The number of times that the test forms a group while killing replicas. The release check runs
-/// the full set.
+/// The number of times that the test forms a group while killing replicas.
 const ROUNDS: u64 = 15;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

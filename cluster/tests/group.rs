@@ -29,8 +29,8 @@ async fn three_replicas_form_a_group_and_all_read_the_leaders_writes() {
             assert_eq!(refused, Err(ProposeError::NotLeader { leader }));
         }
     }
-    // A follower applies an entry that a majority has stored, and may do so before its own sync.
-    // The leader learns of that sync later.
+    // The reported lag may take a moment to reach 0, because a follower can apply a committed entry
+    // before it has synced the entry and acknowledged it to the leader.
     let status = within(Duration::from_secs(5), "the followers did not catch up", async || {
         let status = replicas[first].replica.status();
         status.replicas.iter().all(|replica| replica.lag == Some(0)).then_some(status)
@@ -114,7 +114,8 @@ async fn calls_forwarded_by_a_follower_reach_the_leader_or_return_a_delivery_err
         for (number, answer) in futures::future::join_all(calls).await.into_iter().enumerate() {
             match answer {
                 Ok(answer) => assert_eq!(answer, format!("{}:call {number}", follower.id())),
-                // On a busy machine another replica may be elected meanwhile.
+                // A delivery error is tolerated, because on a busy machine the leader may change
+                // during the calls.
                 Err(why) => {
                     assert!(is_delivery_error(&why), "{why:?}");
                     return None;

@@ -118,13 +118,13 @@ pub enum Operation {
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum InvalidFaultPlan {
     /// A rate is outside `0..=1`.
-    #[error("rate is {0}; it must lie between 0 and 1")]
+    #[error("a fault's rate is {0}; it must be between 0 and 1")]
     Rate(f64),
     /// A delay exceeds the limit.
     #[error("delay_ms is {0}; the limit is {DELAY_LIMIT_MS}")]
     Delay(u64),
     /// The plan has too many faults.
-    #[error("{0} faults; the limit is {FAULT_LIMIT}")]
+    #[error("the plan has {0} faults; the limit is {FAULT_LIMIT}")]
     TooMany(usize),
 }
 

@@ -59,7 +59,8 @@ impl AlertMessage {
             "since" => self.since.clone(),
             "cluster" => self.cluster.clone(),
             "status" => if self.is_resolved { "resolved" } else { "firing" }.to_owned(),
-            // These values come from "Send an Alert Event" in PagerDuty's Events API v2.
+            // `trigger` and `resolve` are PagerDuty's event actions. Source: "Send an Alert Event",
+            // PagerDuty Events API v2.
             "action" => if self.is_resolved { "resolve" } else { "trigger" }.to_owned(),
             _ => String::new(),
         }

@@ -1,4 +1,4 @@
-//! Trust in one certificate, for devices whose self-signed certificates have no usable name.
+//! Certificate pinning, for devices whose self-signed certificates have no usable host name.
 
 use std::sync::Arc;
 

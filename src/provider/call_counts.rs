@@ -9,7 +9,8 @@ use super::ProviderError;
 #[derive(Debug, Default)]
 pub struct CallCounts {
     counts: Mutex<BTreeMap<(String, &'static str), u64>>,
-    /// For each provider that was called: the failures in a row and the last error, if any.
+    /// The number of consecutive failures and the last error, if any, for each provider that was
+    /// called.
     failures: Mutex<BTreeMap<String, Option<(u64, ProviderError)>>>,
 }
 
@@ -31,7 +32,8 @@ impl CallCounts {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let earlier =
             failures.insert(provider.to_owned(), None).flatten().map_or(0, |(count, _)| count);
-        // Only these errors count as failures. Others, such as no capacity, show a working API.
+        // Only rejected and unanswered calls count as failures. Other errors, such as a lack of
+        // capacity, show that the provider's API works.
         if let Err(
             error @ (ProviderError::Unauthorized(_)
             | ProviderError::Unreachable(_)
@@ -55,13 +57,14 @@ impl CallCounts {
         })
     }
 
-    /// Returns how many of the last calls to `provider` have failed, or `None` before its first call.
+    /// Returns the number of consecutive failed calls to `provider`, or `None` before the first
+    /// call.
     pub fn failures_in_a_row(&self, provider: &str) -> Option<u64> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         Some(failures.get(provider)?.as_ref().map_or(0, |(count, _)| *count))
     }
 
-    /// Forgets the last failures, which are outdated once another replica has been the leader.
+    /// Clears the recorded failures, which are outdated once another replica has been the leader.
     pub fn forget_failures(&self) {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }

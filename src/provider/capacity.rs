@@ -1,4 +1,4 @@
-//! What a provider reports about capacity that is reserved or limited in time.
+//! Capacity reservations and scheduled machine terminations, as reported by a provider.
 
 /// Capacity that is set aside for the account in one zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -146,7 +146,8 @@ impl Services {
         Self { spec: spec.clone(), user_agent, clock }
     }
 
-    /// Returns a copy without the proxy, which cannot reach this machine's local services.
+    /// Returns a copy that bypasses the proxy, because a proxy cannot reach this machine's local
+    /// services.
     pub(super) fn local(&self) -> Self {
         let mut local = self.clone();
         local.spec.options.remove("proxy");
@@ -240,7 +241,7 @@ pub(super) fn is_older(instance_id: &str, limit: Duration, clock: &Clock) -> boo
     made.is_some_and(|at| clock.wall_ms().saturating_sub(at) > millis(limit))
 }
 
-/// Converts the error of a call to the metadata service.
+/// Reports an unreachable or unresponsive metadata service as a failure to get credentials.
 pub(super) fn of_metadata(error: ProviderError) -> ProviderError {
     let (ProviderError::Unreachable(text) | ProviderError::Unanswered(text)) = error else {
         return error;
@@ -248,7 +249,8 @@ pub(super) fn of_metadata(error: ProviderError) -> ProviderError {
     ProviderError::Unreachable(format!("no credentials from the metadata service: {text}"))
 }
 
-/// Converts the error of a read that precedes a launch request, which has not been sent yet.
+/// Converts an unanswered read before a launch to `Unreachable`, because the launch request itself
+/// has not been sent.
 pub(super) fn before_launch(error: ProviderError) -> ProviderError {
     match error {
         ProviderError::Unanswered(message) => ProviderError::Unreachable(message),

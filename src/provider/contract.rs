@@ -158,7 +158,8 @@ pub trait Provider: Send + Sync {
         labels: &BTreeMap<String, String>,
     ) -> Result<(), ProviderError> {
         let _ = (provider_ref, labels);
-        let message = "this provider type cannot tag a running machine (type aws can)";
+        let message = "this provider type cannot tag a running machine (among the built-in types, \
+            only `aws` can)";
         Err(ProviderError::Invalid(message.to_owned()))
     }
 

@@ -108,18 +108,20 @@ impl<'a> Drift<'a> {
 
     /// Returns whether the pool's configuration allows the machine's provider, type and location.
     pub fn is_placed(&self, instance: &Instance) -> bool {
-        // An empty name lets the provider choose, so it matches any location.
+        // An empty region or zone in the configuration lets the provider choose, so it matches any
+        // location.
         let allows = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
         };
-        // If the launch left the choice to the provider, the machine's actual location counts.
+        // If the launch request named no region or zone, the machine's actual one is compared.
         let requested_or = |requested: &Arc<str>, actual: &Arc<str>| {
             Arc::clone(if requested.is_empty() { actual } else { requested })
         };
         let place = instance.launch_place();
         let region = requested_or(&place.region, &instance.region);
         let zone = requested_or(&place.zone, &instance.zone);
-        // Only Navarch's own launches mark a spot machine.
+        // An adopted machine also matches a spot type, because only machines that Navarch launched
+        // have the `:spot` suffix.
         let is_type = |name: &String| {
             *place.instance_type == **name
                 || instance.adopted && name.strip_suffix(SPOT) == Some(&*place.instance_type)

@@ -1,4 +1,4 @@
-//! What a provider reports about the position of a machine in its network.
+//! A machine's position in the network topology, as reported by its provider.
 
 use navarch_fleet::{
     check_domain_name,
@@ -29,7 +29,8 @@ impl MachineLocation {
         nvlink_domain: &str,
     ) -> Self {
         let switches: Vec<_> = switches.into_iter().filter(|name| !name.is_empty()).collect();
-        // The top levels of a path that is too deep become one switch.
+        // If the switch path exceeds the maximum depth, its top levels are merged into one switch
+        // name.
         let (top, rest) = switches.split_at(switches.len().saturating_sub(MAX_PATH_DEPTH - 1));
         let top = (!top.is_empty()).then(|| valid_name(&top.join("/")));
         let path: Vec<_> = top.into_iter().chain(rest.iter().copied().map(valid_name)).collect();

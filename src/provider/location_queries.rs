@@ -1,4 +1,4 @@
-//! Decides when a provider is asked for the locations of its machines.
+//! Decides when to query a provider for the network topology of its machines.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -8,11 +8,12 @@ use navarch_proto::fleet::{RecordLocations, proposal::Kind, record_locations::En
 
 use crate::{MachineLocation, ProviderError};
 
-/// The least time between two queries, so that machines that boot together share one.
+/// The minimum interval between location queries, so that a single query covers machines that boot
+/// together.
 pub const SHORTEST_PAUSE: Duration = Duration::from_secs(10);
 /// The delay after a failed query, and before the single retry of a query that found no location.
 const RETRY_PAUSE: Duration = Duration::from_secs(120);
-/// The pause after the provider has denied the query.
+/// The retry delay after the provider has rejected a query as unauthorized.
 const DENIED_PAUSE: Duration = Duration::from_secs(3_600);
 
 /// Identifies one boot of a node. It changes whenever the machine may have moved: at each
@@ -29,10 +30,11 @@ pub type Due = BTreeMap<String, Arc<Node>>;
 /// Tracks the location queries that the current leader has sent to one provider.
 #[derive(Default)]
 pub struct LocationQueries {
-    /// The boot for which each node was queried, and when to repeat the query, if at all.
+    /// For each node, the boot during which its location was queried, and when to repeat the query,
+    /// if at all.
     answered: BTreeMap<NodeId, (Boot, Option<Instant>)>,
     not_before: Option<Instant>,
-    /// The pause that followed the last failure, if no query has succeeded since.
+    /// The retry delay after the last failed query, or `None` if a query has succeeded since.
     failed_with: Option<Duration>,
 }
 
@@ -89,8 +91,8 @@ impl LocationQueries {
             tracing::warn!(
                 %provider,
                 %error,
-                "cannot read the locations of machines; retrying every {} min; {remedy}, or set \
-                 `topology.from_provider: false` on the provider's pools",
+                "cannot read the network topology of machines; retrying every {} min; {remedy}, \
+                 or set `topology.from_provider: false` on the provider's pools",
                 pause.as_secs() / 60
             );
         }

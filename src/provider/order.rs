@@ -73,13 +73,13 @@ pub struct OrderTerms {
     /// The provider's ID for the capacity reservation to launch into.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reservation: String,
-    /// The pool's image. Empty means the provider's.
+    /// The pool's machine image. If empty, the provider's image is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub image: String,
     /// The size of the pool's boot disks, if it overrides the provider's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_gb: Option<u32>,
-    /// The type of the pool's boot disks. Empty means the provider's.
+    /// The type of the pool's boot disks. If empty, the provider's disk type is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub disk_type: String,
     /// The template, network and placement options, by their configuration keys.
@@ -108,7 +108,8 @@ impl OrderTerms {
         if self.image.is_empty() { of_provider } else { &self.image }
     }
 
-    /// Returns the pool's disk size, or else the provider's, which is empty if it has none.
+    /// Returns the pool's disk size, falling back to the provider's. The result is empty if neither
+    /// sets a size.
     pub(crate) fn disk_gb_or(&self, of_provider: &str) -> String {
         self.disk_gb.map_or_else(|| of_provider.to_owned(), |size| size.to_string())
     }

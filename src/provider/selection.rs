@@ -68,7 +68,7 @@ pub fn rank(strategy: Strategy, candidates: &[Candidate], turn: u64) -> Vec<usiz
         }),
         Strategy::RoundRobin => {
             order.sort_by_key(|&index| candidates[index].weight == 0);
-            if let Some(first) = holder_of_turn(candidates, turn) {
+            if let Some(first) = round_robin_choice(candidates, turn) {
                 let start = order.iter().position(|&index| index == first).unwrap_or(0);
                 let weighted = candidates.iter().filter(|one| one.weight > 0).count();
                 order[..weighted].rotate_left(start);
@@ -101,7 +101,7 @@ fn availability_rank(available: Option<bool>) -> u8 {
 /// candidate gains its weight in credit, and the one with the most is chosen and loses the total
 /// weight. Weights 2 and 1 therefore yield A B A instead of A A B. The function is stateless and
 /// replays the round from its start, in at most 10,000 steps.
-fn holder_of_turn(candidates: &[Candidate], turn: u64) -> Option<usize> {
+fn round_robin_choice(candidates: &[Candidate], turn: u64) -> Option<usize> {
     const LONGEST_ROUND: u64 = 10_000;
     let total: u64 = candidates.iter().map(|one| u64::from(one.weight)).sum();
     if total == 0 {

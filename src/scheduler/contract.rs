@@ -15,8 +15,8 @@ pub trait Scheduler: Send + Sync {
     /// Returns the scheduler's display name, such as `Slurm`.
     fn name(&self) -> &'static str;
 
-    /// Returns the interval between snapshots. A change on either side reaches the other within
-    /// two snapshots.
+    /// Returns the interval between snapshots. A change propagates between Navarch and the
+    /// scheduler, in either direction, within two snapshots.
     fn poll_interval(&self) -> Duration {
         Duration::from_secs(4)
     }
@@ -153,7 +153,8 @@ pub struct SchedulerNode {
     /// Whether the scheduler set `cordoned_by_others` by itself, because it found a problem. If
     /// false, an administrator or another controller did.
     pub is_cordoned_automatically: bool,
-    /// Describes maintenance that a person has announced without a cordon, so that jobs may still start.
+    /// Describes maintenance that an operator has announced without cordoning the node. Jobs may
+    /// still start on the node.
     pub maintenance: Option<String>,
     /// Whether the scheduler shows that Navarch never cordoned this node object. For a machine that
     /// Navarch did cordon, this means that it registered again, not that an operator uncordoned it.

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The maximum number of jobs listed in [`Demand::not_counted`].
-const NAMED: usize = 10;
+const MAX_LISTED_JOBS: usize = 10;
 
 /// A pool's demand from pending work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,7 +33,7 @@ impl Demand {
     fn exclude(&mut self, pool: &PoolWork<'_>, work: &WaitingWork, count: u32, why: &str) {
         let others = self.others.entry(why.to_owned()).or_default();
         *others = others.saturating_add(count);
-        if self.not_counted.len() < NAMED {
+        if self.not_counted.len() < MAX_LISTED_JOBS {
             let reason = pool.unplaceable.get(&work.id).unwrap_or(&work.reason);
             let mut text = format!("{} is waiting for {why}", work.id);
             if !reason.is_empty() && reason != why {
@@ -54,10 +54,11 @@ struct Job {
 /// The amount of each quota used by the jobs counted as demand so far. Jobs that fit no pool use no
 /// quota, because the scheduler starts other jobs ahead of them.
 #[derive(Default)]
-struct Taken<'a>(BTreeMap<&'a str, u64>);
+struct QuotaUsage<'a>(BTreeMap<&'a str, u64>);
 
-impl<'a> Taken<'a> {
-    /// Returns how many of the work's jobs its quotas allow, and the quota that stops the others.
+impl<'a> QuotaUsage<'a> {
+    /// Charges the work's jobs to their quotas. Returns how many jobs the quotas allow, and the
+    /// name of the quota that blocks the rest.
     fn take(&mut self, work: &'a WaitingWork) -> (u32, Option<&'a str>) {
         let allowed = |quota: &'a Quota| {
             let taken = self.0.get(quota.name.as_str()).copied().unwrap_or(0);
@@ -77,17 +78,18 @@ impl<'a> Taken<'a> {
 
 /// Returns the number of machines that each pool needs for the pending work.
 ///
-/// A job goes to an idle or booting machine of any pool, or else to the first pool with room. If
-/// that pool cannot launch machines, the job also counts for the next pool, until either has a
-/// machine for it. Work that exceeds all capacity goes to the first pool.
+/// A job is assigned to an idle or booting machine of any pool, or else to the first pool that is
+/// below its maximum size. If that pool cannot launch machines, the job also counts for the next
+/// pool, until one of those pools has a machine for it. Work that exceeds the capacity of all pools
+/// counts for the first pool that it fits.
 pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
     let mut demands = vec![Demand::default(); pools.len()];
     let (fitting, others): (Vec<_>, Vec<_>) =
         snapshot.waiting.iter().partition(|work| work.not_for_machines.is_none());
-    let (all, mut taken) = (fitting.into_iter().chain(others), Taken::default());
+    let (all, mut taken) = (fitting.into_iter().chain(others), QuotaUsage::default());
     let mut jobs: Vec<Job> =
         all.filter_map(|work| classify(work, pools, &mut taken, &mut demands)).collect();
-    // Large jobs go first, which packs better.
+    // Large jobs are placed first, because that packs the nodes more tightly.
     jobs.sort_by_cached_key(|job| job.options.first().map(|(_, placement)| placement.per_node()));
     let mut packings = vec![Packing::default(); pools.len()];
     let mut place = |(at, placement): &(usize, Placement), count: u32, limit: u32| {
@@ -121,11 +123,12 @@ pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
     demands
 }
 
-/// Returns the work as a job if it fits a pool. Otherwise records it in the demands.
+/// Returns the pending work with its possible placements if it fits a pool. If it fits none,
+/// records the reason in `demands` and returns `None`.
 fn classify<'a>(
     work: &'a WaitingWork,
     pools: &[PoolWork<'_>],
-    taken: &mut Taken<'a>,
+    taken: &mut QuotaUsage<'a>,
     demands: &mut [Demand],
 ) -> Option<Job> {
     let mut fits: Vec<Fit> = pools.iter().map(|pool| pool.fit(work)).collect();
@@ -167,7 +170,8 @@ fn classify<'a>(
     None
 }
 
-/// Rejects a gang that would not start even if every pool that it fits were at its maximum.
+/// Marks a gang-scheduled job as not fitting if it could not start even with every eligible pool at
+/// `max_nodes`.
 fn limit_gang(work: &WaitingWork, pools: &[PoolWork<'_>], fits: &mut [Fit]) {
     let Some(size) = work.gang.and_then(|gang| gang.size) else { return };
     let room = |(fit, pool): (&Fit, &PoolWork<'_>)| match fit {
@@ -178,6 +182,8 @@ fn limit_gang(work: &WaitingWork, pools: &[PoolWork<'_>], fits: &mut [Fit]) {
     let (size, room) =
         (size.min(work.count), fits.iter().zip(pools).map(room).fold(0, u32::saturating_add));
     for fit in fits.iter_mut().filter(|fit| size > room && matches!(fit, Fit::Yes(_))) {
-        *fit = Fit::No(format!("room for a gang of {size} Pods, where max_nodes allows {room}"));
+        *fit = Fit::No(format!(
+            "room for a gang of {size} Pods, but only {room} fit within max_nodes"
+        ));
     }
 }

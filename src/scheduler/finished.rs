@@ -5,11 +5,11 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use navarch_proto::fleet::record_job_results::{Entry, Failure};
 
 /// The share of a job failure, in thousandths, for a node that is solely responsible for it.
-const WHOLE: u32 = 1_000;
+const FULL_SHARE: u32 = 1_000;
 /// The maximum number of users whose job failures are counted per node and day.
 const MAX_USERS: usize = 16;
 
-/// A job that succeeded or failed. Work that was canceled or evicted did neither.
+/// A job that succeeded or failed. Canceled and evicted jobs are not included.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinishedWork {
     /// The owner: a Slurm user or a Kubernetes namespace.
@@ -46,7 +46,8 @@ pub fn count_results<'a>(
             let (jobs, shares) = counts.entry(id).or_default();
             *jobs = jobs.saturating_add(1);
             if share > 0 {
-                // A user's failures count once per node and day, so the largest share is kept.
+                // A user's failed jobs count only once per node and day, so only the failure with
+                // the largest share of the blame is kept.
                 let largest = shares.entry(user_hash(&work.user)).or_default();
                 *largest = share.max(*largest);
             }
@@ -63,20 +64,21 @@ pub fn count_results<'a>(
 }
 
 impl FinishedWork {
-    /// Returns each node with its share of the failure, in thousandths.
+    /// Returns each of the job's nodes with its share of the blame for a failure, in thousandths.
     fn shares(&self) -> impl Iterator<Item = (&str, u32)> {
         let count = u32::try_from(self.nodes.len()).unwrap_or(u32::MAX).max(1);
         let (named, share) = match &self.result {
             WorkResult::Succeeded => (None, 0),
-            WorkResult::Failed => (None, WHOLE / count),
+            WorkResult::Failed => (None, FULL_SHARE / count),
             WorkResult::NodeFailed(name) => (Some(name.as_str()), 0),
         };
         let others = self.nodes.iter().map(String::as_str).filter(move |name| Some(*name) != named);
-        others.map(move |name| (name, share)).chain(named.map(|name| (name, WHOLE)))
+        others.map(move |name| (name, share)).chain(named.map(|name| (name, FULL_SHARE)))
     }
 }
 
-/// Returns the 32-bit FNV-1a hash, which every leader and release computes alike. 0 is reserved.
+/// Hashes a user name with 32-bit FNV-1a, which is stable across replicas and releases. The result
+/// is never 0, which is reserved.
 fn user_hash(user: &str) -> u32 {
     let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
     user.bytes().fold(0x811c_9dc5, step).max(1)

@@ -42,9 +42,10 @@ pub struct PoolWork<'a> {
 /// Whether work fits a pool. The variants are ordered from the worst fit to the best.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fit {
-    /// The work is for another partition or other labels. The text names what it waits for.
+    /// The work selects a partition or node labels that the pool does not have. The string
+    /// describes what the work is waiting for.
     Elsewhere(String),
-    /// The work cannot run on the pool. The text names what it waits for.
+    /// The work cannot run on the pool. The string describes what the work is waiting for.
     No(String),
     /// The fit is unknown until a node of the pool has joined the scheduler.
     Unknown,
@@ -55,21 +56,21 @@ pub(crate) enum Fit {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Placement {
     pub(crate) nodes: u32,
-    /// What the job takes on each node.
+    /// The resources that the job uses on each of its nodes.
     pub(crate) request: Resources,
-    /// What an empty node has.
+    /// The resources of an empty node.
     pub(crate) capacity: Resources,
 }
 
 impl Placement {
-    /// Returns how many such jobs fit in `free`.
+    /// Returns how many copies of the job fit in the `free` resources.
     pub(crate) fn times_in(&self, free: &Resources) -> u32 {
         let needed = self.request.iter().filter(|(_, amount)| **amount > 0);
         let times = needed.map(|(name, amount)| free.get(name).unwrap_or(&0) / amount).min();
         u32::try_from(times.unwrap_or(1)).unwrap_or(u32::MAX)
     }
 
-    /// Returns how many such jobs can run on the same nodes at once, which is at least 1.
+    /// Returns how many copies of the job can share the same nodes. The result is at least 1.
     pub(crate) fn per_node(&self) -> u32 {
         self.times_in(&self.capacity).max(1)
     }
@@ -122,14 +123,15 @@ impl PoolWork<'_> {
         others.fold(resources, Ord::min)
     }
 
-    /// Returns whether a term selects this pool by its configured labels.
+    /// Returns whether a node selector term selects this pool by the pool's configured labels.
     fn is_named_by(&self, term: &[Requirement]) -> bool {
         let configured =
             |one: &Requirement| Some(one.allows(Some(self.node_labels.get(&one.key)?)));
         term.iter().filter_map(configured).reduce(|one, two| one && two).unwrap_or(false)
     }
 
-    /// Returns the fit if a new node may not meet a label requirement, or `None` if it will.
+    /// Checks a label requirement against a new node of the pool. Returns `None` if the node will
+    /// meet it, or else a negative or unknown verdict.
     fn unmet(
         &self,
         requirement: &Requirement,
@@ -214,11 +216,13 @@ impl PoolWork<'_> {
     }
 }
 
-/// Returns the fit if the work does not tolerate one of the node's taints, or else `None`.
+/// Checks the work's tolerations against the node's taints. Returns `None` if all taints are
+/// tolerated, or else a negative or unknown verdict.
 fn taint(work: &WaitingWork, shape: &NodeShape) -> Option<Fit> {
     let mut taints = shape.taints.iter();
     let taint = taints.find(|taint| !work.tolerations.iter().any(|one| one.covers(taint)))?;
-    // A young node may still have a taint that one of its daemons will remove.
+    // The fit is unknown for a node that has just joined, because one of its daemons may still
+    // remove the taint.
     Some(match shape.is_complete {
         true => Fit::No(format!("a node without the taint {}:{}", taint.key, taint.effect)),
         false => Fit::Unknown,

@@ -8,13 +8,15 @@ use crate::{Gang, PoolWork, SchedulerNode, WaitingWork, fit::Fit};
 /// How long unplaceable work is excluded from demand after the pool's last idle node is gone. This
 /// time doubles with each attempt, as does the time that the scheduler is given to place the work.
 const FIRST_PAUSE_MS: u64 = 30 * 60_000;
-/// The most doublings, which limits the pause to 16 hours.
+/// The maximum number of times that a job's exclusion from demand doubles, which caps it at 16
+/// hours.
 const MAX_DOUBLINGS: u32 = 5;
 
-/// What the leader has observed of one pool's idle nodes and pending work.
+/// Tracks one pool's idle nodes and pending jobs, to find jobs that stay pending despite idle
+/// nodes.
 #[derive(Debug, Default)]
 pub struct IdleCheck {
-    /// Since when each node has been idle, by name.
+    /// The time at which each idle node became idle, by node name.
     idle_since_ms: BTreeMap<String, u64>,
     jobs: BTreeMap<String, Observation>,
 }
@@ -24,14 +26,14 @@ struct Observation {
     first_seen_ms: u64,
     count: u32,
     /// The time since which the pool has had enough idle nodes for the job.
-    beside_idle_ms: Option<u64>,
+    enough_idle_since_ms: Option<u64>,
     /// How often the job was found to be unplaceable.
     failures: u32,
     /// The time until which the job is excluded from demand, and the scheduler's pending reason.
     pause: Option<(u64, String)>,
 }
 
-/// The pending work with one ID that may fit the pool.
+/// A pending job that may fit the pool. It combines all pending work with the same ID.
 #[derive(Default)]
 struct Candidate<'a> {
     work: Vec<&'a WaitingWork>,
@@ -48,10 +50,10 @@ impl IdleCheck {
         paused.map(|(id, reason)| (id.clone(), reason.clone())).collect()
     }
 
-    /// Forgets how long nodes have been idle, after a gap in the observations.
+    /// Resets the idle timers. Call this after a gap in the scheduler snapshots.
     pub fn interrupt(&mut self) {
         self.idle_since_ms.clear();
-        self.jobs.values_mut().for_each(|job| job.beside_idle_ms = None);
+        self.jobs.values_mut().for_each(|job| job.enough_idle_since_ms = None);
     }
 
     /// Records one snapshot. `idle` are the pool's ready and schedulable nodes without work, and
@@ -87,13 +89,14 @@ impl IdleCheck {
             .collect();
         let count = u32::try_from(usable.len()).unwrap_or(u32::MAX);
         let obstructed = u32::try_from(idle.len() - usable.len()).unwrap_or(u32::MAX);
-        // The scheduler may be keeping the idle nodes for a job that needs more of them.
+        // No job is marked unplaceable while any job needs more nodes than are idle, because the
+        // scheduler may be reserving the idle nodes for that job.
         let is_conclusive = count > 0 && counted.iter().all(|(_, job)| job.nodes <= count);
         let last_idle_ms = usable.into_iter().max().filter(|_| is_conclusive);
         let placement_ms = u64::try_from(placement_time.as_millis()).unwrap_or(u64::MAX);
         for (id, candidate) in &candidates {
             if let Some(job) = self.jobs.get_mut(*id) {
-                job.judge(candidate, last_idle_ms, placement_ms, now_ms);
+                job.update_exclusion(candidate, last_idle_ms, placement_ms, now_ms);
             }
         }
         obstructed
@@ -112,12 +115,20 @@ impl IdleCheck {
 }
 
 impl Observation {
-    /// `idle_ms` is the time since which the pool has had enough idle nodes, if it has.
-    fn judge(&mut self, job: &Candidate<'_>, idle_ms: Option<u64>, placement_ms: u64, now_ms: u64) {
+    /// Starts, extends or ends the job's exclusion from demand. `idle_ms` is the time since which
+    /// the pool has had enough idle nodes, or `None` if it has too few.
+    fn update_exclusion(
+        &mut self,
+        job: &Candidate<'_>,
+        idle_ms: Option<u64>,
+        placement_ms: u64,
+        now_ms: u64,
+    ) {
         let idle_ms = idle_ms.filter(|_| !job.work.iter().any(|work| work.is_delayed));
-        self.beside_idle_ms = idle_ms.map(|ms| self.beside_idle_ms.unwrap_or(now_ms).max(ms));
+        self.enough_idle_since_ms =
+            idle_ms.map(|ms| self.enough_idle_since_ms.unwrap_or(now_ms).max(ms));
         let doubled = |ms: u64, times: u32| ms.saturating_mul(1 << times.min(MAX_DOUBLINGS));
-        let is_overdue = self.beside_idle_ms.is_some_and(|since| {
+        let is_overdue = self.enough_idle_since_ms.is_some_and(|since| {
             since.saturating_add(doubled(placement_ms, self.failures)) <= now_ms
         });
         match &mut self.pause {
@@ -153,8 +164,8 @@ fn candidates<'a>(
             (Some(one), Some(Gang { size })) => {
                 let members = work.count.min(size.unwrap_or(u32::MAX));
                 let nodes = job.nodes.saturating_add(members.div_ceil(one.per_node()));
-                // A gang of known size is not capped at the pool's maximum, because one that
-                // exceeds it also waits for nodes of another pool.
+                // The node count of a gang of known size is not capped at `max_nodes`, because a
+                // gang that exceeds this pool is also waiting for nodes in another pool.
                 if size.is_some() { nodes } else { nodes.min(pool.max_nodes) }
             }
         };

@@ -1,4 +1,4 @@
-//! Packs jobs onto a pool's empty nodes, first fit.
+//! First-fit bin packing of jobs onto a pool's empty nodes.
 
 use crate::{Resources, fit::Placement, waiting::subtract};
 
@@ -12,7 +12,8 @@ pub(crate) struct Packing {
     open: Vec<Group>,
 }
 
-/// Identical sets of partly used nodes. Only jobs with the same number of nodes share a set.
+/// Node sets that have the same size and the same free resources. A set is the nodes that one job
+/// spans, and only jobs with the same node count can share it.
 #[derive(Clone)]
 struct Group {
     sets: u32,

@@ -1,4 +1,5 @@
-//! Learns what the scheduler can place on a pool's nodes from the nodes that have joined.
+//! Infers the resources, labels and taints of a pool's future nodes from the nodes that have joined
+//! the scheduler.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ pub(crate) const IDENTITY_LABELS: [&str; 3] =
     ["kubernetes.io/hostname", "navarch.dev/instance", "metadata.name"];
 /// Maximum labels or resources in a node shape. Node Feature Discovery sets about 100 labels.
 const MAX_ENTRIES: usize = 500;
-/// Maximum values kept per label. A label with more, such as a rack number, identifies nodes.
+/// Maximum values kept per label. A label with more values, such as a rack number, describes
+/// individual nodes rather than the pool.
 const MAX_VALUES: usize = 8;
 
 /// Returns the shape (resources, labels and taints) of the nodes at one launch location.
@@ -61,7 +63,7 @@ fn add_labels(shape: &mut NodeShape, node: &NodeShape) {
     }
 }
 
-/// Converts a node's labels to those of a shape.
+/// Converts a node's labels to the format of `NodeShape`, which has a list of values per label.
 pub(crate) fn label_values<'a>(
     labels: impl IntoIterator<Item = (&'a String, &'a String)>,
 ) -> BTreeMap<String, LabelValues> {

@@ -1,4 +1,4 @@
-//! What pending work requires of a node.
+//! The resource, label and quota requirements of pending work.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -20,32 +20,34 @@ pub struct WaitingWork {
     pub count: u32,
     /// The partitions in which the work may run. It is empty if the scheduler has no partitions.
     pub partitions: Vec<String>,
-    /// The least number of nodes that each job needs.
+    /// The minimum number of nodes that each job needs.
     pub nodes: u32,
-    /// The most nodes that each job may use, or `None` without a limit.
+    /// The maximum number of nodes that each job may use, or `None` if there is no limit.
     pub max_nodes: Option<u32>,
-    /// What a job needs on each of its nodes.
+    /// The resources that a job needs on each of its nodes.
     pub per_node: Resources,
-    /// What a job needs in all, however many nodes it uses.
+    /// The resources that a job needs in total across its nodes.
     pub total: Resources,
     /// Whether a job shares its nodes with no other job.
     pub is_exclusive: bool,
     /// Set if the jobs must start together with all other pending work that has the same `id`.
     pub gang: Option<Gang>,
-    /// Alternatives, each a list of requirements on a node's labels. Empty means any node.
+    /// The node selector terms, each a list of label requirements. A node must match at least one
+    /// term. An empty list matches any node.
     pub node_selector: Vec<Vec<Requirement>>,
     /// The taints that the work tolerates.
     pub tolerations: Vec<Toleration>,
     /// The quotas, such as licenses, that the jobs share with other pending work.
     pub quotas: Vec<Quota>,
-    /// Whether the scheduler accepted the work only after comparing it with the nodes that its
-    /// configuration defines.
+    /// Whether the scheduler checked at submission that its configured nodes can run the work, as
+    /// Slurm does.
     pub is_validated: bool,
     /// Whether the work may stay pending for a while even if enough nodes are idle.
     pub is_delayed: bool,
     /// The scheduler's reason for not starting the work. It may be empty.
     pub reason: String,
-    /// What the work waits for if more machines would not start it, or `None` if they would.
+    /// Why more machines would not start the work, phrased as what it is waiting for. `None` if the
+    /// work is waiting only for machines.
     pub not_for_machines: Option<String>,
 }
 
@@ -63,7 +65,7 @@ pub struct Quota {
 /// A group of Pods that start together or not at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Gang {
-    /// The least number of members that must start, if known.
+    /// The minimum number of Pods that must start together, if known.
     pub size: Option<u32>,
 }
 
@@ -91,9 +93,9 @@ pub enum Operator {
     Exists,
     /// The label is absent.
     DoesNotExist,
-    /// The label is a greater integer.
+    /// The label's value is an integer greater than the operand.
     Gt,
-    /// The label is a smaller integer.
+    /// The label's value is an integer less than the operand.
     Lt,
     /// An operator of a later Kubernetes release.
     #[serde(other)]
@@ -146,7 +148,7 @@ pub struct Toleration {
     pub key: String,
     /// `Equal`, which is the default, `Exists`, `Gt` or `Lt`.
     pub operator: String,
-    /// The value to compare the taint's with.
+    /// The value that is compared with the taint's value.
     pub value: String,
     /// The taint's effect. Empty means every effect.
     pub effect: String,
@@ -174,7 +176,7 @@ pub(crate) fn add(sum: &mut Resources, more: &Resources) {
     }
 }
 
-/// Raises each amount in `most` to that in `other`.
+/// Sets each resource in `most` to the maximum of its amounts in `most` and `other`.
 pub(crate) fn raise(most: &mut Resources, other: &Resources) {
     for (name, amount) in other {
         let known = most.entry(name.clone()).or_default();

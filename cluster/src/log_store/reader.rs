@@ -48,7 +48,8 @@ impl LogStore {
                         all.extend(entries);
                         return Ok(all);
                     }
-                    // Each attempt makes progress, however fast the cache evicts entries.
+                    // A partial result is kept, so that the read makes progress however fast the
+                    // cache evicts entries.
                     ReadAttempt::Part(entries) => {
                         let Some(last) = entries.last() else { break };
                         next = last.log_id.index + 1;

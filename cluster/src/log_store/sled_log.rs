@@ -161,8 +161,8 @@ impl LogStorage for SledLog {
                     limit: ENTRY_BYTES_MAX,
                 });
             }
-            // A membership entry gets its own group, because its size is not counted and a
-            // multi-entry group must fit one record.
+            // A membership entry is written as a separate entry group, because the size estimate
+            // ignores memberships and a group of several entries must fit in one record.
             let alone = matches!(entry.payload, LogEntryPayload::Membership(_));
             if alone || self.builder.len() + cost > self.record_bytes_max {
                 self.write_group()?;

@@ -13,7 +13,8 @@ use super::{
 };
 use crate::context::Context;
 
-/// Turns a conflict at an acknowledged entry into an error, so that the peer counts as unreachable.
+/// Returns an error if the peer reports a log conflict at an entry that it had already
+/// acknowledged, so that the peer counts as unreachable. Other results pass through.
 pub(super) fn check(
     context: &Context,
     peer: &Peer,
@@ -29,8 +30,8 @@ pub(super) fn check(
         return Ok(result);
     }
     let message = format!(
-        "it has lost log entry {}, which it had acknowledged, so its data directory is outdated; \
-         replace the replica",
+        "the replica has lost log entry {}, which it had acknowledged, so its data directory is \
+         outdated; remove the replica and add it again with an empty data directory",
         log_id.index
     );
     Err(rpc_error(peer, &Status::failed_precondition(message)))

@@ -81,9 +81,9 @@ pub(crate) fn encode_vote_request(
     }
 }
 
-/// Decodes a vote request. `own` is the receiving replica's vote. In a leadership transfer, earlier
-/// releases omit the old leader, so it is taken to be the leader of the term before the
-/// candidate's.
+/// Decodes a vote request. `own` is the receiving replica's vote. Earlier releases do not name the
+/// outgoing leader in a leadership transfer. The leader in `own` is then assumed, provided that its
+/// term directly precedes the candidate's term.
 pub(crate) fn decode_vote_request(
     call: &peer::VoteCall,
     own: Vote,

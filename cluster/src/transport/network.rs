@@ -88,7 +88,8 @@ impl PeerNetwork {
     pub(crate) async fn append(&self, request: &AppendRequest) -> Result<AppendResult, RpcError> {
         let mut client = self.client(self.lane)?;
         let call = encode_append(request, Some(self.envelope()));
-        // openraft suggests one heartbeat interval, but a later response still renews the lease.
+        // The timeout is a whole lease instead of the heartbeat interval that openraft suggests,
+        // because a slower response still renews the lease.
         let reply = self.call(self.context.lease(), client.append(call)).await?;
         decode_append_result(&reply).map_err(|error| codec_error(&error))
     }
@@ -139,7 +140,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
-        // A heartbeat is a stream of one item, for which a unary call is cheaper.
+        // Heartbeats use unary calls, which are cheaper than opening a stream for a single request.
         if self.lane == Lane::Urgent {
             return stream_append_sequential(self, input, option);
         }

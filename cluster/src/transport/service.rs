@@ -26,8 +26,8 @@ use crate::{
     types::TypeConfig,
 };
 
-/// During a longer sync, the replica rejects heartbeats, so that the leader does not count a replica
-/// with a hung disk as live.
+/// While a disk sync has been running for longer than this limit, the replica rejects heartbeats,
+/// so that the leader does not count a replica with a hung disk as live.
 const LONGEST_SYNC: Duration = Duration::from_secs(3);
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;

@@ -7,8 +7,8 @@ use std::{
 use navarch_provider::timestamp::{self, millis};
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of nodes in the heartbeat log, above the largest fleet tested. The oldest node is
-/// evicted first.
+/// Maximum number of nodes in the heartbeat log, which exceeds the largest fleet tested. The oldest
+/// node is evicted first.
 const NODE_LIMIT: usize = 200_000;
 /// Maximum number of periods stored per node. The oldest period is evicted first.
 const PERIOD_LIMIT: usize = 16;

@@ -27,7 +27,8 @@ impl Limits {
         let gained = now.since(*last).as_secs_f64() * f64::from(*refill);
         *tokens = (*tokens + gained).min(full);
         *last = now;
-        // The small tolerance admits a caller that waits exactly the documented time.
+        // The comparison tolerates rounding errors, so that a caller at exactly the documented rate
+        // is not throttled.
         let is_served = *tokens > 1.0 - Duration::from_millis(1).as_secs_f64();
         if is_served {
             *tokens -= 1.0;

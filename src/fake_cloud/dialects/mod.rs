@@ -39,7 +39,8 @@ impl Dialect {
         match self {
             Self::Http => MachineIds::Native,
             Self::Aws => MachineIds::Ec2,
-            // On these clouds, the name is the only ID that a machine can read about itself.
+            // On Lambda and Google Cloud, the name is the only ID that a machine can read about
+            // itself.
             Self::Lambda | Self::Gcp => MachineIds::Names,
         }
     }

@@ -225,8 +225,8 @@ impl Access {
     }
 }
 
-/// Refuses the keys that [`Access`] does not apply. Extensions are meant for other programs, and
-/// responses are never compressed.
+/// Rejects unsupported kubeconfig keys. Two keys are safe to ignore: `extensions`, which is meant
+/// for other programs, and `disable-compression`, because responses are never compressed.
 fn check_keys(section: &str, keys: &BTreeMap<String, Value>) -> Result<(), String> {
     let is_harmless = |key: &str| matches!(key, "extensions" | "disable-compression");
     let mut set = keys.iter().filter(|(_, value)| !value.is_null() && **value != "");
@@ -234,7 +234,7 @@ fn check_keys(section: &str, keys: &BTreeMap<String, Value>) -> Result<(), Strin
         .map_or(Ok(()), |(key, _)| Err(unsupported_key(section, key)))
 }
 
-/// Returns the cluster as it is passed to a credential plugin. Source: "Client Authentication
+/// Returns the cluster information to pass to a credential plugin. Source: "Client Authentication
 /// (v1)", Kubernetes reference.
 fn cluster_info(cluster: &Cluster, folder: &Path) -> Value {
     let file = || fs::read(folder.join(cluster.certificate_authority.as_ref()?)).ok();

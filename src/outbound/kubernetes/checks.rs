@@ -6,7 +6,7 @@ use rustls::{
 /// The maximum number of characters of a key that a message quotes.
 const KEY_LIMIT: usize = 32;
 
-/// Returns the error message for a key in a section of a kubeconfig that Navarch does not apply.
+/// Returns the error message for an unsupported key in a kubeconfig section.
 pub fn unsupported_key(section: &str, key: &str) -> String {
     // If the space after a colon is missing, a secret value becomes part of the YAML key, so only
     // the start of the key is quoted.
@@ -33,7 +33,8 @@ pub fn check_client_certificate(pem: &[u8]) -> Result<(), String> {
         Err(_) => "is not in PEM format",
         Ok(certificate) => match ParsedCertificate::try_from(&certificate) {
             Ok(_) => return Ok(()),
-            // rustls has no variant for this error, and its message blames the peer.
+            // rustls has no error variant for an unsupported certificate version, so its text is
+            // matched. That text is replaced, because it blames the peer's certificate.
             Err(error) if error.to_string().contains("UnsupportedCertVersion") => {
                 "is an X.509 version 1 certificate, which is not supported"
             }

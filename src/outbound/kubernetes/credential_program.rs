@@ -24,7 +24,7 @@ const REFRESH_MARGIN_MS: u64 = 60_000;
 /// How long a token without an expiry time is cached, in milliseconds.
 const DEFAULT_LIFETIME_MS: u64 = 600_000;
 /// The replica's secrets, which are removed from the plugin's environment.
-const WITHHELD: [&str; 2] = ["NAVARCH_AUTH_TOKEN", "NAVARCH_AGENT_TOKEN"];
+const SECRET_VARIABLES: [&str; 2] = ["NAVARCH_AUTH_TOKEN", "NAVARCH_AGENT_TOKEN"];
 
 /// An exec credential plugin, such as `aws eks get-token`. Source: "client-go credential plugins",
 /// Kubernetes documentation.
@@ -98,18 +98,18 @@ impl CredentialProgram {
         self
     }
 
-    /// Checks the plugin's keys, and sets the cluster that it receives if `provideClusterInfo` is
-    /// true.
+    /// Validates the kubeconfig's `exec` section, and stores the cluster information to pass to the
+    /// plugin if `provideClusterInfo` is true.
     ///
     /// # Errors
     ///
-    /// Returns a message that names a key that is not supported.
+    /// Returns a message that names the unsupported key.
     pub fn for_cluster(mut self, mut cluster: Value) -> Result<Self, String> {
         if let Some(key) = self.unknown.keys().next() {
             return Err(unsupported_key("`exec`", key));
         }
         if self.interactive_mode.as_deref() == Some("Always") {
-            return Err(unsupported_key("`exec` with the value Always", "interactiveMode"));
+            return Err(unsupported_key("`exec` section when set to Always", "interactiveMode"));
         }
         if let Value::Object(keys) = &mut cluster {
             keys.retain(|_, value| !value.is_null());
@@ -171,7 +171,7 @@ impl CredentialProgram {
         }
         let variables = self.env.iter().flatten().map(|one| (&one.name, &one.value));
         let mut command = Command::new(&self.command);
-        for name in WITHHELD {
+        for name in SECRET_VARIABLES {
             command.env_remove(name);
         }
         command

@@ -1,5 +1,5 @@
-//! Finds AWS credentials in the order of the AWS CLI (`create_credential_resolver` in botocore), but
-//! asks the instance metadata service only with `credentials: instance`.
+//! Looks for AWS credentials in the same order as the AWS CLI (`create_credential_resolver` in
+//! botocore), but queries the instance metadata service only if `credentials: instance` is set.
 
 use std::{io, path::PathBuf};
 
@@ -30,7 +30,7 @@ const NONE_FOUND: &str = "no AWS credentials were found in this replica's enviro
     files of the AWS CLI; provide them and restart the replica, or set `credentials: instance` to \
     use the instance role";
 
-/// The settings of a profile that are a source of credentials.
+/// The keys that configure a credential source in an AWS profile.
 const SOURCES: [&str; 6] = [
     "role_arn",
     "sso_session",
@@ -40,23 +40,25 @@ const SOURCES: [&str; 6] = [
     "login_session",
 ];
 
-/// The places where one provider looks for credentials.
+/// The credential sources that one AWS provider tries in order.
 pub(super) struct Chain {
     services: Services,
     environment: Environment,
     /// The region of the Security Token Service.
     region: String,
-    /// The metadata service, if the configuration allows it.
+    /// The URL of the instance metadata service, if the configuration allows its use.
     metadata: Option<Url>,
 }
 
-/// The contents of the AWS CLI's two files, which are empty if a file does not exist.
+/// The contents of the AWS CLI's `config` and `credentials` files. A missing file reads as empty.
 struct Files {
     config: String,
     credentials: String,
 }
 
 impl Chain {
+    /// Creates the credential chain without loading credentials.
+    ///
     /// # Errors
     /// Fails if the replica has no source of credentials at all.
     pub(super) fn new(
@@ -74,7 +76,8 @@ impl Chain {
         if has_source { Ok(chain) } else { Err(NONE_FOUND.to_owned()) }
     }
 
-    /// Loads credentials. The files are read anew, because tools rewrite them.
+    /// Loads credentials. The AWS CLI's files are reread each time, because other tools rewrite
+    /// them.
     pub(super) async fn load(&self) -> Result<Credentials, ProviderError> {
         let named = CloudOptions(&self.services.spec).text("profile");
         if let Some(metadata) = &self.metadata
@@ -104,7 +107,8 @@ impl Chain {
             return provide(provider.build(), "web identity").await;
         }
         if SOURCES.iter().any(|key| has(key)) {
-            // Unlike the SDK, the AWS CLI prefers a credentials file key to `credential_process`.
+            // An access key in the credentials file takes precedence over `credential_process`, as
+            // in the AWS CLI. The SDK uses the opposite order.
             let only_keys = Files { config: String::new(), credentials: files.credentials.clone() };
             let key = only_keys.profile(name).await?.and_then(|one| key_of(&one));
             return match key.filter(|_| !SOURCES[..3].iter().any(|key| has(key))) {
@@ -133,8 +137,8 @@ impl Chain {
             async move {
                 let metadata = metadata.ok_or_else(|| {
                     CredentialsError::invalid_configuration(
-                        "it needs the instance metadata service; to allow that, set `credentials: \
-                         instance` and `profile` in the provider's configuration",
+                        "the profile needs the instance metadata service; to allow that, set \
+                         `credentials: instance` and `profile` in the provider's configuration",
                     )
                 })?;
                 let key = instance_role::load(&services, &metadata).await;
@@ -200,7 +204,8 @@ impl Chain {
             let Some(path) = path else { return Ok(String::new()) };
             match credentials_file::read(&path) {
                 Ok(text) => Ok(unindented(&text)),
-                // Services often cannot access their home directory. That counts as a missing file.
+                // A file in an inaccessible directory counts as missing, because system services
+                // often cannot access their home directory.
                 Err(error) if error.kind() == io::ErrorKind::NotFound || !path.exists() => {
                     Ok(String::new())
                 }

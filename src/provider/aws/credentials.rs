@@ -50,7 +50,10 @@ impl Credentials {
         let loaded = match (result, before.filter(is_valid)) {
             (Ok(credentials), _) => self.loaded(&credentials),
             (Err(error), Some(valid)) => {
-                tracing::warn!(%error, "cannot renew the AWS credentials, which are still valid");
+                tracing::warn!(
+                    %error,
+                    "cannot renew the AWS credentials; the cached credentials are still valid"
+                );
                 Loaded { refresh_at: now + RETRY_DELAY, ..valid }
             }
             (Err(error), None) => {

@@ -81,7 +81,7 @@ impl Ec2 {
         self.send(api, ("ec2", region, action), body, purpose).await
     }
 
-    /// Asks the Security Token Service whom the credentials belong to. This needs no permission.
+    /// Queries the Security Token Service for the caller's identity, which needs no IAM permission.
     pub(super) async fn caller<T: DeserializeOwned>(
         &self,
         sts: &CloudApi,

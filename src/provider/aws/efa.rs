@@ -30,7 +30,8 @@ pub(super) fn cards(instance_type: &str, network: &Network) -> Result<Vec<Card>,
         }
         // With a single interface, the instance can still have a public address.
         1 => return Ok(vec![card(0, 0, "efa")]),
-        // Each GPU is connected to four network cards, and one of them gives it full bandwidth.
+        // On p6e-gb200, each GPU is connected to four network cards but needs only one for full
+        // bandwidth, so every fourth card gets an EFA interface.
         _ if instance_type.starts_with("p6e-gb200") => (1..cards).step_by(4).collect(),
         // If a type has more network cards than EFA interfaces, its first card has no EFA.
         _ => (cards.saturating_sub(adapters)..cards).collect(),

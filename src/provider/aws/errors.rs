@@ -39,7 +39,8 @@ pub(super) fn refused(kind: Kind, reply: &Reply, now_ms: u64) -> ProviderError {
         error_text = format!("{}: {}", reply.status, quote(&reply.body));
     }
     match code.as_str() {
-        // There is one such code for instances, hosts, reserved instances, volumes and more.
+        // EC2 has separate `Insufficient...Capacity` codes for instances, hosts, reserved
+        // instances, volumes and more.
         code if code.starts_with("Insufficient") && code.contains("Capacity") => {
             ProviderError::Capacity(error_text)
         }

@@ -67,7 +67,8 @@ fn parse(text: &str, role: &str, now_ms: u64) -> Result<Credentials, ProviderErr
             "the credentials for role {role} have expired"
         )));
     }
-    // The expiry is omitted so that the key is reloaded every minute, because EC2 rotates it early.
+    // EC2 rotates role credentials before they expire. Omitting the expiry makes the cache reload
+    // them every minute.
     Ok(Credentials::new(
         key.access_key_id,
         key.secret_access_key,

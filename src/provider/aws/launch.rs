@@ -163,7 +163,7 @@ impl LaunchOptions {
 /// Returns the latest Deep Learning base image with NVIDIA's driver, as a public SSM parameter.
 /// Source: "Finding the ID of a DLAMI", Deep Learning AMIs guide.
 fn default_image(instance_type: &str) -> String {
-    // These GPU types have Graviton or Grace processors.
+    // The g5g (Graviton) and `-gb` (Grace) instance types need an Arm image.
     let is_arm = instance_type.starts_with("g5g.") || instance_type.contains("-gb");
     let architecture = if is_arm { "arm64" } else { "x86_64" };
     format!(
@@ -190,6 +190,7 @@ impl Form {
         groups: &[String],
         public: &str,
     ) -> Result<(), ProviderError> {
+        // EC2 assigns a public IP address only to an instance with a single network interface.
         // Source: `AssociatePublicIpAddress` in `InstanceNetworkInterfaceSpecification`.
         if cards.len() > 1 && public == "true" {
             let message = "EC2 gives no public address to an instance with several network cards; \

@@ -37,7 +37,8 @@ const MAX_REQUEST_AGE: Duration = Duration::from_secs(20 * 3_600);
 /// How long a new instance may be invisible ("Eventual consistency in the Amazon EC2 API").
 const NOT_FOUND_GRACE: Duration = Duration::from_secs(300);
 
-/// Page sizes. EC2's maximum of 1,000 instances, with 32 network cards each, may be too large.
+/// The page sizes for listing instances and instance types. At EC2's maximum of 1,000 instances,
+/// with 32 network cards each, a response may be too large.
 const PAGE: &str = "200";
 const TYPES_PAGE: &str = "100";
 /// Maximum number of pages per listing, as a guard against endless pagination.
@@ -189,7 +190,8 @@ impl Provider for AwsProvider {
         let answer = self.ec2.call(region, "RunInstances", &parameters, change).await;
         let answer: Reservation = match answer {
             Err(error) if has_code(&error, &[MISMATCH, ENDED]) => {
-                // The request changed (for example, a new AMI), or its instance has terminated.
+                // EC2 has already launched an instance for this client token. Since then, the
+                // request has changed (for example, a new AMI) or the instance has terminated.
                 return self.find_launched(order, region, "the launch already succeeded").await;
             }
             answer => answer?,
@@ -292,7 +294,8 @@ impl Provider for AwsProvider {
     }
 
     async fn reservations(&self, id: &str) -> Result<Vec<crate::Reservation>, ProviderError> {
-        // An ARN names a group of reservations, which may be in several zones.
+        // An ARN is not looked up, because it names a group of reservations that may span several
+        // zones.
         if id.starts_with("arn:") {
             return Ok(Vec::new());
         }

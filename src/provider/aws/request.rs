@@ -145,7 +145,7 @@ impl AwsProvider {
         sent.push(("DryRun".to_owned(), "true".to_owned()));
         let change = Purpose::Change { session: 0 };
         match self.ec2.call::<Done>(region, "RunInstances", &sent, change).await {
-            // EC2 reports a successful dry run as this error.
+            // EC2 reports a successful dry run as the error `DryRunOperation`.
             Err(error) if has_code(&error, &["DryRunOperation"]) => {
                 Ok(OrderCheck { shown: shown.to_owned(), warnings })
             }
@@ -167,7 +167,8 @@ impl AwsProvider {
     }
 }
 
-const UNREAD_TEMPLATE: &str = "the launch template cannot be read, so the provider's image, key, \
-    network and disk are left out; allow ec2:DescribeLaunchTemplateVersions";
+const UNREAD_TEMPLATE: &str = "the launch template cannot be read, so launch requests omit the \
+    provider's image, key, network and disk settings; grant the IAM permission \
+    ec2:DescribeLaunchTemplateVersions";
 const OWN_USER_DATA: &str = "the pool's user data overrides the launch template's user data; move \
     the template's commands to `user_data_file`, or set `user_data: none`";

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::{MachineEnd, ProviderError, Reservation, timestamp};
 
-/// How long before a Capacity Block ends EC2 terminates its instances. UltraServers use the second
-/// value. Source: "How Amazon EC2 Capacity Blocks work", EC2 user guide.
+/// EC2 terminates a Capacity Block's instances this long before the block ends. UltraServers use
+/// `ULTRA_SERVER_CLEAN_UP_MS`. Source: "How Amazon EC2 Capacity Blocks work", EC2 user guide.
 const CLEAN_UP_MS: u64 = 1_800_000;
 const ULTRA_SERVER_CLEAN_UP_MS: u64 = 3_600_000;
 

@@ -1,5 +1,5 @@
-//! Sends terminations in batches, because EC2 limits the calls of the whole account ("Request
-//! throttling for the Amazon EC2 API").
+//! Sends terminations in batches, because EC2's API rate limit is shared by the whole account
+//! ("Request throttling for the Amazon EC2 API").
 
 use std::sync::{Mutex, PoisonError};
 
@@ -11,12 +11,13 @@ use super::{
 };
 use crate::{MachineState, ProviderError, Termination};
 
-/// The most instance IDs in one call. EC2 recommends smaller batches than its limit of 1,000.
+/// Maximum number of instance IDs per call. EC2 recommends smaller batches than its limit of 1,000.
 const BATCH: usize = 100;
 
 type Outcome = Result<Termination, ProviderError>;
 
-/// Terminations that arrive while a call is under way share the next call.
+/// Batches termination requests. Requests that arrive during an EC2 call are sent together in the
+/// next call.
 #[derive(Default)]
 pub(super) struct Terminations {
     waiting: Mutex<Vec<Waiting>>,
@@ -49,7 +50,8 @@ impl Terminations {
         }
         match shared.try_recv() {
             Ok(outcome) => outcome,
-            // One unknown or protected instance fails the whole batch, so each is retried alone.
+            // One unknown or termination-protected instance fails the whole batch, so each instance
+            // is then retried in a separate call.
             Err(_) => {
                 drop(shared);
                 Ok(outcome_of(&send(ec2, &group, &[id]).await?, id))

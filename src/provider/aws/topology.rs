@@ -1,4 +1,4 @@
-//! The locations of instances. Source: `DescribeInstanceTopology`, EC2 API reference.
+//! Reads the network topology of instances. Source: `DescribeInstanceTopology`, EC2 API reference.
 
 use serde::Deserialize;
 
@@ -42,7 +42,8 @@ pub(super) async fn locations(
         let named =
             (1..).zip(batch).map(|(number, id)| (format!("InstanceId.{number}"), (*id).to_owned()));
         match pages(ec2, region, named.collect()).await {
-            // One ID of a terminated instance or of another region may fail the whole call.
+            // A single instance that is terminated or in another region may fail the whole call.
+            // The fallback lists the topology of the entire region.
             Err(error) if has_code(&error, &UNKNOWN_MACHINE) => {
                 let whole_region = parameters([("MaxResults", &BATCH.to_string())]);
                 return pages(ec2, region, whole_region).await;

@@ -6,7 +6,7 @@ use super::options::CloudOptions;
 use crate::{Machine, MachineState, timestamp::millis};
 
 /// How long a terminated machine stays in listings. It can be fetched by ID indefinitely.
-const TERMINATED_SHOWN: Duration = Duration::from_secs(3_600);
+const LISTING_RETENTION: Duration = Duration::from_secs(3_600);
 
 /// The record of one simulated machine. Its state at any time is derived from its launch and
 /// termination times.
@@ -67,7 +67,7 @@ impl MachineRecord {
     /// Returns whether the machine terminated too long ago to appear in listings.
     pub(super) fn long_gone(&self, options: &CloudOptions, at_ms: u64) -> bool {
         self.ended_ms.is_some_and(|ended| {
-            at_ms > self.gone_from_ms(options, ended).saturating_add(millis(TERMINATED_SHOWN))
+            at_ms > self.gone_from_ms(options, ended).saturating_add(millis(LISTING_RETENTION))
         })
     }
 

@@ -112,7 +112,7 @@ impl Access {
         Ok(Self { source, last: Mutex::default() })
     }
 
-    /// Describes whom the tokens belong to.
+    /// Describes the user or service account that the access tokens authenticate as.
     pub(super) async fn identity(&self, services: &Services) -> Result<String, ProviderError> {
         Ok(match &self.source {
             Source::ServiceAccount { client_email, .. } => client_email.clone(),
@@ -205,7 +205,7 @@ fn read(path: &str) -> Result<Source, String> {
 
 fn parse(text: &str, path: &str) -> Result<Source, String> {
     let wrong = |error: String| {
-        format!("{path} is not a credentials file of Google Cloud: {}", quote(error.as_bytes()))
+        format!("{path} is not a Google Cloud credentials file: {}", quote(error.as_bytes()))
     };
     let file: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
         .map_err(|error| wrong(error.to_string()))?;

@@ -63,21 +63,24 @@ impl GcpProvider {
                 let lacking = lacking.copied().collect::<Vec<_>>().join(", ");
                 if !lacking.is_empty() {
                     let project = &self.project;
-                    let message =
-                        format!("grant these permissions in project {project}: {lacking}");
+                    let message = format!(
+                        "the credentials lack access; grant these permissions in project \
+                         {project}: {lacking}"
+                    );
                     return Err(ProviderError::Unauthorized(message));
                 }
                 if !granted.iter().any(|has| has == RESET) {
                     check.warnings.push(format!("restarts need the permission {RESET}"));
                 }
                 check.shown =
-                    "the project's permissions allow it; Google has no dry run".to_owned();
+                    "the project's permissions allow the launch; Google has no dry run".to_owned();
             }
         }
         Ok(check)
     }
 
-    /// Source: `projects.testIamPermissions`, Cloud Resource Manager API v1.
+    /// Returns the subset of `permissions` that the credentials have on the project. Source:
+    /// `projects.testIamPermissions`, Cloud Resource Manager API v1.
     async fn granted(&self, permissions: &[&str]) -> Result<Vec<String>, ProviderError> {
         let api = self.services.api(self.services.url_or(RESOURCE_MANAGER))?;
         let method = format!("{}:testIamPermissions", self.project);

@@ -26,8 +26,8 @@ struct Reason {
     reason: String,
 }
 
-/// Returns whether Compute Engine itself says that a resource does not exist. A proxy or a wrong
-/// URL can answer 404 too.
+/// Returns whether Compute Engine itself reports that a resource does not exist. A proxy or a wrong
+/// URL can also cause a 404.
 pub(super) fn is_missing(reply: &Reply) -> bool {
     reply.status == StatusCode::NOT_FOUND
         && serde_json::from_slice::<ErrorBody>(&reply.body)

@@ -128,6 +128,7 @@ impl InsertOptions {
         json!({ "boot": true, "autoDelete": true, "initializeParams": made })
     }
 
+    /// Builds the instance's network interfaces: the primary interface and those in `extra_nics`.
     /// Source: "Create an AI-optimized instance", AI Hypercomputer.
     fn interfaces(&self, terms: &OrderTerms, zone: &str) -> Value {
         let card = |subnetwork: &str, network: &str| {

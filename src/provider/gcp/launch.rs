@@ -22,7 +22,7 @@ use crate::{
 /// `requestId`.
 const MAX_REQUEST_AGE: Duration = Duration::from_secs(3_600);
 
-/// The most unfinished insert operations that are remembered.
+/// Maximum number of unfinished insert operations to track.
 const MAX_UNFINISHED: usize = 10_000;
 
 /// Converts an instance ID to the UUID that Google requires as an idempotency key.
@@ -40,7 +40,7 @@ pub(super) fn request_id(instance_id: &str) -> Uuid {
 pub(super) fn zone_of(terms: &OrderTerms) -> Result<&str, ProviderError> {
     let zone = terms.spec.zone.as_str();
     if zone.is_empty() {
-        let message = "Google Cloud needs a region or a zone; set `region` or `zones` of the pool";
+        let message = "Google Cloud needs a region or a zone; set the pool's `region` or `zones`";
         return Err(ProviderError::Invalid(message.to_owned()));
     }
     if !terms.spec.region.is_empty() && region(zone) != terms.spec.region {

@@ -305,8 +305,8 @@ impl Provider for GcpProvider {
         }
     }
 
-    /// Sources: "Report faulty host", AI Hypercomputer; `instances.reportHostAsFaulty` in the
-    /// discovery document.
+    /// Reports the machine's host to Google as faulty. Sources: "Report faulty host", AI
+    /// Hypercomputer; `instances.reportHostAsFaulty` in the discovery document.
     async fn repair_host(
         &self,
         provider_ref: &str,

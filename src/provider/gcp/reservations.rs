@@ -1,4 +1,4 @@
-//! Reservations. Source: `Reservation` in Compute Engine's discovery document.
+//! Reads capacity reservations. Source: `Reservation` in Compute Engine's discovery document.
 
 use serde::Deserialize;
 

@@ -1,6 +1,6 @@
-//! What an instance template sets. A field of an insert request overrides the template's, and a list
-//! replaces the template's whole list. Source: "Create a VM from an instance template", Compute
-//! Engine.
+//! Reads instance templates and merges them into insert requests. A field in the request overrides
+//! the template's value, and a list replaces the template's whole list. Source: "Create a VM from
+//! an instance template", Compute Engine.
 
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -76,7 +76,8 @@ impl Template {
         self.list("/metadata/items").iter().any(|item| item["key"] == "user-data")
     }
 
-    /// Merges the template's metadata items into `own`. The SSH keys of both are kept.
+    /// Merges the template's metadata items into the request's items (`own`), which take
+    /// precedence. SSH keys are combined instead.
     pub(super) fn with_metadata(&self, mut own: Vec<Value>) -> Vec<Value> {
         let count = own.len();
         for item in self.list("/metadata/items") {
@@ -110,7 +111,8 @@ impl Template {
             for (field, value) in own.iter().filter(|_| is_boot) {
                 made[*field] = json!(value);
             }
-            // A template names a disk type, but an instance needs its path.
+            // A template gives a disk type by name, but an insert request needs the type's zonal
+            // path.
             if let Some(name) = made["diskType"].as_str().filter(|name| !name.contains('/')) {
                 made["diskType"] = json!(format!("zones/{zone}/diskTypes/{name}"));
             }

@@ -112,7 +112,8 @@ struct ResourceStatus {
     physical_host_topology: HostTopology,
 }
 
-/// Source: `ResourceStatusPhysicalHostTopology` in the discovery document.
+/// The physical location of an instance's host. Source: `ResourceStatusPhysicalHostTopology` in the
+/// discovery document.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct HostTopology {
@@ -141,7 +142,8 @@ impl Instance {
         Some(MachineEnd { machine: self.name.clone(), at_ms, cause: cause.to_owned() })
     }
 
-    /// A sub-block is an NVLink domain only for the A4X types, whose NVLink connects machines.
+    /// Returns the machine's cluster, block and sub-block as its network location. The sub-block is
+    /// also the NVLink domain, but only for A4X types, whose NVLink spans several machines.
     pub(super) fn location(&self) -> MachineLocation {
         let HostTopology { cluster, block, subblock } =
             &self.resource_status.physical_host_topology;

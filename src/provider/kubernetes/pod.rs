@@ -16,7 +16,8 @@ const LABELS: &str = "navarch.labels";
 const TYPE: &str = "navarch.instance-type";
 const REGION: &str = "navarch.region";
 const CA: &str = "navarch.ca";
-/// Source: "Well-Known Labels, Annotations and Taints", reference of Kubernetes.
+/// The node label that holds the instance type. Source: "Well-Known Labels, Annotations and
+/// Taints", Kubernetes reference.
 const NODE_TYPE: &str = "node.kubernetes.io/instance-type";
 const NODE_ZONE: &str = "topology.kubernetes.io/zone";
 const GPU: &str = "nvidia.com/gpu";

@@ -94,9 +94,9 @@ impl KubernetesProvider {
         let reply = self.api.send(request, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => Kind::Read.decode(&reply).map(Some),
-            // Check what was not found, because a 404 for the namespace does not show that the Pod
-            // is gone.
-            StatusCode::NOT_FOUND if is_of_pod(&reply.body) => Ok(None),
+            // The 404 must refer to the Pod. A 404 for the namespace does not show that the Pod is
+            // gone.
+            StatusCode::NOT_FOUND if refers_to_pod(&reply.body) => Ok(None),
             _ => Err(refused(Kind::Read, &reply)),
         }
     }
@@ -117,7 +117,7 @@ impl KubernetesProvider {
         let reply = self.api.send(self.api.with_session(request, session), Kind::Change).await?;
         match reply.status {
             StatusCode::OK | StatusCode::ACCEPTED => Ok(true),
-            StatusCode::NOT_FOUND if is_of_pod(&reply.body) => Ok(false),
+            StatusCode::NOT_FOUND if refers_to_pod(&reply.body) => Ok(false),
             StatusCode::CONFLICT => Ok(false),
             _ => Err(refused(Kind::Change, &reply)),
         }
@@ -157,7 +157,7 @@ impl KubernetesProvider {
 }
 
 /// Returns whether a 404 response refers to the Pod, as opposed to its namespace.
-fn is_of_pod(body: &[u8]) -> bool {
+fn refers_to_pod(body: &[u8]) -> bool {
     let status: Value = serde_json::from_slice(body).unwrap_or_default();
     status["details"]["kind"] == "pods"
 }

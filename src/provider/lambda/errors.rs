@@ -21,7 +21,8 @@ struct ErrorDetail {
     suggestion: Option<String>,
 }
 
-/// Returns whether Lambda says that the object does not exist. Another 404 may come from a gateway.
+/// Returns whether Lambda itself reports that the object does not exist. A gateway can also return
+/// 404.
 pub(super) fn is_missing(reply: &Reply) -> bool {
     reply.status == StatusCode::NOT_FOUND
         && serde_json::from_slice::<ErrorBody>(&reply.body)

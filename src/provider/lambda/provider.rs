@@ -74,8 +74,8 @@ impl LambdaProvider {
         let name = |one: &Instance| {
             one.launch_name().or(one.name.as_deref()).unwrap_or_default().to_owned()
         };
-        // If machines share a name, the cached one keeps it as its ID, or else one that Navarch
-        // tagged.
+        // If several machines share a name, only the first can use the name as its ID. The machine
+        // already cached under that name sorts first, followed by machines that Navarch tagged.
         listed.sort_by_cached_key(|one| {
             (ids.get(&name(one)) != Some(&one.id), one.launch_name().is_none(), one.id.clone())
         });
@@ -88,7 +88,8 @@ impl LambdaProvider {
             found.insert(id.clone(), one.id.clone());
             machines.push(one.into_machine(id));
         }
-        // A machine that is missing from one listing can still be looked up by its Lambda ID.
+        // Old cache entries are kept, so that a machine that is missing from one listing can still
+        // be looked up by its Lambda ID.
         ids.extend(found);
         Ok(machines)
     }
@@ -160,7 +161,7 @@ fn check(spec: &OrderSpec) -> Result<(), ProviderError> {
     }
     if spec.key_name().is_none() {
         let message =
-            "Lambda needs an SSH key: set ssh_keys to the name of one that the account has";
+            "Lambda needs an SSH key: set `ssh_keys` to the name of a key in the Lambda account";
         return Err(ProviderError::Invalid(message.to_owned()));
     }
     Ok(())

@@ -35,7 +35,7 @@ async fn renamed_lambda_machine_is_still_found_even_if_another_machine_takes_its
 }
 
 #[tokio::test]
-async fn lambda_machine_is_gone_only_if_lambda_says_that_it_does_not_exist() {
+async fn lambda_machine_counts_as_gone_only_if_the_lambda_api_reports_it_as_not_found() {
     let gateway = || (404, "<html>Not Found</html>".to_owned());
     let gone = (404, json!({"error": {"code": "global/object-does-not-exist"}}).to_string());
     let (listed, unlisted) = (ok(&json!([instance("m")])), ok(&json!([])));

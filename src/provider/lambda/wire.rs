@@ -153,8 +153,9 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    /// Returns the name from the launch request, if Navarch launched the machine. A person can
-    /// change `name`, but not a tag ("Update instance details" in the API specification).
+    /// Returns the machine's original name from its tags, if Navarch launched the machine. Users
+    /// can rename a machine but cannot change its tags ("Update instance details" in the API
+    /// specification).
     pub(super) fn launch_name(&self) -> Option<&str> {
         let key = labels::INSTANCE.replace('.', "-");
         self.tags.iter().find(|tag| tag.key == key).map(|tag| tag.value.as_str())

@@ -51,7 +51,8 @@ impl AgentDelivery {
         if delivery.has_join_credential(pool) && !self.has_shared_key() {
             return Err(DeliveryFault::NoJoinKey);
         }
-        // Only generated user data is rejected, because custom user data may open a tunnel.
+        // Loopback-only replica addresses block the launch only if Navarch generates the user data,
+        // because custom user data may open a tunnel.
         if let Some((Reach::Loopback, why)) = self.doubt(pool, provider)
             && delivery == Delivery::Agent
         {
@@ -64,7 +65,8 @@ impl AgentDelivery {
     /// Returns the scope of the replicas' addresses (loopback or private) and an explanation, if a
     /// pool's machines probably cannot connect to those addresses.
     pub fn doubt(&self, pool: &PoolSpec, provider: &ProviderSpec) -> Option<(Reach, String)> {
-        // A cloud's API on loopback is an emulator, whose machines are on this host, too.
+        // A cloud API at a loopback address is an emulator. Its machines run on this host, so they
+        // can reach the replicas.
         let kind = ProviderType::of(provider)
             .filter(|kind| kind.is_cloud() && reach(&provider.url) != Reach::Loopback)?;
         if Delivery::of(pool, provider) != Delivery::Agent

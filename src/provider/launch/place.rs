@@ -45,7 +45,8 @@ pub enum NoPlace {
     NoZoneOffered,
     /// None of the pool's zones is in the entry's regions.
     ZonesOutsideRegions,
-    /// The reservation or the pool's single zone rules the entry out. Contains the explanation.
+    /// The reservation or the pool's `single_zone` setting excludes this provider entry. The string
+    /// gives the reason.
     Excluded(String),
 }
 
@@ -147,7 +148,8 @@ impl<'a> Places<'a> {
         zones.sort_by_key(|zone| placement.avoids(zone));
         if lacks_zone(pool, provider) {
             zones = offered(region);
-            // Below feature level 2, only this rotation moves launches out of a full zone.
+            // Successive launches rotate through the zones. Below feature level 2, nothing else
+            // moves launches out of a zone that has no capacity.
             let turn = placement.count.checked_rem(zones.len() as u64).unwrap_or(0);
             zones.rotate_left(usize::try_from(turn).unwrap_or(0));
         } else if zones.is_empty() {

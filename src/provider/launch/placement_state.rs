@@ -131,7 +131,8 @@ impl PlacementState {
         self.on_demand.get(provider).copied().unwrap_or_default()
     }
 
-    /// Returns whether the pool's launches since `reading` have filled the reservation.
+    /// Returns whether the reservation is full, counting the pool's launches since the provider was
+    /// queried (`reading`).
     pub(super) fn is_full(&self, entry: &PoolProvider, reading: &Reading) -> bool {
         let free: Option<u32> = reading.found.iter().map(|one| one.free).sum();
         let is_later =
@@ -141,7 +142,8 @@ impl PlacementState {
     }
 
     /// Restricts the candidates to the pool's current zone, if the pool must stay in one zone. Each
-    /// entry of `zones` is a region, a zone, and whether no other zone may replace it.
+    /// entry of `zones` is a region, a zone, and whether the configuration or a reservation
+    /// requires that zone.
     pub(super) fn keep_together(
         &self,
         provider: &ProviderSpec,
@@ -152,7 +154,7 @@ impl PlacementState {
         };
         if home.zone.is_empty() && !home.is_confirmed {
             return Err("the pool is limited to one zone, and is waiting for its first launch to \
-                determine which"
+                determine that zone"
                 .into());
         }
         let fits = |(region, zone, is_fixed): &(String, String, bool)| {
@@ -168,8 +170,8 @@ impl PlacementState {
             zones.iter().map(|(region, zone, _)| if zone.is_empty() { &**region } else { zone });
         let others = others.collect::<Vec<_>>().join(", ");
         Err(format!(
-            "the pool stays in {name} while it has machines there (`single_zone`), and this entry \
-             for {} launches {}",
+            "the pool stays in {name} while it has machines there (`single_zone`), but its entry \
+             for provider {} launches {}",
             provider.name,
             if others.is_empty() { "elsewhere".to_owned() } else { format!("in {others}") }
         ))

@@ -18,7 +18,7 @@ const STALE_MS: u64 = 600_000;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum time that a new machine must have for booting and running jobs before it is drained for
 /// the end of its reservation.
-const LEAST_USE_MS: u64 = 1_800_000;
+const MIN_USEFUL_LIFE_MS: u64 = 1_800_000;
 
 /// The result of querying a provider for the reservations with one ID.
 #[derive(Debug)]
@@ -74,7 +74,8 @@ fn time(ms: u64) -> impl std::fmt::Display {
     LogTime::from_ms(ms).to_timestamp()
 }
 
-/// Returns why no machine of `instance_type` can be launched into an entry's reservation now.
+/// Returns why a machine of `instance_type` cannot be launched into the reservation now, or `None`
+/// if it can.
 pub fn obstacle(
     reservation: &Reservation,
     entry: &PoolProvider,
@@ -90,9 +91,9 @@ pub fn obstacle(
         }
         (Some(state), Some(start), _) => format!("is {state}, and begins at {}", time(start)),
         (Some(state), None, _) => format!("is {state}"),
-        (None, _, Some(at)) if at <= now.as_ms() + NEAR_MS + LEAST_USE_MS => {
+        (None, _, Some(at)) if at <= now.as_ms() + NEAR_MS + MIN_USEFUL_LIFE_MS => {
             format!(
-                "has its machines reclaimed at {}, which is too soon to launch another",
+                "will have its machines reclaimed at {}, too soon for a new machine to be useful",
                 time(at)
             )
         }
@@ -108,7 +109,7 @@ pub fn describe(reservation: &Reservation) -> String {
         Some(format!("in {zone}")),
         free.map(|free| format!("{free} free")),
         ends_at_ms.map(|at| format!("ends at {}", time(at))),
-        reclaimed_at_ms.map(|at| format!("has its machines reclaimed at {}", time(at))),
+        reclaimed_at_ms.map(|at| format!("machines will be reclaimed at {}", time(at))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

@@ -285,8 +285,8 @@ impl Provider for StaticProvider {
         if machine.state == MachineState::Terminated {
             return Ok(Termination::Gone);
         }
-        // The machine's name is used as the instance ID. Its machine ID would be wrong if the same
-        // launch claimed two hosts.
+        // The claim is identified by the machine's name, which is always the instance ID. The
+        // machine ID may differ from it if one launch claimed two hosts.
         let order = machine.name.as_str();
         let action = Action::Release { order, wipe_command: &self.wipe_command };
         let report =

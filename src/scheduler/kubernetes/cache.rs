@@ -18,17 +18,17 @@ use super::{
 };
 use crate::SchedulerError;
 
-/// The pause between two lists if watching is forbidden.
+/// The interval between list requests if Navarch lacks the permission to watch.
 const LIST_PAUSE: Duration = Duration::from_secs(4);
 /// The interval at which a forbidden watch or an unavailable optional collection is tried again.
 const RECHECK: Duration = Duration::from_secs(180);
-/// The bounds of the pause after a failure, which doubles with each consecutive failure.
+/// The minimum and maximum retry delay. The delay doubles with each consecutive failure.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 /// The time without a read after which a cache stops its task and frees its objects.
 const IDLE_LIMIT: Duration = Duration::from_secs(120);
 
-/// One version of an object.
+/// A cached Kubernetes object and its resource version.
 pub(super) struct Entry<T> {
     /// The namespace and the name, or only the name of a cluster-scoped object.
     pub key: String,
@@ -52,10 +52,10 @@ impl<T> TryFrom<Object<T>> for Entry<T> {
 /// The objects of a collection, by key.
 pub(super) type Entries<T> = BTreeMap<String, Arc<Entry<T>>>;
 
-/// What a cache contains.
+/// Specifies which Kubernetes objects a cache holds, and which of their changes are significant.
 pub(super) struct Source<T> {
     pub collection: Collection,
-    /// Whether the cluster may lack the collection, or Navarch the permission to list it.
+    /// Whether it is normal for the cluster to lack this resource type, or to forbid listing it.
     pub is_optional: bool,
     /// Returns whether an update from the first object to the second resets
     /// [`Entry::stable_since`].
@@ -95,7 +95,8 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Cache<T> {
         Self { updater: Arc::new(Updater { transport, source, state }), task: Mutex::new(None) }
     }
 
-    /// Returns the objects. If they are not current, it waits for up to the request timeout.
+    /// Returns the cached objects. If the cache is not current, waits for it for up to the request
+    /// timeout.
     pub(super) async fn read(&self) -> Result<Entries<T>, SchedulerError> {
         let Updater { transport, source, state } = &*self.updater;
         let clock = &transport.clock;
@@ -193,7 +194,8 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Updater<T> {
         }
     }
 
-    /// Lists the collection. If `may_watch` is true, it then applies changes until a failure.
+    /// Lists the collection into the cache. If `may_watch` is true, then applies watch events until
+    /// the watch fails.
     async fn follow(self: &Arc<Self>, may_watch: bool) -> Result<(), Failure> {
         let updater = Arc::downgrade(self);
         let on_watch = move |until| {

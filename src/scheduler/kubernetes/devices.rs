@@ -13,7 +13,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use super::pod::Pod;
 use crate::{Resources, waiting::add};
 
-/// The prefix of the resource that stands for a driver's devices.
+/// The prefix of the pseudo-resource name under which a driver's devices are counted.
 pub(super) const DEVICES_OF: &str = "devices of ";
 
 #[derive(Default, Deserialize)]
@@ -148,18 +148,19 @@ impl Class {
 /// A cluster's claims and devices.
 pub(super) struct Devices<'a> {
     claims: HashMap<(&'a str, &'a str), &'a Claim>,
-    /// The driver of each class, if its selector names one.
+    /// The driver of each `DeviceClass`, if the class's selector names a driver.
     drivers: HashMap<&'a str, Option<&'a str>>,
     of_nodes: HashMap<&'a str, Resources>,
     /// The drivers with devices that belong to no single node.
     remote: HashSet<&'a str>,
 }
 
-/// What a Pod's claims need on its node.
+/// The devices that a Pod's resource claims need on its node.
 #[derive(Default)]
 pub(super) struct Claimed {
     pub(super) resources: Resources,
-    /// Whether a claim takes all devices of a class, or a number that is not known.
+    /// Whether the Pod is assumed to need a whole node, because a claim takes all devices of a
+    /// class or an unknown number of devices.
     pub(super) is_exclusive: bool,
     /// The class of each request, and whether the request takes all its devices.
     classes: Vec<(String, bool)>,
@@ -197,7 +198,8 @@ impl<'a> Devices<'a> {
         self.of_nodes.get(name)
     }
 
-    /// Returns what a Pod's claims need, or what the Pod waits for if no new machine would help.
+    /// Returns the devices that a Pod's resource claims need. If no new machine would help, returns
+    /// an error that describes what the Pod is waiting for.
     pub(super) fn claimed_by(&self, pod: &Pod) -> Result<Claimed, String> {
         let mut claimed = Claimed::default();
         for name in pod.claim_names() {
@@ -232,7 +234,10 @@ impl<'a> Devices<'a> {
             .iter()
             .any(|(other, took_all)| other == class && (*took_all || takes_all))
         {
-            return Err(format!("more than all devices of class {class}"));
+            return Err(format!(
+                "more devices of class {class} than any node can have (it requests all of them, \
+                 plus more)"
+            ));
         }
         claimed.classes.push((class.clone(), takes_all));
         let driver = self.drivers.get(class.as_str());

@@ -10,7 +10,7 @@ use super::{
 use crate::{Eviction, SchedulerError};
 
 /// The maximum number of Pods listed in an error message.
-const NAMED: usize = 3;
+const MAX_LISTED_PODS: usize = 3;
 
 /// The result of a request to evict or delete a Pod.
 enum Outcome {
@@ -59,7 +59,8 @@ pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(
     if !refusals.is_empty() {
         return Err(SchedulerError::Failed(first_of(&refusals, "; ")));
     }
-    // Only the kubelet can confirm the end of a Pod. Source: aws/karpenter-provider-aws#1166.
+    // If the kubelet is down, Pods past their grace period are ignored, because only the kubelet
+    // can confirm that a Pod has stopped. Source: aws/karpenter-provider-aws#1166.
     if terminating.iter().any(|pod| pod.is_overdue(now_ms)) {
         let node: Node = decode(&api.get(&["api", "v1", "nodes", node]).await?)?;
         let is_responding = node.describe(None).is_responding;
@@ -128,8 +129,8 @@ fn outcome(reply: &Reply) -> Result<Outcome, SchedulerError> {
 
 /// Joins the first few texts and appends the number omitted.
 fn first_of(texts: &[String], separator: &str) -> String {
-    let named = texts[..texts.len().min(NAMED)].join(separator);
-    match texts.len().saturating_sub(NAMED) {
+    let named = texts[..texts.len().min(MAX_LISTED_PODS)].join(separator);
+    match texts.len().saturating_sub(MAX_LISTED_PODS) {
         0 => named,
         more => format!("{named}{separator}and {more} more"),
     }

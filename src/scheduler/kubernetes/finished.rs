@@ -10,9 +10,9 @@ use super::{
 use crate::{FinishedWork, SchedulerError, WorkResult};
 
 const TERMINATED: &str = "status.phase!=Pending,status.phase!=Running,status.phase!=Unknown";
-/// The Pods of one gang or owner that fail within this time of the first count as one job, because
-/// one rank's failure ends the others.
-const TOGETHER_MS: u64 = 30_000;
+/// Pods of one gang or owner that fail within this time of the first failure count as one failed
+/// job, because one rank's failure stops the other ranks.
+const SAME_FAILURE_WINDOW_MS: u64 = 30_000;
 
 /// A terminated Pod's result and, if the Pod failed, the name of its gang or owner.
 type Ended = (FinishedWork, Option<String>);
@@ -31,7 +31,7 @@ fn ended(pod: &Pod) -> Option<Ended> {
     let containers = status.container_statuses.iter().chain(&status.init_container_statuses);
     let ends: Vec<_> = containers.filter_map(|one| one.state.terminated.as_ref()).collect();
     let ended_ms = ends.iter().filter_map(|end| milliseconds(end.finished_at.as_deref()?)).max()?;
-    // A Pod has a reason of its own, such as `Evicted`, only if Kubernetes ended it.
+    // A Pod's `status.reason`, such as `Evicted`, is set only if Kubernetes terminated the Pod.
     let was_stopped = pod.is_terminating()
         || !status.reason.is_empty()
         || status
@@ -52,7 +52,7 @@ fn ended(pod: &Pod) -> Option<Ended> {
     Some((FinishedWork { user, nodes, ended_ms, result }, group))
 }
 
-/// Merges the Pods that failed together. A job ends with its first Pod.
+/// Merges Pods that failed together into one job, whose end time is that of the first Pod to fail.
 fn jobs(mut pods: Vec<Ended>) -> Vec<FinishedWork> {
     pods.sort_by_key(|(work, _)| work.ended_ms);
     let mut jobs: Vec<FinishedWork> = Vec::new();
@@ -60,7 +60,7 @@ fn jobs(mut pods: Vec<Ended>) -> Vec<FinishedWork> {
     for (work, group) in pods {
         let key = group.map(|group| (work.user.clone(), group));
         match key.as_ref().and_then(|key| latest.get(key)).copied() {
-            Some(at) if work.ended_ms - jobs[at].ended_ms <= TOGETHER_MS => {
+            Some(at) if work.ended_ms - jobs[at].ended_ms <= SAME_FAILURE_WINDOW_MS => {
                 jobs[at].nodes.extend(work.nodes);
             }
             _ => {

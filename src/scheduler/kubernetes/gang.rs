@@ -36,14 +36,15 @@ impl GangKeys {
     }
 }
 
-/// Returns the name of the Pod's group, if it names one.
+/// Returns the name of the Pod's scheduling group from its annotations or labels, if it has one.
 pub(super) fn name(pod: &Pod) -> Option<&str> {
     pod.metadata.annotations.gang.name().or_else(|| pod.metadata.labels.name())
 }
 
-/// Returns the Pod's gang. `message` is that of its `PodScheduled` condition, in which Volcano gives
-/// the size, as in `pod group is not ready, 6 Pending, 6 minAvailable`. Any other scheduler than
-/// the default one may have gangs that Navarch cannot see.
+/// Returns the Pod's gang, if it may belong to one. `message` comes from the `PodScheduled`
+/// condition, where Volcano reports the gang size: `pod group is not ready, 6 Pending, 6
+/// minAvailable`. A Pod with a non-default scheduler is assumed to be in a gang, because that
+/// scheduler may group Pods in ways that Navarch cannot see.
 pub(super) fn of(pod: &Pod, message: &str) -> Option<Gang> {
     let keys = &pod.metadata.annotations.gang;
     let reported =

@@ -37,7 +37,8 @@ impl Settings {
         let Some(path) = &options.kubeconfig else {
             let access = Access::of_pod(&options.environment)?;
             let mut config = Config::new(server(&access.server)?);
-            // `kube` rereads the file, so that a rotated CA is picked up.
+            // The CA is passed by path, because `kube` then rereads the file and picks up a rotated
+            // CA.
             config.root_cert_file = Some(Path::new(POD_FILES).join("ca.crt"));
             config.root_cert = Some(Vec::new());
             return Ok(Self { config, token: access.token, digest: Vec::new() });
@@ -89,7 +90,8 @@ fn select(path: &Path, context: &str) -> Result<(Cluster, AuthInfo), String> {
         let named = named.ok_or_else(|| missing("user", &name))?;
         user = without_empty(&named.auth_info.unwrap_or_default())?;
     }
-    // The parser resolves an empty path to the kubeconfig's directory.
+    // A path that ends in `/` is treated as unset, because `kube` resolves an empty path to the
+    // kubeconfig's directory.
     let AuthInfo { token_file, client_certificate, client_key, .. } = &mut user;
     for path in [&mut cluster.certificate_authority, token_file, client_certificate, client_key] {
         path.take_if(|path| path.ends_with('/'));
@@ -150,7 +152,8 @@ fn proxy(text: &str) -> Result<Uri, String> {
     Err(format!("`proxy-url` in the kubeconfig {problem}"))
 }
 
-/// Returns the cluster as it is passed to a credential plugin, with the contents of its CA file.
+/// Returns the cluster information to pass to a credential plugin, including the CA file's
+/// contents.
 fn cluster_info(cluster: &Cluster) -> Result<ExecAuthCluster, String> {
     ExecAuthCluster::try_from(cluster).map_err(|error: KubeconfigError| {
         format!("{error}; correct `certificate-authority` in the kubeconfig")

@@ -23,7 +23,7 @@ const HOST: &str = "kubernetes.io/hostname";
 /// The taints that other autoscalers set on nodes that they are about to remove. Sources: package
 /// `taints` of cluster-autoscaler; "Disruption", Karpenter documentation. Karpenter used the last
 /// taint before release 1.0.
-const OTHERS: [(&str, &str); 3] = [
+const AUTOSCALER_TAINTS: [(&str, &str); 3] = [
     ("ToBeDeletedByClusterAutoscaler", "cluster-autoscaler is removing the node"),
     ("karpenter.sh/disrupted", "Karpenter is removing the node"),
     ("karpenter.sh/disruption", "Karpenter is removing the node"),
@@ -180,7 +180,8 @@ impl Node {
         let Self { metadata: Metadata { name, created, labels, annotations }, spec, status } = self;
         let shape = self.shape(devices);
         let has = |key: &str| spec.taints.iter().any(|taint| taint.key == key);
-        let others = OTHERS.iter().find(|(key, _)| has(key)).map(|(_, why)| (*why).to_owned());
+        let others =
+            AUTOSCALER_TAINTS.iter().find(|(key, _)| has(key)).map(|(_, why)| (*why).to_owned());
         let manual = spec.unschedulable.then(|| match annotations.description.as_str() {
             "" => "the node is cordoned in Kubernetes".to_owned(),
             reason => reason.to_owned(),
@@ -223,7 +224,7 @@ impl Node {
         }
         let lasts = |taint: &&Taint| {
             let is_cordon = [TAINT, UNSCHEDULABLE].contains(&taint.key.as_str())
-                || OTHERS.iter().any(|(key, _)| taint.key == *key);
+                || AUTOSCALER_TAINTS.iter().any(|(key, _)| taint.key == *key);
             taint.effect != "PreferNoSchedule" && !is_cordon && !taint.marks_not_ready()
         };
         let taints = self.spec.taints.iter().filter(lasts).map(|Taint { key, value, effect }| {

@@ -202,7 +202,7 @@ impl Pod {
         self.metadata.owner_references.iter().find(|owner| owner.controller)
     }
 
-    /// Returns whether every new node gets such a Pod.
+    /// Returns whether the Pod is a per-node daemon, which every new node also runs.
     pub(super) fn is_daemon(&self) -> bool {
         let annotations = &self.metadata.annotations;
         annotations.mirror.is_some()

@@ -153,7 +153,7 @@ fn cordons(node: &Node) -> [bool; 2] {
 }
 
 async fn read_node(api: &Api, name: &str) -> Result<Option<Entry<Node>>, SchedulerError> {
-    // A name that cannot be part of a path does not belong to a node.
+    // No node can have a name that is invalid as a URL path segment.
     if matches!(name, "" | "." | "..") {
         return Ok(None);
     }

@@ -11,7 +11,8 @@ use crate::{
     waiting::{add, subtract},
 };
 
-/// `devices` is `None` if Navarch cannot read the objects of dynamic resource allocation.
+/// Builds a scheduler snapshot from the nodes and Pods. `devices` is `None` if Navarch cannot read
+/// the objects of dynamic resource allocation.
 pub(super) fn build(
     nodes: &[Arc<Node>],
     pods: &[Arc<Pod>],
@@ -26,8 +27,8 @@ pub(super) fn build(
     for pod in pods {
         if pod.spec.node_name.is_empty() {
             let Some(mut work) = waiting::work(pod, devices) else { continue };
-            // A Pod's nominated node may be gone or unresponsive. Source:
-            // kubernetes/autoscaler#3846.
+            // A Pod counts as waiting for preemption only if its nominated node still exists and
+            // responds. Source: kubernetes/autoscaler#3846.
             let nominated = names.get(&pod.status.nominated_node_name);
             if nominated.is_some_and(|index| nodes[*index].is_responding) {
                 work.not_for_machines = Some("preemption of lower-priority Pods".to_owned());

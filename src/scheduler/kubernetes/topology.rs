@@ -12,7 +12,8 @@ use crate::{SchedulerError, SchedulerNode};
 
 type Labels = BTreeMap<String, String>;
 
-/// Topograph numbers switches from 0, the nearest. Source: the documentation of NVIDIA/topograph.
+/// The prefix of Topograph's switch labels. Tier 0 is the switch nearest to the node. Source: the
+/// documentation of NVIDIA/topograph.
 const TIER: &str = "fabric.topograph.run/tier-";
 /// The label in which NVIDIA's GPU feature discovery names the NVLink domain.
 const CLIQUE: &str = "nvidia.com/gpu.clique";
@@ -22,7 +23,7 @@ const OWN_LABELS: &str = "navarch.dev/topology-labels";
 const MAX_VALUE_BYTES: usize = 63;
 const HASH_BYTES: usize = 8;
 
-/// Returns the switches, top level first, and the NVLink domain that other tools' labels state.
+/// Returns the node's switches (top level first) and NVLink domain, read from other tools' labels.
 pub fn labeled_location(node: &SchedulerNode) -> (Vec<&str>, &str) {
     let foreign = node.labels.iter().filter(|(key, _)| !node.own_labels.contains(key));
     let tiers: BTreeMap<u32, &str> = foreign
@@ -36,7 +37,8 @@ pub fn topology_labels(prefix: &str, path: &str, nvlink_domain: Option<&str>) ->
     if prefix.is_empty() {
         return Labels::new();
     }
-    // Two switches under different parents may have the same name, so a value is the whole path.
+    // Each label value holds the switch's full path, because switches under different parents may
+    // have the same name.
     let ends = [path.len()].into_iter().chain(path.rmatch_indices('/').map(|(at, _)| at));
     let tiers = ends.filter(|end| *end > 0).enumerate();
     let tiers =
@@ -109,7 +111,8 @@ struct Metadata {
     annotations: Labels,
 }
 
-/// A missing node or a concurrent change is not an error. The next snapshot shows what is left to do.
+/// Replaces Navarch's topology labels on a node. A missing node or a write conflict is not an
+/// error, because the next snapshot shows whether the labels still need an update.
 pub(super) async fn set_labels(
     api: &Api,
     node: &str,
@@ -123,7 +126,8 @@ pub(super) async fn set_labels(
     let Metadata { resource_version, labels, annotations } = decode::<Node>(&reply)?.metadata;
     let own = own_keys(annotations.get(OWN_LABELS).map_or("", String::as_str));
     let Some(mut metadata) = patch(&labels, &own, wanted) else { return Ok(()) };
-    // With the resource version, a label that another tool has just set is not overwritten.
+    // The resource version makes the patch fail instead of overwriting a label that another tool
+    // has just set.
     metadata["resourceVersion"] = resource_version.into();
     let reply = api.patch(&path, Patch::Merge, &json!({ "metadata": metadata })).await?;
     match reply.status {

@@ -45,7 +45,8 @@ impl Transport {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let agent = HeaderValue::from_static(concat!("navarch/", env!("CARGO_PKG_VERSION")));
         config.headers.push((USER_AGENT, agent));
-        // `kube` would also repeat an eviction that a disruption budget refuses with 429.
+        // Retries are disabled, because `kube` would also retry an eviction that a Pod disruption
+        // budget refuses with 429.
         config.default_retry = false;
         ClientBuilder::try_from(config.clone()).map_err(|error| invalid(&error))?;
         Ok(Self { config, token, client: Mutex::new(None), clock, timeout })
@@ -91,7 +92,7 @@ impl Transport {
         let body = Limited::new(response.into_body(), ANSWER_LIMIT).collect();
         let body = self.clock.timeout_at(deadline, body).await.map_err(|_| self.timed_out())?;
         let body = body.map_err(|error| match error.is::<http_body_util::LengthLimitError>() {
-            true => self.lost(&format!("it is larger than {} MiB", ANSWER_LIMIT >> 20)),
+            true => self.lost(&format!("the response is larger than {} MiB", ANSWER_LIMIT >> 20)),
             false => self.lost(&root_cause(&*error)),
         });
         let body = body?.to_bytes().into();

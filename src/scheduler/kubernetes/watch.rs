@@ -26,14 +26,14 @@ use super::{
 };
 use crate::SchedulerError;
 
-/// The time after which the API server ends a watch, which is then resumed. The end proves that the
-/// connection was alive, so this time bounds how long a dead connection goes unnoticed.
+/// The server-side timeout of a watch, after which the client resumes it. A clean close proves that
+/// the connection was alive, so this timeout bounds how long a dead connection goes unnoticed.
 const WATCH_SECONDS: u32 = 20;
 /// The time after which a watch that has not ended counts as dead. It is shorter than the idle
 /// timeout of `kube`'s watcher, which reconnects without reporting an error.
 const WATCH_LIMIT: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 4);
-/// A watch that ends sooner without any data counts as failed, because `kube`'s watcher would
-/// renew it without a pause.
+/// A watch that closes within this time without any data counts as failed, because `kube`'s watcher
+/// would reopen it in a tight loop.
 const SHORTEST_WATCH: Duration = Duration::from_secs(1);
 
 /// The objects of one resource type in all namespaces.

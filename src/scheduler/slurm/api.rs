@@ -190,7 +190,7 @@ impl Api {
             SchedulerError::Refused(format!(
                 "slurmrestd offers API versions {found:?}, but this release of Navarch supports \
                  {from} to {to}; have slurmrestd load its `openapi/slurmctld` plugin, or upgrade \
-                 the older of the two"
+                 Slurm or Navarch, whichever is older"
             ))
         })?;
         self.version.store(version, Ordering::Relaxed);

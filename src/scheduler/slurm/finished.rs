@@ -1,11 +1,12 @@
-//! The results of the jobs that Slurm still lists after their end.
+//! The results of finished jobs that Slurm still lists.
 
 use std::collections::HashMap;
 
 use super::{host_list, job::Job};
 use crate::{FinishedWork, WorkResult};
 
-/// A job that loses its node within this time of Navarch setting the node down was ended by Navarch.
+/// A `NODE_FAIL` within this time of Navarch setting the node down counts as an eviction, not as a
+/// job failure.
 const EVICTION_MS: u64 = 60_000;
 /// How long Navarch remembers that it set a node down, in milliseconds.
 const REMEMBERED_MS: u64 = 7_200_000;
@@ -13,7 +14,7 @@ const REMEMBERED_MS: u64 = 7_200_000;
 /// The jobs of the last snapshot that succeeded or failed.
 #[derive(Default)]
 pub(super) struct Finished {
-    /// Each job, and its host list. The list is expanded only if the job is requested.
+    /// Each job and its host list, which is expanded only when the job is returned to a caller.
     jobs: Vec<(FinishedWork, String)>,
     /// When Navarch last set each node down, in milliseconds since the Unix epoch.
     set_down_ms: HashMap<String, u64>,
@@ -44,8 +45,9 @@ impl Finished {
     }
 }
 
-/// Other final states, such as `CANCELLED`, `TIMEOUT` and `OUT_OF_MEMORY`, say nothing about the
-/// nodes. Source: "Job State Codes", Slurm documentation.
+/// Returns the result and host list of a job that completed or failed. Other final states, such as
+/// `CANCELLED`, `TIMEOUT` and `OUT_OF_MEMORY`, yield `None`, because they do not reflect node
+/// health. Source: "Job State Codes", Slurm documentation.
 fn finished(job: &Job) -> Option<(FinishedWork, String)> {
     let result = job.job_state.iter().find_map(|state| match state.as_str() {
         "COMPLETED" => Some(WorkResult::Succeeded),

@@ -33,7 +33,7 @@ const ENDED: [&str; 13] = [
 /// The pending reasons that more machines would resolve. An empty partition yields
 /// `PartitionConfig`, `ReqNodeNotAvail` or `Resources`. Source: "Job Reason Codes", Slurm
 /// documentation.
-const FOR_MACHINES: [&str; 7] = [
+const CAPACITY_REASONS: [&str; 7] = [
     "Constraints",
     "NodeDown",
     "PartitionConfig",
@@ -235,7 +235,8 @@ impl Job {
             is_exclusive: self.shared == json!(["none"]) || self.exclusive == "NODE",
             node_selector: constraint(&self.features),
             is_validated: true,
-            // A part of a heterogeneous job also waits for the other parts.
+            // A component of a heterogeneous job may stay pending despite idle nodes, because it
+            // waits for the other components.
             is_delayed: self.state_reason == "BeginTime" || self.het_job_id.count() > 0,
             reason: self.state_reason.clone(),
             not_for_machines,
@@ -267,7 +268,7 @@ impl Job {
             "BeginTime" => self.restart_cnt.count() > 0,
             // Slurm has not evaluated the job yet, or is about to evaluate it again.
             "None" => waited || self.restart_cnt.count() > 0,
-            reason => FOR_MACHINES.contains(&reason),
+            reason => CAPACITY_REASONS.contains(&reason),
         };
         match is_for_machines {
             // New machines cannot help a job that requires specific node names.
@@ -290,7 +291,8 @@ impl Job {
         }
     }
 
-    /// Returns how much of a trackable resource the job has, or needs at least.
+    /// Returns the amount of a trackable resource (TRES) that is allocated to the job if it is
+    /// running, or else the minimum that it requests.
     pub(super) fn trackable(&self, resource: &str) -> Option<u64> {
         let all = match self.placement() {
             Placement::On(_) => &self.tres_alloc_str,
@@ -304,9 +306,9 @@ impl Job {
         self.time_minimum.0.filter(|minutes| *minutes > 0).or(self.time_limit.0)
     }
 
-    /// Returns the job's resource needs per node and in total. Slurm gives memory in MiB. It
-    /// enforces `--mem-per-gpu` only where memory is consumable, so `IdleCheck` handles that case
-    /// after a launch.
+    /// Returns the job's resource needs per node and in total. Slurm reports memory in MiB.
+    /// `--mem-per-gpu` is ignored, because Slurm enforces it only if memory is a consumable
+    /// resource. `IdleCheck` detects a job that then does not fit a launched node.
     fn resources(&self) -> (Resources, Resources) {
         let times = |resources: Resources, factor: Number| -> Resources {
             let factor = factor.0.unwrap_or(1).max(1);

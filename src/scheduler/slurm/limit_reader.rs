@@ -1,5 +1,5 @@
-//! Reads the limits that pending jobs are subject to. A failure only makes the demand less exact,
-//! which `IdleCheck` corrects after a launch.
+//! Reads the Slurm limits that apply to pending jobs. A failed read only makes the demand estimate
+//! less accurate, and `IdleCheck` corrects the estimate after a launch.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -22,7 +22,7 @@ const QOS_INTERVAL: Duration = Duration::from_secs(30);
 /// either, and each attempt delays the snapshot by the whole timeout.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The last list of one kind of object.
+/// The cached result of listing one kind of Slurm object, such as partitions or licenses.
 struct Listing<T> {
     items: Arc<[T]>,
     /// Why the last read failed, if it did.
@@ -39,7 +39,8 @@ impl<T> Default for Cache<T> {
 }
 
 impl<T> Cache<T> {
-    /// Returns the last list that was read and the last error, after reading again if that is due.
+    /// Refreshes the cache if a refresh is due. Returns the cached list, and the error if the last
+    /// refresh failed.
     async fn get(
         &self,
         clock: &Clock,
@@ -64,7 +65,8 @@ impl<T> Cache<T> {
     }
 }
 
-/// The limits that were last read. slurmctld keeps enforcing them while they cannot be read.
+/// Reads and caches Slurm's limits. The cached limits stay in use after a failed read, because
+/// slurmctld keeps enforcing them.
 #[derive(Default)]
 pub(super) struct LimitReader {
     partitions: Cache<Partition>,
@@ -87,7 +89,7 @@ impl LimitReader {
         let partitions = any(|_| true).then(|| api.list("partitions"));
         let licenses = any(|job| !job.licenses.is_empty()).then(|| api.list("licenses"));
         let reservations = any(|job| !job.resv_name.is_empty()).then(|| api.list("reservations"));
-        // Without accounting, jobs have no QOS.
+        // QOS limits are queried only if a pending job has a QOS, which requires Slurm accounting.
         let qos = any(|job| !job.qos.is_empty()).then(|| api.list_accounting("qos"));
         let (partitions, licenses, reservations, qos) = tokio::join!(
             self.partitions.get(clock, Duration::ZERO, partitions),
@@ -104,7 +106,10 @@ impl LimitReader {
         let (kinds, errors): (Vec<_>, Vec<_>) =
             errors.into_iter().filter_map(|(kind, error)| Some((kind, error?))).unzip();
         let warning = errors.first().map(|error| {
-            format!("this may be inexact, because {} cannot be read: {error}", kinds.join(" and "))
+            format!(
+                "the demand may be inaccurate, because Slurm's {} cannot be read: {error}",
+                kinds.join(" and ")
+            )
         });
         let (partitions, licenses, reservations) = (partitions.0, licenses.0, reservations.0);
         let mut limits = Limits { partitions, licenses, reservations, ..Limits::default() };

@@ -78,7 +78,8 @@ pub(super) struct Reservation {
     flags: Vec<String>,
 }
 
-/// A cluster's limits. What could not be read is empty.
+/// A cluster's partition, license, reservation and QOS limits. A list that has never been read
+/// successfully is empty.
 #[derive(Default)]
 pub(super) struct Limits {
     pub(super) partitions: Arc<[Partition]>,
@@ -180,7 +181,8 @@ impl Limits {
         None
     }
 
-    /// Returns the QOS of the partitions, which is empty if they have none, or `None` if they differ.
+    /// Returns the QOS name that all the partitions share, or `None` if they differ. The name is
+    /// empty if they have no QOS.
     fn qos_of<'a>(&self, mut partitions: impl Iterator<Item = &'a str>) -> Option<&str> {
         let qos = |name| self.partitions.iter().find(|one| one.name == name).map(|one| &one.qos);
         let first = qos(partitions.next()?)?;

@@ -241,14 +241,16 @@ impl Scheduler for Slurm {
     }
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
-        // A node from the configuration file would reappear when slurmctld restarts.
+        // Only dynamic nodes are deleted. A node from the configuration file would reappear when
+        // slurmctld restarts.
         let Some(current) = self.node(node).await?.filter(Node::is_dynamic) else { return Ok(()) };
         let known = [NO_SUCH_NODE, BUSY];
         if self.api.change(Method::DELETE, node, None, &known).await? != Some(BUSY) {
             return Ok(());
         }
         let why = match current.is_reserved() {
-            // Source: `_delete_node` in `node_mgr.c` of slurmctld.
+            // Slurm also reports a reserved node as busy. Source: `_delete_node` in `node_mgr.c` of
+            // slurmctld.
             true => {
                 "Slurm does not delete a node that is in a reservation; wait for the reservation \
                  to end, or remove the node from it with `scontrol update reservation`"

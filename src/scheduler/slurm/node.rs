@@ -112,7 +112,8 @@ impl Node {
     }
 
     /// Returns whether Slurm alone took the node out of service. Slurm appends its reasons to an
-    /// administrator's (`set_node_reason` in `node_mgr.c`), so every part must be its own.
+    /// administrator's reason (`set_node_reason` in `node_mgr.c`), so every part of the text must
+    /// be one of Slurm's automatic reasons.
     fn is_held_automatically(&self) -> bool {
         let parts = self.reason.split(" : ").flat_map(|part| part.split(", "));
         let mut reasons = parts.filter(|part| !["", RELEASED].contains(part)).peekable();
@@ -190,7 +191,8 @@ impl Node {
             cordoned_by_others,
             is_cordoned_automatically: self.is_held_automatically(),
             maintenance: self.is(&["MAINTENANCE"]).then(|| "a maintenance reservation".to_owned()),
-            // Slurm's reason may be empty after a resume, so it cannot identify a new node.
+            // An empty reason does not prove that the node was never cordoned, because the reason
+            // may also be empty after a resume.
             was_never_cordoned: false,
             protection: self.is_reserved().then(|| "it is in a Slurm reservation".to_owned()),
             labels,

@@ -52,7 +52,8 @@ impl Scope {
 pub(super) struct Qos {
     name: String,
     overrides_partition: bool,
-    /// `None` is a limit whose amount is not known.
+    /// The limits by scope and resource. `None` means that a limit is set but its amount is
+    /// unknown.
     limits: BTreeMap<(Scope, String), Option<u64>>,
 }
 
@@ -96,12 +97,13 @@ impl From<Listed> for Qos {
                 let resource = match tres.r#type.as_str() {
                     "gres" => format!("gres/{}", tres.name),
                     "cpu" => tres.r#type,
-                    // Only per-job node limits are used, because jobs that share a node cannot be
-                    // summed.
+                    // Only per-job node limits are used. Node counts cannot be summed across jobs,
+                    // because jobs may share a node.
                     "node" if scope == Scope::Job => tres.r#type,
                     _ => continue,
                 };
-                // A relative limit is a percentage of the cluster, which changes with each launch.
+                // A relative limit is treated as unknown, because it is a percentage of the
+                // cluster's size, which changes with each launch.
                 limits.insert((scope, resource), tres.count.0.filter(|_| !has("RELATIVE")));
             }
         }
@@ -117,7 +119,7 @@ pub(super) struct QosUsage {
     used: HashMap<String, u64>,
 }
 
-/// One limit, as it applies to one job.
+/// A QOS limit and the amount that one job counts against it.
 struct Share {
     scope: Scope,
     name: String,
@@ -156,7 +158,8 @@ impl QosUsage {
             }
         }
         let quota = |Share { scope, name, limit, request }| {
-            // If running jobs exceed a limit, Slurm may not be enforcing it.
+            // A limit that running jobs already exceed is ignored, because Slurm may not be
+            // enforcing it.
             let free = limit.checked_sub(self.used.get(&name).copied().unwrap_or(0))?;
             (scope != Scope::Job || request > free).then_some(Quota {
                 name,

@@ -6,8 +6,9 @@ pub(super) const GPU: &str = "gres/gpu";
 /// The maximum number of features in a job's constraint. A longer constraint matches any node.
 const MAX_TERMS: usize = 64;
 
-/// Parses a job's request, such as `gres/gpu:h100:8,gres/shard=2`, or a node's, such as
-/// `gpu:h100:8(S:0-1)`. A resource with a type counts under both `gres/gpu` and `gres/gpu:h100`.
+/// Parses the generic resources (GRES) of a job, such as `gres/gpu:h100:8,gres/shard=2`, or of a
+/// node, such as `gpu:h100:8(S:0-1)`. A resource with a type counts under both `gres/gpu` and
+/// `gres/gpu:h100`.
 pub(super) fn generic(text: &str) -> Resources {
     let mut found = Resources::new();
     let outside = text.split('(').map(|part| part.split_once(')').map_or(part, |(_, rest)| rest));
@@ -43,8 +44,9 @@ pub(super) fn count(text: &str) -> Option<u64> {
     Some(digits.parse::<u64>().ok()?.saturating_mul(1 << (10 * power)))
 }
 
-/// Parses a constraint such as `h100&ib|a100`, which Slurm evaluates from left to right. One with
-/// brackets or counts matches any node. Whether the job then starts is checked after a launch.
+/// Parses a constraint such as `h100&ib|a100`, which Slurm evaluates from left to right. A
+/// constraint with brackets or counts is assumed to match any node. `IdleCheck` detects a job that
+/// then does not start on a launched node.
 pub(super) fn constraint(text: &str) -> Vec<Vec<Requirement>> {
     if text.is_empty() || text.contains(['(', '[', '*']) {
         return Vec::new();

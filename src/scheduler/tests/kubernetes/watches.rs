@@ -157,7 +157,8 @@ async fn cordoned_nodes_include_pods_that_are_not_cached(cluster: &Cluster) {
     cordon(cluster, "n0", true).await;
     fixture.wait_for(|snapshot| is_cordoned(snapshot, "n0")).await;
     fixture.wait_for_rest().await;
-    // A Pod starts while the cordon is lifted, and no snapshot shows the node without its cordon.
+    // The node is uncordoned, gets a Pod and is cordoned again between two snapshots. The Pod must
+    // be found although the Pod watch is stalled.
     fixture.proxy.stall(&["pods"]);
     cordon(cluster, "n0", false).await;
     run_pod(cluster, "n0", pod("between", "Job", 1)).await;
@@ -213,7 +214,8 @@ async fn frozen_server_fails_the_snapshot(cluster: &Cluster) {
 async fn watches_end_when_the_client_is_idle_or_dropped(cluster: &Cluster) {
     let fixture = Fixture::watching(cluster).await;
     fixture.skip(120).await;
-    // A watch task that was only backing off after a failure would reconnect now.
+    // The extra time shows that the watch tasks have stopped: a task that was only backing off
+    // after a failure would reconnect.
     fixture.skip(10).await;
     fixture.wait_for_watches(0).await;
     let requests = fixture.requests_of_snapshot().await;
@@ -256,7 +258,7 @@ async fn role_without_watch_falls_back_to_lists(cluster: &Cluster) {
     let is_listed = async || {
         pauses += 1;
         fixture.skip(4).await;
-        // These attempts let the list request finish before the clock advances again.
+        // Taking repeated snapshots lets the list request finish before the clock advances again.
         for _ in 0..50 {
             if has_node(&fixture.snapshot().await, "listed") {
                 return Some(());
