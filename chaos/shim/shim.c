@@ -1,6 +1,6 @@
 /*
  * An LD_PRELOAD library that intercepts a replica's disk and wall clock calls. Fault switches and counters are in a
- * shared control file (`board`), which the harness accesses while the replica runs; board.rs uses the same slot numbers.
+ * shared control file (`board`), which the harness accesses while the replica runs; controls.rs uses the same slots.
  * Each operation under the data directory is first recorded in a journal, with the bytes that it overwrites, so that a
  * simulated power loss can undo unsynced changes; journal.rs and journal_entry.rs parse that layout.
  *

@@ -15,7 +15,7 @@ pub enum ChaosError {
         source: io::Error,
     },
     /// A wait timed out.
-    #[error("{what} did not happen within {limit:?}; last: {last}")]
+    #[error("{what} did not happen within {limit:?}; last status: {last}")]
     Late {
         /// The awaited condition.
         what: String,

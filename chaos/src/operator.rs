@@ -11,8 +11,8 @@ const LIMIT: Duration = Duration::from_secs(5);
 /// How long a breaker is forced closed. Longer than any recovery phase.
 const FORCED_MS: u64 = 3_600_000;
 
-/// Simulates a human operator, who performs the actions that controllers may not. Failed calls are
-/// not retried, because the caller polls again soon.
+/// Simulates a human operator, who performs the recovery actions that Navarch does not automate.
+/// Failed calls are not retried, because the caller polls again soon.
 pub(crate) struct Operator {
     client: Client,
 }
@@ -63,8 +63,8 @@ impl Operator {
         }
     }
 
-    /// Forces open breakers closed. A breaker closes automatically only when few nodes are silent,
-    /// and dead nodes are not replaced while it is open.
+    /// Forces every open circuit breaker to close. A breaker closes automatically only when few
+    /// nodes miss heartbeats, and dead nodes are not replaced while it is open.
     pub(crate) async fn close_breakers(&self) {
         let listed = self.call::<ListBreakers>(api::ListBreakersRequest::default()).await;
         let open = listed.into_iter().flat_map(|listed| listed.breakers).filter(|one| one.open);

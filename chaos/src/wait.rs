@@ -51,6 +51,6 @@ mod tests {
             std::future::ready(Err::<(), _>("not yet".to_owned()))
         });
         let text = never.await.unwrap_err().to_string();
-        assert_eq!(text, "the impossible did not happen within 30ms; last: not yet");
+        assert_eq!(text, "the impossible did not happen within 30ms; last status: not yet");
     }
 }

@@ -8,7 +8,7 @@ pub(crate) enum Shape {
     Message,
     /// Text, with a dictionary of the format's keywords.
     Text(&'static [&'static str]),
-    /// Text with a strict syntax, with a dictionary of string values.
+    /// Text with a strict syntax, such as JSON or XML, with a dictionary of replacement strings.
     Document(&'static [&'static str]),
 }
 

@@ -184,7 +184,8 @@ mod tests {
     #[test]
     fn fuzzer_finds_shrinks_and_saves_panicking_input() {
         let reader = |input: &[u8]| {
-            // The deliberate bug is that the length prefix is not validated.
+            // This test parser has a deliberate bug for the fuzzer to find: it trusts the length
+            // prefix.
             let (Some(length), Some(text)) = (input.get(1), input.get(2..)) else { return };
             if input[0] == 10 {
                 let _ = &text[..usize::from(*length)];

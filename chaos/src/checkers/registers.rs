@@ -23,11 +23,11 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
             registers.entry(key).or_default().push(call);
         }
     }
-    let mut stretches = 0;
+    let mut segment_count = 0;
     for (key, calls) in &registers {
         findings.checked(calls.len());
         for stretch in segments::of(calls) {
-            stretches += 1;
+            segment_count += 1;
             let bounds = (stretch.first(), stretch.last());
             let description = match bounds {
                 (Some(first), Some(last)) => format!(
@@ -53,7 +53,7 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
     }
     let open = calls.iter().filter(|call| call.operation.key().is_some() && !call.is_ok()).count();
     findings.add_statistic(format!(
-        "checked {} registers in {stretches} history segments; {open} calls had no response",
+        "checked {} registers in {segment_count} history segments; {open} calls had no response",
         registers.len()
     ));
     findings
@@ -197,7 +197,8 @@ mod tests {
         let whole = long(None);
         assert_eq!(whole.verdict(), Held, "{whole:?}");
         assert!(whole.record("r").evidence.contains("in 17 history segments"), "{whole:?}");
-        // The stale reads are placed both near a segment boundary and far from one.
+        // The checker splits a long history into segments, so the test places stale reads both near
+        // a segment boundary and far from one.
         for stale_at in [1_234, 249, 250, 251] {
             assert_eq!(long(Some(stale_at)).verdict(), Violated, "{stale_at}");
         }

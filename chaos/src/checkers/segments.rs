@@ -3,7 +3,7 @@
 //! write with an unknown outcome may take effect in any later segment, so it is added to all later
 //! segments. This can miss a violation, but never reports a false one.
 
-use porcupine_rs::Operation as Searched;
+use porcupine_rs::Operation as CheckerOperation;
 
 use super::register_model::{RegisterModel, Step};
 use crate::history::{End, Operation, PastCall, Value};
@@ -12,7 +12,7 @@ use crate::history::{End, Operation, PastCall, Value};
 const MIN_SEGMENT_CALLS: usize = 500;
 
 /// A call in the form that the linearizability checker accepts.
-pub(super) type Call = Searched<RegisterModel>;
+pub(super) type Call = CheckerOperation<RegisterModel>;
 
 /// Splits one register's calls, sorted by start time, into segments.
 pub(super) fn of(calls: &[&PastCall<'_>]) -> Vec<Vec<Call>> {
@@ -41,7 +41,8 @@ pub(super) fn of(calls: &[&PastCall<'_>]) -> Vec<Vec<Call>> {
     stretches
 }
 
-/// Converts a call for the checker. Returns `None` if the call had no effect and returned no value.
+/// Converts a call for the linearizability checker. Returns `None` if the call had no effect and
+/// returned no value.
 fn searched(past: &PastCall<'_>) -> Option<Call> {
     let (value, return_time) = match past.end {
         End::Ok { at, value, .. } => (value, position(at)),

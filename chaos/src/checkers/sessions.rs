@@ -16,7 +16,8 @@ pub fn check_forward(history: &[Event]) -> Findings {
         let End::Ok { at, index: Some(index), .. } = call.end else { continue };
         let before = shown.entry(call.client).or_default();
         findings.checked(1);
-        // Only responses that arrived before this call started constrain its index.
+        // The call's log index is compared only with responses that the client received before the
+        // call started.
         let newest = before.iter().rev().find(|(ended, _)| *ended < call.began);
         if let Some((_, newest)) = newest {
             findings.expect(index >= *newest, || {

@@ -1,4 +1,4 @@
-//! Compares the final scans of a set with the results that clients received.
+//! Checks that a set's final contents match the additions that clients sent and had acknowledged.
 
 use std::collections::BTreeMap;
 

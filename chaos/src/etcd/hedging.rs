@@ -17,7 +17,7 @@ use crate::{error::ChaosError, host::Host, load::Write};
 
 /// Delay before an unanswered put is also sent to the next replica. The first response wins, so a
 /// dead replica delays etcd's client by at most this long.
-const NEXT_AFTER: Duration = Duration::from_millis(50);
+const HEDGE_DELAY: Duration = Duration::from_millis(50);
 
 /// Delay before retrying a rejected put.
 const RETRY_DELAY: Duration = Duration::from_millis(5);
@@ -70,7 +70,7 @@ impl HedgingClient {
         loop {
             tries.push(self.attempt(at, key.clone()));
             at = (at + 1) % self.channels.len();
-            let next = self.host.clock.now() + NEXT_AFTER;
+            let next = self.host.clock.now() + HEDGE_DELAY;
             // After a rejection, the loop waits briefly and tries the next replica.
             match self.host.clock.timeout_at(next, tries.next()).await {
                 Ok(Some(Ok(replica))) => return self.preferred.store(replica, Ordering::Relaxed),

@@ -102,7 +102,7 @@ pub(super) async fn put(grpc: &mut Grpc<Channel>, key: String) -> Result<(), Str
 /// Builds a put request of [`SIZE`] bytes.
 fn request(key: String) -> PutRequest {
     let mut put = PutRequest { key: key.into_bytes(), value: Vec::new() };
-    // The value's tag takes one byte and its length prefix takes two.
+    // In protobuf, the `value` field's tag takes one byte and its length prefix takes two.
     let missing = SIZE.saturating_sub(put.encoded_len() + 3);
     put.value = vec![b'x'; missing];
     put

@@ -1,5 +1,5 @@
-//! Collects evidence from the fake cloud. Faults never restart the fake cloud, so its records are
-//! the ground truth.
+//! Collects the fake cloud's records for the invariant checks. Faults never restart the fake cloud,
+//! so its records are the ground truth.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -12,14 +12,14 @@ use serde::{Deserialize, de::DeserializeOwned};
 use super::{HeartbeatWindow, Receipt, Window};
 use crate::{host::Host, proc::http};
 
-/// Timeout for each request. The ledger of a long run is large.
+/// Timeout for each request to the fake cloud, whose audit log is large after a long run.
 const LIMIT: Duration = Duration::from_secs(25);
 
-/// Fetches the ledger of the fake cloud at `cloud`, given as `host:port`.
+/// Fetches the audit log of the fake cloud at `cloud`, given as `host:port`.
 ///
 /// # Errors
 ///
-/// Returns a message if the ledger cannot be read.
+/// Returns a message if the audit log cannot be read.
 pub async fn ledger(host: &Host, cloud: &str) -> Result<Vec<AuditLogEntry>, String> {
     lines(&http::get(host, cloud, "/v1/ledger", LIMIT).await?.body)
 }

@@ -11,7 +11,7 @@ use crate::{checkers::states::AppliedState, history::Event};
 /// recording process's clock.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
-    /// Client requests and responses, including the final scans.
+    /// Client requests and responses, including the reads of each replica at the end of the run.
     pub history: Vec<Event>,
     /// Each replica's event log, read after the group settled.
     pub journals: BTreeMap<String, Vec<api::FleetEvent>>,
@@ -19,7 +19,7 @@ pub struct Evidence {
     pub watches: Vec<Watch>,
     /// The applied index and state hash of each replica.
     pub states: Vec<AppliedState>,
-    /// The cloud's complete ledger.
+    /// The fake cloud's complete audit log.
     pub ledger: Option<Vec<AuditLogEntry>>,
     /// The cloud IDs of the instances that exist after the group settled.
     pub machines: Option<BTreeSet<String>>,
@@ -39,7 +39,7 @@ pub struct Evidence {
     pub failovers: Vec<Window>,
     /// The Navarch or cloud IDs of instances whose termination the test requested.
     pub terminated: BTreeSet<String>,
-    /// The partitions that disconnected part of a pool.
+    /// The network partitions that disconnected some of a pool's agents.
     pub cut_offs: Vec<CutOff>,
     /// The final state of every command that the API acknowledged.
     pub commands: Vec<api::CommandInfo>,

@@ -1,4 +1,4 @@
-//! Collects evidence from each replica through the API.
+//! Collects each replica's event log and state through the API, for the invariant checks.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,8 +18,8 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(25);
 /// Timeout for all replicas to reach the same applied index.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
-/// Maximum number of state samples to take from a busy group. Samples that share an index are
-/// compared.
+/// Maximum number of times to sample the replicas' state hashes while writes continue. Only hashes
+/// from the same log index can be compared.
 const STATE_SAMPLES: usize = 40;
 
 /// Reads each replica's retained event log. All replicas must be serving.
@@ -63,8 +63,8 @@ pub async fn sample_states(host: &Host, group: &impl Members) -> Vec<AppliedStat
         let is_same_index = round.windows(2).all(|pair| pair[0].index == pair[1].index);
         let compares_all = is_same_index && round.len() == group.count();
         seen.extend(round);
-        // Each sample hashes the whole state. The state grows under load, so needless samples slow
-        // down every later round.
+        // Sampling stops once all replicas report the same log index, because each sample makes
+        // them hash their whole state, which grows under load.
         if compares_all {
             break;
         }

@@ -5,7 +5,7 @@
 //! | `facts` | [`Evidence`]: plain data, which each test layer fills in as far as it can |
 //! | `parts` | [`Watch`], [`Window`], [`HeartbeatWindow`], [`CutOff`], [`Receipt`]: supporting types |
 //! | [`group`] | collects evidence from replicas through the API |
-//! | [`cloud`] | collects the fake cloud's ledger, instances and agent receipts |
+//! | [`cloud`] | collects the fake cloud's audit log, instances and records of agent commands |
 //! | `operations` | reconstructs operations from the event log |
 //! | `samples` | test fixtures |
 

@@ -1,16 +1,16 @@
-//! Reconstructs operations from the event log.
+//! Reconstructs node operations, such as repairs and replacements, from the event log.
 
 use std::collections::BTreeMap;
 
 use navarch_proto::api::FleetEvent;
 
-/// What the event log records about one operation.
+/// The steps and result of one node operation, as recorded in the event log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OperationLog<'a> {
     pub(crate) id: &'a str,
     pub(crate) node_id: &'a str,
     pub(crate) cause: &'a str,
-    /// Each step's name with `started` or its result, in log order.
+    /// Pairs of a step's name and its status (`started` or the step's result), in event order.
     pub(crate) steps: Vec<(&'a str, &'a str)>,
     /// The final state, or `None` while the operation is under way.
     pub(crate) end: Option<&'a str>,
@@ -20,7 +20,7 @@ pub(crate) struct OperationLog<'a> {
 pub(crate) const STARTED: &str = "started";
 
 impl OperationLog<'_> {
-    /// Returns the whole operation as one line.
+    /// Formats the operation's cause, steps and final state on one line.
     pub(crate) fn line(&self) -> String {
         let steps: Vec<_> =
             self.steps.iter().map(|(step, what)| format!("{step} {what}")).collect();

@@ -6,12 +6,14 @@ use navarch_proto::{api, timestamp::from_unix_ms};
 use super::Evidence;
 use crate::history::{Operation, Recorder, Value};
 
-/// Returns a ledger entry in which `session` launches the instance `m-<order>`.
+/// Returns a cloud audit log entry in which the leader session `session` launches the instance
+/// `m-<order>`.
 pub(crate) fn launched(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
     entry(at_ms, session, order, "POST", Effect::Created)
 }
 
-/// Returns a ledger entry in which `session` terminates the instance `m-<order>`.
+/// Returns a cloud audit log entry in which the leader session `session` terminates the instance
+/// `m-<order>`.
 pub(crate) fn terminated(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
     entry(at_ms, session, order, "DELETE", Effect::Terminated)
 }
@@ -54,7 +56,7 @@ pub(crate) fn opening(at: u64, session: u64) -> api::FleetEvent {
     changing(event(at, "fleet", "session-opened", ""), "session", &session.to_string())
 }
 
-/// Builds evidence from one replica's event log and a cloud ledger.
+/// Builds the input for an invariant check from one replica's event log and a cloud audit log.
 pub(crate) fn evidence_from(journal: Vec<api::FleetEvent>, ledger: Vec<AuditLogEntry>) -> Evidence {
     let journals = [("r1".to_owned(), journal)].into();
     Evidence { journals, ledger: Some(ledger), ..Evidence::default() }

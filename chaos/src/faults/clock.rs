@@ -12,14 +12,14 @@ pub(super) struct ClockJump {
     name: &'static str,
     offset_ms: i64,
     strobe_ms: i64,
-    struck: Option<(usize, u64)>,
+    affected: Option<(usize, u64)>,
 }
 
 impl ClockJump {
     /// Creates a jump of `offset_ms` that toggles every `strobe_ms`, or stays fixed if `strobe_ms`
     /// is 0.
     pub(super) fn new(name: &'static str, offset_ms: i64, strobe_ms: i64) -> Self {
-        Self { name, offset_ms, strobe_ms, struck: None }
+        Self { name, offset_ms, strobe_ms, affected: None }
     }
 }
 
@@ -37,7 +37,7 @@ impl Fault for ClockJump {
         if let Err(why) = cluster.controls(victim) {
             return Ok(InjectOutcome::Skipped(why));
         }
-        self.struck = Some((victim, cluster.count(victim, Counter::Shifted)?));
+        self.affected = Some((victim, cluster.count(victim, Counter::Shifted)?));
         let switches =
             [(FaultSwitch::StrobeMs, self.strobe_ms), (FaultSwitch::ClockOffsetMs, self.offset_ms)];
         cluster.set_switches(victim, &switches)?;
@@ -45,7 +45,7 @@ impl Fault for ClockJump {
     }
 
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let Some((victim, before)) = self.struck.take() else {
+        let Some((victim, before)) = self.affected.take() else {
             return Ok(EffectCheck::No("a shifted clock".to_owned()));
         };
         let read = cluster.count(victim, Counter::Shifted)? > before;

@@ -31,7 +31,8 @@ impl CloudApiFault {
             FaultKind::SuccessThenTimeout => &["POST", "DELETE"],
             FaultKind::DelayedCommit | FaultKind::NoCapacity => &["POST"],
             FaultKind::StaleList => &["GET"],
-            // List requests also use GET, so only a DELETE is known to target a single instance.
+            // A spurious 404 affects only requests for a single instance. GET is omitted because it
+            // could also be a list request.
             FaultKind::Spurious404 => &["DELETE"],
             FaultKind::RateLimited
             | FaultKind::ErrorBefore
@@ -80,12 +81,12 @@ impl Fault for CloudApiFault {
         let hit = entries
             .iter()
             .any(|entry| entry.seq > since && self.methods().contains(&&*entry.method));
-        let sought = format!("an affected request ({})", self.methods().join(", "));
-        Ok(EffectCheck::when(hit, &sought))
+        let expected = format!("an affected request ({})", self.methods().join(", "));
+        Ok(EffectCheck::when(hit, &expected))
     }
 }
 
-/// Fetches the fake cloud's ledger of requests and their effects.
+/// Fetches the fake cloud's audit log of requests and their effects.
 pub(super) async fn ledger(cluster: &TestCluster) -> Result<Vec<AuditLogEntry>, ChaosError> {
     let cloud = cluster.group.cloud_address();
     let answer =

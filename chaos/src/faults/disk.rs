@@ -27,13 +27,13 @@ pub(super) enum Disk {
 pub(super) struct DiskFault {
     disk: Disk,
     target: KillTarget,
-    struck: Option<(usize, u64)>,
+    affected: Option<(usize, u64)>,
 }
 
 impl DiskFault {
     /// Creates a disk fault that targets the leader or a follower.
     pub(super) fn new(disk: Disk, target: KillTarget) -> Self {
-        Self { disk, target, struck: None }
+        Self { disk, target, affected: None }
     }
 
     fn switches(&self) -> &'static [(FaultSwitch, i64)] {
@@ -73,25 +73,25 @@ impl Fault for DiskFault {
         if let Err(why) = cluster.controls(victim) {
             return Ok(InjectOutcome::Skipped(why));
         }
-        self.struck = Some((victim, cluster.count(victim, self.counter())?));
+        self.affected = Some((victim, cluster.count(victim, self.counter())?));
         cluster.set_switches(victim, self.switches())?;
         Ok(InjectOutcome::Injected(cluster.names(&[victim])))
     }
 
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let Some((victim, before)) = self.struck.take() else {
+        let Some((victim, before)) = self.affected.take() else {
             return Ok(EffectCheck::No("a disk fault being injected into a replica".to_owned()));
         };
         cluster.group.check_exited(victim);
         let ended = cluster.group.process_id(victim).is_none();
-        let met = cluster.count(victim, self.counter())? > before;
+        let was_hit = cluster.count(victim, self.counter())? > before;
         let off: Vec<_> = self.switches().iter().map(|&(switch, _)| (switch, 0)).collect();
         cluster.set_switches(victim, &off)?;
-        if self.disk == Disk::SyncError && met && !ended {
+        if self.disk == Disk::SyncError && was_hit && !ended {
             let name = cluster.group.name(victim).to_owned();
             cluster.violations.push(format!("{name} kept running after a log sync failed"));
         }
         cluster.revive(&[victim])?;
-        Ok(EffectCheck::when(met, "any disk operation being affected by the injected fault"))
+        Ok(EffectCheck::when(was_hit, "any disk operation being affected by the injected fault"))
     }
 }

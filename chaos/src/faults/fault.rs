@@ -44,7 +44,7 @@ pub enum EffectCheck {
 
 impl EffectCheck {
     /// Returns `Yes` if `seen` is true, and otherwise `No` with the expected effect.
-    pub(super) fn when(seen: bool, sought: &str) -> Self {
-        if seen { Self::Yes } else { Self::No(sought.to_owned()) }
+    pub(super) fn when(seen: bool, expected: &str) -> Self {
+        if seen { Self::Yes } else { Self::No(expected.to_owned()) }
     }
 }

@@ -68,7 +68,7 @@ fn flip(cluster: &TestCluster, victim: usize) -> io::Result<()> {
         let at = u64::try_from(cluster.rng.below(length)).unwrap_or(0);
         let mut byte = [0];
         file.read_exact_at(&mut byte, at)?;
-        // Much of the file may be preallocated space, which is all zeros.
+        // Zero bytes are skipped, because much of the log file may be unused, preallocated space.
         if byte[0] == 0 {
             continue;
         }

@@ -47,9 +47,9 @@ pub(crate) use work_in_progress::WorkInProgress;
 /// Timeout for an election that should already have completed.
 const ELECTION_LIMIT: Duration = Duration::from_secs(5);
 
-/// Returns whether a replica outside `struck` becomes leader in a term later than `term`.
-async fn elected_since(cluster: &TestCluster, struck: &[usize], term: u64) -> bool {
-    let others: Vec<_> = cluster.indices().filter(|index| !struck.contains(index)).collect();
+/// Returns whether a replica outside `victims` becomes leader in a term later than `term`.
+async fn elected_since(cluster: &TestCluster, victims: &[usize], term: u64) -> bool {
+    let others: Vec<_> = cluster.indices().filter(|index| !victims.contains(index)).collect();
     let elected =
         crate::until(&cluster.host, "election of another leader", ELECTION_LIMIT, || async {
             for &index in &others {

@@ -67,7 +67,8 @@ impl PartitionScope {
                 both_ways(&minority, against)
             }
             Self::Bridge if count < 5 => {
-                // A follower acts as the bridge, unless the leader is the only replica.
+                // The bridge is the one replica that stays connected to all others. It is a
+                // follower, unless the leader is the only replica.
                 let mut ends: Vec<_> = all.clone();
                 ends.sort_unstable();
                 let bridge = rest.last().copied().unwrap_or(LinkEndpoint::Replica(leader));

@@ -28,9 +28,9 @@ impl Fault for PauseLeader {
         let Some((paused, term)) = self.leader.take() else {
             return Ok(EffectCheck::No("a paused leader".to_owned()));
         };
-        let sought = "a new leader during the pause (the pause must outlast the leader's lease)";
+        let expected = "a new leader during the pause (the pause must outlast the leader's lease)";
         let seen = super::elected_since(cluster, &[paused], term).await;
         cluster.group.resume(paused)?;
-        Ok(EffectCheck::when(seen, sought))
+        Ok(EffectCheck::when(seen, expected))
     }
 }

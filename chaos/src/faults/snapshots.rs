@@ -19,7 +19,7 @@ const LIMIT: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct FrequentSnapshots {
     /// Maps each affected replica to the last log index in its first snapshot after the restart.
-    struck: BTreeMap<usize, u64>,
+    baselines: BTreeMap<usize, u64>,
 }
 
 #[async_trait(?Send)]
@@ -32,24 +32,24 @@ impl Fault for FrequentSnapshots {
         let victims: Vec<_> = cluster.indices().collect();
         for &index in &victims {
             cluster.group.set_snapshot_every(index, Some(EVERY))?;
-            self.struck.insert(index, u64::MAX);
+            self.baselines.insert(index, u64::MAX);
             let before = last_in_snapshot(cluster, index).await?;
             restart(cluster, index).await?;
-            self.struck.insert(index, first_after(cluster, index, before).await?);
+            self.baselines.insert(index, first_after(cluster, index, before).await?);
         }
         Ok(InjectOutcome::Injected(cluster.names(&victims)))
     }
 
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let (struck, mut written) = (std::mem::take(&mut self.struck), true);
-        // All settings are reset before any restart, so that a failed restart leaves no replica
-        // misconfigured.
-        for (&index, first) in &struck {
+        let (baselines, mut written) = (std::mem::take(&mut self.baselines), true);
+        // The snapshot interval is restored on all replicas before any is restarted, so that a
+        // failed restart leaves no replica misconfigured.
+        for (&index, first) in &baselines {
             let last = last_in_snapshot(cluster, index).await;
             written &= last.is_ok_and(|last| last > first.saturating_add(EVERY));
             cluster.group.set_snapshot_every(index, None)?;
         }
-        for index in struck.into_keys() {
+        for index in baselines.into_keys() {
             restart(cluster, index).await?;
         }
         Ok(EffectCheck::when(written, "each replica writing several snapshots during the fault"))

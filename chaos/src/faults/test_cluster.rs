@@ -24,11 +24,12 @@ pub struct TestCluster {
     pub other_program: Option<PathBuf>,
     /// The binary that the group started with.
     pub program: PathBuf,
-    /// The crash point directory, if the replicas were configured with one.
+    /// The directory whose files determine at which controller steps a replica crashes, or `None`
+    /// if crash injection is disabled.
     pub crash_points: Option<PathBuf>,
     /// Whether a fake cloud with pools is running.
     pub has_cloud: bool,
-    /// Violations that the faults detected directly.
+    /// Violations that were detected while injecting or healing a fault, before the final checks.
     pub violations: Vec<String>,
     /// The reason why the preloaded fault injection library (the shim) is unavailable, or empty if
     /// it is available.
@@ -95,13 +96,13 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Returns the shim's fault controls for replica `index`, or the reason why they are
+    /// Returns the disk and clock fault controls of replica `index`, or the reason why they are
     /// unavailable.
     pub fn controls(&self, index: usize) -> Result<&FaultControls, String> {
         self.group.controls(index).ok_or_else(|| self.no_shim.clone())
     }
 
-    /// Sets fault switches in the shim of replica `index`.
+    /// Changes the disk and clock fault settings of replica `index`.
     ///
     /// # Errors
     ///
@@ -119,7 +120,7 @@ impl TestCluster {
         )))
     }
 
-    /// Reads a counter from the shim of replica `index`.
+    /// Reads a counter from the fault injection library in replica `index`.
     ///
     /// # Errors
     ///

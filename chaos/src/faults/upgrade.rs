@@ -30,8 +30,8 @@ impl Upgrade {
         Self { back }
     }
 
-    fn program(&self, stage: &TestCluster) -> Option<PathBuf> {
-        if self.back { Some(stage.program.clone()) } else { stage.other_program.clone() }
+    fn program(&self, cluster: &TestCluster) -> Option<PathBuf> {
+        if self.back { Some(cluster.program.clone()) } else { cluster.other_program.clone() }
     }
 }
 
@@ -41,16 +41,16 @@ impl Fault for Upgrade {
         if self.back { "downgrade" } else { "upgrade" }.to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(program) = self.program(stage) else {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let Some(program) = self.program(cluster) else {
             let why = "no build to upgrade to; use `navarch-chaos upgrade` with two builds";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         };
-        let all: Vec<_> = stage.indices().collect();
+        let all: Vec<_> = cluster.indices().collect();
         for &index in &all {
-            restart_from(stage, index, &program).await?;
+            restart_from(cluster, index, &program).await?;
         }
-        Ok(InjectOutcome::Injected(stage.names(&all)))
+        Ok(InjectOutcome::Injected(cluster.names(&all)))
     }
 
     async fn heal(&mut self, _: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
@@ -61,19 +61,19 @@ impl Fault for Upgrade {
 
 /// Restarts a replica on another build and checks that all replicas still compute the same state.
 async fn restart_from(
-    stage: &mut TestCluster,
+    cluster: &mut TestCluster,
     index: usize,
     program: &Path,
 ) -> Result<(), ChaosError> {
-    change(stage, index, program).await?;
-    let compared = states::check(&group::sample_states(&stage.host, &stage.group).await);
+    change(cluster, index, program).await?;
+    let compared = states::check(&group::sample_states(&cluster.host, &cluster.group).await);
     if compared.verdict() != Verdict::Held {
-        let name = stage.group.name(index);
+        let name = cluster.group.name(index);
         let what = format!(
             "replica states did not match after {name} switched to {}: {compared:?}",
             program.display()
         );
-        stage.violations.push(what);
+        cluster.violations.push(what);
     }
     Ok(())
 }
@@ -89,19 +89,20 @@ impl Fault for RaiseLevel {
         "raise-level".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(newer) = stage.other_program.clone() else {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let Some(newer) = cluster.other_program.clone() else {
             let why = "no build to upgrade to; use `navarch-chaos upgrade` with two builds";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         };
-        let (last, older) = (stage.group.len() - 1, stage.program.clone());
-        restart_from(stage, last, &older).await?;
-        let client = stage.group.client_of(0);
+        let (last, older) = (cluster.group.len() - 1, cluster.program.clone());
+        restart_from(cluster, last, &older).await?;
+        let client = cluster.group.client_of(0);
         let options = CallOptions::within(LIMIT);
         let level = client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await;
         let level = level.map_err(ChaosError::call("read the feature level"))?.message.level;
-        let refused = if level == 0 { pause(stage).await } else { set_boot_timeout(stage).await? };
-        let name = stage.group.name(last).to_owned();
+        let refused =
+            if level == 0 { pause(cluster).await } else { set_boot_timeout(cluster).await? };
+        let name = cluster.group.name(last).to_owned();
         let names_replica = match &refused {
             Err(CallError::Refused { message, .. }) => message.contains(&format!("replica {name}")),
             _ => false,
@@ -111,28 +112,29 @@ impl Fault for RaiseLevel {
                 "expected a newer feature to be rejected because {name} supports only level \
                  {level}, but got {refused:?}"
             );
-            stage.violations.push(what);
+            cluster.violations.push(what);
         }
-        restart_from(stage, last, &newer).await?;
+        restart_from(cluster, last, &newer).await?;
         let request = api::ChangeLevelRequest {
             change: api::LevelChange::Raise.into(),
             ..api::ChangeLevelRequest::default()
         };
-        // Each call raises the level by one.
+        // Each `ChangeLevel` call raises the feature level by one.
         for _ in level..navarch_fleet::HIGHEST_LEVEL {
-            let raised = stage.group.client()?.call::<ChangeLevel>(request.clone(), &options).await;
+            let raised =
+                cluster.group.client()?.call::<ChangeLevel>(request.clone(), &options).await;
             raised.map_err(ChaosError::call("raise the feature level"))?;
         }
-        pause(stage).await.map_err(ChaosError::call("pause a pool temporarily"))?;
-        set_boot_timeout(stage).await?.map_err(ChaosError::call("set the boot timeout"))?;
-        let all: Vec<_> = stage.indices().collect();
-        Ok(InjectOutcome::Injected(stage.names(&all)))
+        pause(cluster).await.map_err(ChaosError::call("pause a pool temporarily"))?;
+        set_boot_timeout(cluster).await?.map_err(ChaosError::call("set the boot timeout"))?;
+        let all: Vec<_> = cluster.indices().collect();
+        Ok(InjectOutcome::Injected(cluster.names(&all)))
     }
 
     /// Checks that the timed pool pause has expired.
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let client = stage.group.client()?;
-        let resumed = crate::until(&stage.host, "expiry of the pool pause", LIMIT, || async {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        let client = cluster.group.client()?;
+        let resumed = crate::until(&cluster.host, "expiry of the pool pause", LIMIT, || async {
             let request = api::ListPoolsRequest {};
             let answer = client.call::<ListPools>(request, &CallOptions::within(LIMIT)).await;
             let pools = answer.map_err(|error| error.to_string())?.message.pools;
@@ -146,8 +148,8 @@ impl Fault for RaiseLevel {
 }
 
 /// Briefly pauses every pool through the first replica, which runs the newer build.
-async fn pause(stage: &TestCluster) -> Result<(), CallError> {
-    let (client, options) = (stage.group.client_of(0), CallOptions::within(LIMIT));
+async fn pause(cluster: &TestCluster) -> Result<(), CallError> {
+    let (client, options) = (cluster.group.client_of(0), CallOptions::within(LIMIT));
     let pools = client.call::<ListPools>(api::ListPoolsRequest {}, &options).await?.message.pools;
     for pool in pools {
         let request = api::PausePoolRequest {
@@ -163,12 +165,12 @@ async fn pause(stage: &TestCluster) -> Result<(), CallError> {
 
 /// Sends the first replica the group's configuration with a boot timeout added, which requires
 /// feature level 2. Returns the result of the call.
-async fn set_boot_timeout(stage: &TestCluster) -> Result<Result<(), CallError>, ChaosError> {
-    let path = stage.group.directory().join(format!("{}.yaml", stage.group.name(0)));
+async fn set_boot_timeout(cluster: &TestCluster) -> Result<Result<(), CallError>, ChaosError> {
+    let path = cluster.group.directory().join(format!("{}.yaml", cluster.group.name(0)));
     let text = fs::read_to_string(&path);
     let text = text.map_err(ChaosError::system(format!("read {}", path.display())))?;
     let yaml = text.replace("instance_manager: {", "instance_manager: {boot_timeout: 1h, ");
     let request = api::ApplyFleetRequest { yaml, ..api::ApplyFleetRequest::default() };
-    let (client, options) = (stage.group.client_of(0), CallOptions::within(LIMIT));
+    let (client, options) = (cluster.group.client_of(0), CallOptions::within(LIMIT));
     Ok(client.call::<ApplyFleet>(request, &options).await.map(drop))
 }

@@ -16,7 +16,7 @@ use crate::{
     wait::until,
 };
 
-/// Timeout for each stage of the work.
+/// Timeout for an API call, and for a node to reach an expected state.
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Starts a GPU reset, cordons a node and reports that the cloud will reclaim a machine, and leaves
@@ -83,7 +83,8 @@ impl Fault for WorkInProgress {
         targets.push(self.repair.insert(repair).agent.node_id.clone());
         node_calls::report_health(&client, &noticed, Some(node_calls::near_notice(host))).await?;
         let is_unhealthy = |node: &api::NodeInfo| node.status() == NodeStatus::Unhealthy;
-        wait_for_node(host, &client, &noticed, "the notice's verdict", is_unhealthy).await?;
+        let what = "unhealthy status after the reclaim notice";
+        wait_for_node(host, &client, &noticed, what, is_unhealthy).await?;
         targets.push(self.noticed.insert(noticed).clone());
         Ok(InjectOutcome::Injected(targets))
     }
@@ -102,21 +103,23 @@ impl Fault for WorkInProgress {
                 node.status() == NodeStatus::Cordoned
                     && node.holds.iter().any(|hold| hold.owner == "operator")
             };
-            checks.push(wait_for_node(&host, &client, id, "the operator's hold", is_held).await);
+            checks.push(wait_for_node(&host, &client, id, "the operator's cordon", is_held).await);
         }
         if let Some(id) = &self.noticed {
             let is_drained = |node: &api::NodeInfo| {
                 node.drained && node.operation.as_ref().is_some_and(|it| it.cause == "interruption")
             };
-            checks.push(wait_for_node(&host, &client, id, "the notice's drain", is_drained).await);
+            let what = "the drain after the reclaim notice";
+            checks.push(wait_for_node(&host, &client, id, what, is_drained).await);
         }
         let failed = checks.into_iter().filter_map(Result::err);
         cluster.violations.extend(failed.map(|error| format!("after the upgrade: {error}")));
-        // The final check expects every node to be in service.
+        // The nodes are uncordoned because the scenario's final check expects all to be in service.
         for node_id in [self.cordoned.take(), self.noticed.take()].into_iter().flatten() {
             issue(&client, &node_id, NodeCommandType::Uncordon).await?;
         }
-        // `inject` already confirmed that the work it started was in progress.
+        // The fault counts as effective, because `inject` fails if it cannot start its node
+        // operations.
         Ok(EffectCheck::Yes)
     }
 }
@@ -139,7 +142,7 @@ impl OpenRepair {
         let is_resetting = |node: &api::NodeInfo| {
             node.operation.as_ref().is_some_and(|it| it.cause == "fault" && it.step == "reset-gpu")
         };
-        wait_for_node(host, client, id, "the repair's operation", is_resetting).await?;
+        wait_for_node(host, client, id, "the GPU reset operation", is_resetting).await?;
         self.agent.acknowledge(&self.command_id).await?;
         node_calls::report_health(client, id, None).await?;
         let is_active = |node: &api::NodeInfo| node.status() == NodeStatus::Active;
@@ -149,7 +152,10 @@ impl OpenRepair {
         let repairs = commands.iter().filter(|one| one.parameters.contains_key("name"));
         let repairs: Vec<_> = repairs.map(|one| (&one.command_id, one.state())).collect();
         if repairs != [(&self.command_id, CommandState::Succeeded)] {
-            let what = format!("expected only {} on node {id}, but found", self.command_id);
+            let what = format!(
+                "expected only the repair command {} on node {id}, but found",
+                self.command_id
+            );
             cluster.violations.push(format!("after the upgrade: {what} {repairs:?}"));
         }
         Ok(())

@@ -66,7 +66,7 @@ fn replacements(events: &[FleetEvent]) -> Vec<Replacement<'_>> {
         let change = |field: &str| event.changes.iter().find(|change| change.field == field);
         match event.kind.as_str() {
             "breaker-opened" => drop(open.insert(event.subject.as_str())),
-            // An operator override takes precedence over the breaker's computed state.
+            // A circuit breaker that an operator has overridden is treated as closed.
             "breaker-closed" | "breaker-overridden" => drop(open.remove(event.subject.as_str())),
             "instance-requested" if change("replaces").is_some() => {
                 let pool = change("pool").map_or("", |change| change.after.as_str());

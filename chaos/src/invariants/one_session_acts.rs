@@ -6,8 +6,9 @@ use navarch_proto::api::FleetEvent;
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// Checks that every cloud operation of a leader session was decided in that session or an earlier
-/// one. A deposed leader may finish work late, but must not make new decisions.
+/// Checks that a leader changes the cloud only on decisions from its own session (period of
+/// leadership) or an earlier one. A deposed leader may finish work late, but must not make new
+/// decisions.
 #[derive(Clone, Copy, Debug)]
 pub struct OneSessionActs;
 

@@ -5,9 +5,9 @@ use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// How long after a pool's target is lowered launches may still be based on the old target. The
-/// controller may have read slightly stale state.
-const LATE_MS: u64 = 10_000;
+/// Grace period after a pool's target size is lowered. Launches for the old target are allowed
+/// during this period, because the controller may have read slightly stale state.
+const GRACE_MS: u64 = 10_000;
 
 /// Checks that no instance is requested beyond a pool's target, counting requested, booting and
 /// running instances. An instance and its replacement count as one.
@@ -118,7 +118,7 @@ impl<'a> PoolAccounts<'a> {
     /// Returns the pool's largest target within the grace period before `at_ms`.
     fn wanted(&self, pool: &str, at_ms: u64) -> u64 {
         let Some(targets) = self.pools.get(pool) else { return 0 };
-        let late = targets.past.iter().filter(|(_, ended_ms)| ended_ms + LATE_MS >= at_ms);
+        let late = targets.past.iter().filter(|(_, ended_ms)| ended_ms + GRACE_MS >= at_ms);
         late.map(|(target, _)| *target).fold(targets.present, u64::max)
     }
 }

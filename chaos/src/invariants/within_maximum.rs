@@ -1,7 +1,7 @@
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// Checks that no pool exceeds its maximum size at any point in the cloud ledger.
+/// Checks that no pool ever exceeded its maximum size, according to the cloud's audit log.
 #[derive(Clone, Copy, Debug)]
 pub struct WithinMaximum;
 

@@ -24,7 +24,7 @@ use crate::{
 /// Number of nodes whose commands are listed concurrently.
 const CONCURRENT_LISTS: usize = 16;
 
-/// The client ID under which the final scans are recorded.
+/// The client ID under which the end-of-run reads of each replica are recorded in the history.
 const SCANNER: u32 = u32::MAX;
 
 /// The invariants to check after the workload has stopped.
@@ -40,7 +40,7 @@ const INVARIANTS: [&dyn Invariant; 9] = [
     &invariants::TimeForward,
 ];
 
-/// A summary of the final check. Violations are recorded in the history.
+/// A summary of the end-of-run consistency check. Violations are recorded in the `History`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Checked {
     /// The number of nodes on the replica that has the fewest.
@@ -132,13 +132,13 @@ async fn scan_nodes(
     Ok(count)
 }
 
-/// Returns the history's last timestamp and the IDs of the nodes that are used as registers.
+/// Returns the history's last timestamp and the IDs of the nodes whose version labels serve as
+/// registers for the linearizability check.
 fn registers(recorder: &Recorder) -> (u64, BTreeSet<String>) {
     let events = recorder.events();
     let calls = PastCall::all(&events);
     let node = |call: &PastCall<'_>| match call.operation {
-        // A key that contains a space names a register that is not stored in a node, so it is
-        // skipped.
+        // Keys that contain a space are skipped, because they name pool settings, not nodes.
         Operation::Write { key, .. } if !key.contains(' ') => Some(key.clone()),
         _ => None,
     };
@@ -156,8 +156,8 @@ async fn scan_commands(client: &Client, history: &History) -> Result<usize, Chao
         let answer = client.call::<ListCommands>(request, &CallOptions::default()).await;
         let commands = match answer {
             Ok(answer) => answer.message.commands,
-            // A missing node has no commands. The scans report both the node and its commands as
-            // lost.
+            // A missing node is treated as having no commands. The check for lost writes then
+            // reports both the node and its commands.
             Err(CallError::Refused { code: Code::NotFound, .. }) => Vec::new(),
             Err(error) => return Err(ChaosError::call("list the commands of a node")(error)),
         };

@@ -44,7 +44,7 @@ struct Record {
     registers: BTreeSet<String>,
     orders: Vec<CommandRequest>,
     /// The start time of the most recent acknowledged write.
-    youngest: Option<Instant>,
+    newest_write: Option<Instant>,
     violations: Vec<String>,
     further_violations: u64,
     failures: Vec<String>,
@@ -73,7 +73,7 @@ impl History {
 
     /// Returns the start time of the most recent acknowledged write.
     pub fn latest_write(&self) -> Option<Instant> {
-        self.lock().youngest
+        self.lock().newest_write
     }
 
     /// Returns the violation messages.
@@ -146,7 +146,8 @@ impl History {
         }
     }
 
-    /// Returns the newest acknowledged node if `newest` is set, or else a random one.
+    /// Returns the ID of a successfully registered node: the newest if `newest` is set, or else a
+    /// random one.
     pub(super) fn some_node(&self, newest: bool) -> Option<String> {
         let record = self.lock();
         let any = match record.nodes.len() {
@@ -175,6 +176,6 @@ impl History {
 impl Record {
     fn wrote(&mut self, begun: Instant) {
         self.counts.writes += 1;
-        self.youngest = self.youngest.max(Some(begun));
+        self.newest_write = self.newest_write.max(Some(begun));
     }
 }

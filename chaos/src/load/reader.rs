@@ -16,7 +16,8 @@ use crate::{
 
 /// Timeout for a read. It is short because the replica may be down.
 const LIMIT: Duration = Duration::from_secs(2);
-/// One in this many reads fetches the event log. Must be a multiple of three.
+/// One in this many reads fetches the event log. Must be a multiple of three, because the reader
+/// cycles through three kinds of read.
 const PAGE_EVERY: u64 = 60;
 /// Number of events to request per page.
 const PAGE: u32 = 1_000;

@@ -16,17 +16,17 @@ use crate::{history::Operation, host::Host};
 /// Timeout for a write. Much longer than any failover, so a timeout counts as a failed write.
 const LIMIT: Duration = Duration::from_secs(25);
 
-/// The node label that stores a register's version.
+/// The node label that writers increment. It serves as a register for the linearizability check.
 pub(super) const VERSION_LABEL: &str = "version";
 
-/// The name of the history set that contains registered nodes.
+/// The set name under which node registrations are recorded in the call history.
 pub(super) const NODES: &str = "nodes";
 
-/// The name of the history set that contains command request IDs.
+/// The set name under which command request IDs are recorded in the call history.
 pub(super) const ORDERS: &str = "orders";
 
-/// Number of versions written to a register before switching to a new one, which keeps each history
-/// small enough to search.
+/// Number of versions written to a register before switching to a new one, which keeps each
+/// register's history short enough for the linearizability check.
 const VERSIONS: u64 = 500;
 
 /// The command parameter that stores the request ID.
@@ -154,7 +154,8 @@ impl Writer {
             Some(answer) => {
                 self.recorder.record_response(open_call, Ok((None, answer.applied_index)))
             }
-            // Any of the three attempts may have taken effect, so the outcome stays unknown.
+            // The outcome is recorded as unknown, because any of the three attempts to issue the
+            // command may have taken effect.
             None => drop(open_call),
         }
         let mut order = CommandRequest { node_id, request_id, ..CommandRequest::default() };

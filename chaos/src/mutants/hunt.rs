@@ -36,7 +36,7 @@ pub enum BugHuntRun {
     Simulation(u64),
 }
 
-/// All bugs that can be planted.
+/// Every deliberate bug that mutation testing can enable, with the run that should detect it.
 pub const HUNTS: [BugHunt; 6] = [
     BugHunt {
         bug: Bug::SkipSync,

@@ -21,7 +21,7 @@ const HEIGHT: f64 = 150.0;
 /// Minimum, median and maximum throughput across all faults at one time offset, in acknowledgments
 /// per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
-struct Distance {
+struct OffsetThroughput {
     ms: f64,
     least: f64,
     middle: f64,
@@ -42,7 +42,7 @@ pub(super) fn around(run: &RunRecord) -> Markup {
     let most = distances.iter().map(|distance| distance.most).fold(1.0, f64::max);
     let rates = Axis::even((HEIGHT, 4.0), 0.0, most * 1.05);
     let time = Axis::even(PLOT, -(BEFORE_MS as f64), AFTER_MS as f64);
-    let line = |of: fn(&Distance) -> f64| {
+    let line = |of: fn(&OffsetThroughput) -> f64| {
         distances.iter().map(|it| Some((time.at(it.ms), rates.at(of(it))))).collect::<Vec<_>>()
     };
     let mut band = line(|distance| distance.most);
@@ -64,12 +64,12 @@ pub(super) fn around(run: &RunRecord) -> Markup {
     }
 }
 
-fn distances(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<Distance> {
+fn distances(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<OffsetThroughput> {
     let length_ms = load.first().map_or(0, |point| point.length_ms).max(1);
     let slices = (BEFORE_MS + AFTER_MS) / length_ms;
     let at = |number: u64| {
-        // For each fault, the throughput comes from the time slice at this offset from the fault,
-        // if that slice was measured.
+        // Each fault contributes the throughput measured at the same time offset from its start, if
+        // there is such a measurement.
         let rates = faults.iter().filter_map(|fault| {
             let moment_ms = (fault.from_ms + number * length_ms).checked_sub(BEFORE_MS)?;
             let later = load.partition_point(|point| point.at_ms <= moment_ms);
@@ -79,7 +79,7 @@ fn distances(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<Distance> {
         });
         let mut rates: Vec<_> = rates.collect();
         rates.sort_by(f64::total_cmp);
-        Some(Distance {
+        Some(OffsetThroughput {
             ms: (number * length_ms) as f64 - BEFORE_MS as f64,
             least: *rates.first()?,
             middle: *rates.get(rates.len() / 2)?,

@@ -13,7 +13,7 @@ pub struct Coverage {
     pub skipped: u64,
     /// The number of attempts with no observed effect.
     pub indeterminate: u64,
-    /// The reasons for skipped and indeterminate attempts.
+    /// The reasons why attempts to inject the fault were skipped or had no observed effect.
     pub why: BTreeSet<String>,
 }
 

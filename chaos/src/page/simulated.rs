@@ -105,7 +105,8 @@ mod tests {
     fn seed_used_by_several_simulation_runs_is_counted_once() {
         let all = Simulated::of(&[run(1, 100, &[]), run(51, 100, &[]), run(51, 100, &[])]).unwrap();
         assert_eq!((all.records, all.seeds), (3, 150));
-        // The second record is fully superseded by the third, so its faults are not counted.
+        // The third run repeats all seeds of the second, so the second run's faults are not
+        // counted.
         assert_eq!(all.injected["kill-leader"], 200);
         assert_eq!(Simulated::of(&[RunRecord::default()]), None);
     }

@@ -19,7 +19,7 @@ const LANE: f64 = 20.0;
 const CURVE: f64 = 120.0;
 const SPACE: f64 = 22.0;
 
-/// Adjacent load slices, aggregated into one point of the chart.
+/// Consecutive throughput and latency samples, aggregated into one point of the chart.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Column {
     /// The column's midpoint, in milliseconds since the start of the run.

@@ -161,7 +161,7 @@ impl Group {
         self.members[index].process.log().to_owned()
     }
 
-    /// Returns the disk and clock fault controls of replica `index`, if the shim is loaded.
+    /// Returns the disk and clock fault controls of replica `index`, if those faults are enabled.
     pub fn controls(&self, index: usize) -> Option<&FaultControls> {
         self.members[index].controls.as_ref()
     }

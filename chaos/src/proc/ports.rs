@@ -12,8 +12,9 @@ use std::{
 
 use rand::RngExt as _;
 
-/// Ports below the kernel's ephemeral range, so that an outgoing connection cannot take a stopped
-/// replica's port. They are also below those of `navarch sim`, which ignores the reservations.
+/// The ports that tests choose from. They are below the kernel's ephemeral range, so that an
+/// outgoing connection cannot take a stopped replica's port. They are also below the ports of
+/// `navarch sim`, which ignores this module's port reservations.
 const RANGE: Range<u16> = 11_000..18_000;
 
 /// Maximum number of ports to try.

@@ -119,7 +119,7 @@ impl Process {
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let mut child = Command::new(&self.program)
             .args(&self.arguments)
-            // The user's environment may hold tokens for a real group.
+            // The child must not inherit the user's tokens, which may belong to a real deployment.
             .env_remove("NAVARCH_AUTH_TOKEN")
             .env_remove("NAVARCH_AGENT_TOKEN")
             .envs(self.environment.iter().cloned())

@@ -46,7 +46,7 @@ impl Security {
 
     /// Returns a builder of HTTPS clients that trust the group's CA.
     pub(crate) fn https(&self) -> Result<reqwest::ClientBuilder, ChaosError> {
-        // This fails only if a rustls crypto provider is already installed.
+        // Installing the rustls crypto provider fails only if one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let pem = fs::read(self.ca_file()).map_err(ChaosError::system("read the CA"))?;
         let ca = reqwest::Certificate::from_pem(&pem);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 /// suffice.
 const MAX_EVIDENCE_CHARS: usize = 300;
 
-/// The result of testing one planted bug.
+/// Whether the test suite detected one deliberately injected bug.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BugRecord {
     /// The bug's name.

@@ -25,6 +25,6 @@ pub struct FaultRecord {
     pub until_ms: Option<u64>,
     /// Whether the fault took effect.
     pub injection: Injection,
-    /// The reason for a skipped or indeterminate fault, and otherwise empty.
+    /// The reason why the fault was skipped or had no observed effect. Empty if it took effect.
     pub why: String,
 }

@@ -20,7 +20,7 @@ pub struct SeedsRecord {
     pub first: u64,
     /// The number of consecutive seeds that were run.
     pub run: u64,
-    /// The regression seeds that were run in addition.
+    /// The seeds outside the consecutive range that were also run, because they once found a bug.
     pub known: Vec<u64>,
     /// The seeds that found a violation.
     pub failed: Vec<FailedSeed>,

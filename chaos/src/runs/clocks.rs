@@ -43,8 +43,8 @@ const INVARIANTS: [&dyn Invariant; 4] = [
 /// Options for `navarch-chaos clocks`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct ClocksOptions {
-    /// Number of nodes; a third each have a correct clock, one an hour behind, and one an hour
-    /// ahead
+    /// Number of nodes; a third have a correct clock, a third are an hour behind, and a third are
+    /// an hour ahead
     #[arg(long, default_value_t = 30)]
     pub nodes: u32,
     /// How long nodes send heartbeats before the leader is killed, and again afterwards

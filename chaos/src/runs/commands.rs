@@ -204,7 +204,7 @@ async fn until_finished(
     }
 }
 
-/// Counts each command's executions from the agents' receipt files.
+/// Counts each command's executions, from the files to which the test script appends command IDs.
 fn executions(agents: &Agents) -> Result<BTreeMap<String, usize>, ChaosError> {
     let mut executed = BTreeMap::new();
     for agent in agents.all() {

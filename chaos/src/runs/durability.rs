@@ -67,7 +67,7 @@ pub async fn durability(
     }
     let wall = WallClock::set(host);
     let stream = Stream::start(host, &group, 0)?;
-    // The first write finds the leader and opens the connection.
+    // An unmeasured warm-up write finds the leader and opens the connection.
     stream.probe().await?;
     let mut writes = Vec::new();
     for _ in 0..options.writes {

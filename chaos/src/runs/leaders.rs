@@ -25,9 +25,9 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(60);
 /// How long a killed replica stays down.
 const DOWNTIME: Duration = Duration::from_secs(3);
-/// Number of live nodes per control node. A control node registers at the end of the run and never
-/// sends heartbeats, to prove that loss detection works. This ratio keeps their number below the
-/// limit on nodes declared lost per minute.
+/// Number of live nodes for each deliberately silent node. Silent nodes register at the end of the
+/// run and never send heartbeats, to prove that loss detection works. This ratio keeps their number
+/// below the limit on nodes declared lost per minute.
 const NODES_PER_CONTROL_NODE: usize = 20;
 /// Duration passed to the heartbeat generator. The run stops it much earlier.
 const LOAD_DURATION: &str = "24h";
@@ -134,7 +134,7 @@ impl Run<'_> {
         while self.host.clock.now() < end {
             self.kill(self.host.clock.now() + self.options.every).await?;
         }
-        // This delay gives a new leader enough time to wrongly declare nodes lost.
+        // The test waits long enough to notice if the new leader wrongly declares nodes lost.
         self.host.clock.sleep(self.options.interval * 6).await;
         let events = journal(&self.client, 0).await?;
         let count = |kind: &str| events.iter().filter(|event| event.kind == kind).count();
@@ -193,8 +193,8 @@ impl Run<'_> {
         self.options.nodes.div_ceil(NODES_PER_CONTROL_NODE)
     }
 
-    /// Registers control nodes that never send heartbeats, and counts how many are declared lost
-    /// after event `since`.
+    /// Registers nodes that never send heartbeats, and counts how many are declared lost after
+    /// event index `since`.
     async fn mute_lost(&self, since: u64) -> Result<usize, ChaosError> {
         for number in 0..self.mute() {
             let request = api::RegisterNodeRequest {

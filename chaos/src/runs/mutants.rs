@@ -18,7 +18,7 @@ use crate::{
     report::{Report, millis_of},
 };
 
-/// Number of kill rounds per planted bug.
+/// Number of times that replicas are killed in an attempt to expose each injected bug.
 const KILLS: usize = 5;
 
 /// Options for `navarch-chaos mutants`.

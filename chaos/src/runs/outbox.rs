@@ -28,7 +28,7 @@ const START_LIMIT: Duration = Duration::from_secs(120);
 const HEAL_LIMIT: Duration = Duration::from_secs(240);
 /// The gRPC method that carries health events.
 const REPORT_HEALTH: &str = "/navarch.ControlPlaneService/ReportHealth";
-/// Number of events per node before the partition.
+/// Number of health events that each agent reports before it is disconnected.
 const BEFORE: u32 = 3;
 
 /// Options for `navarch-chaos outbox`.

@@ -159,8 +159,8 @@ impl Run<'_> {
             for victim in victims {
                 if let Err(error) = self.cluster.group.wait_ready(victim, LIMIT).await {
                     self.report.violations.push(format!("after a power loss: {error}"));
-                    // The real cause may be another replica that failed to start and left this one
-                    // without a quorum.
+                    // Other replicas that exited are reported too, because the replica that is not
+                    // ready may only be missing a quorum.
                     for other in self.cluster.indices().filter(|&other| other != victim) {
                         let ended = self.cluster.group.check_exited(other);
                         self.report.violations.extend(ended.map(|error| error.to_string()));
@@ -192,7 +192,8 @@ impl Run<'_> {
             PowerLossTarget::All => "power-loss-all",
         };
         let cut = PowerLoss::new(name, self.options.victims);
-        // Discarding all unsynced writes produces the data loss that is easiest to detect.
+        // With `--pretend-unsynced`, the run is meant to fail. All unsynced writes are discarded,
+        // which makes the data loss easiest to detect.
         if self.options.pretend_unsynced { cut.surviving(UnsyncedWrites::None) } else { cut }
     }
 

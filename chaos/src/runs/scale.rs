@@ -97,7 +97,7 @@ pub async fn scale(
         let Costs { heartbeats_failed, listed, .. } = costs;
         if heartbeats_failed > 0 || listed != nodes {
             report.violations.push(format!(
-                "{nodes} nodes: {listed} are listed, {heartbeats_failed} heartbeats failed"
+                "the API listed {listed} of {nodes} nodes; {heartbeats_failed} heartbeats failed"
             ));
         }
         report.sizes.push(costs);

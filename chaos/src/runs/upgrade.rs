@@ -12,9 +12,9 @@ use crate::{
     scenario::{Load, Scenario, ScenarioRun, SuiteContext, SuiteReport, perform},
 };
 
-/// The upgrade scenario for a group with instances, embedded from the scenario files.
+/// The embedded scenario file that upgrades a group while it launches and terminates instances.
 const SCENARIO: &str = include_str!("../../scenarios/upgrade.yaml");
-/// The client load for the group without instances.
+/// The client load for the upgrade scenario that tests API writes and launches no instances.
 const LOAD: Load = Load { clients: 8, registers: 1 };
 
 /// Options for `navarch-chaos upgrade`.
@@ -44,20 +44,20 @@ pub async fn upgrade(
         .map_err(|problem| ChaosError::Scenario { file: "upgrade.yaml".to_owned(), problem })?;
     let build = Build::of(&group.program).await;
     let newer = group.program.clone();
-    let means = SuiteContext {
+    let context = SuiteContext {
         group: GroupOptions { program: options.from.clone(), ..group },
         other_program: Some(newer),
         shim: Err("this run does not inject disk or clock faults".to_owned()),
     };
     let mut report = SuiteReport::default();
     for scenario in [clients(&machines), machines] {
-        let performance = perform(host, &means, &scenario, scenario.seed).await?;
-        report.violations.extend(problems(&performance));
+        let outcome = perform(host, &context, &scenario, scenario.seed).await?;
+        report.violations.extend(problems(&outcome));
         if let Some(directory) = &options.record {
             let command = format!("navarch-chaos upgrade --from {}", options.from.display());
-            performance.record(command, &build).save(directory)?;
+            outcome.record(command, &build).save(directory)?;
         }
-        report.performances.push(performance);
+        report.performances.push(outcome);
     }
     Ok(report)
 }
@@ -75,15 +75,15 @@ fn clients(machines: &Scenario) -> Scenario {
     scenario
 }
 
-fn problems(performance: &ScenarioRun) -> Vec<String> {
-    let mut problems = performance.violations.clone();
-    let sum = |count: fn(&LoadPoint) -> u64| performance.load.iter().map(count).sum::<u64>();
+fn problems(outcome: &ScenarioRun) -> Vec<String> {
+    let mut problems = outcome.violations.clone();
+    let sum = |count: fn(&LoadPoint) -> u64| outcome.load.iter().map(count).sum::<u64>();
     let (failed, acknowledged) = (sum(|point| point.failed), sum(|point| point.acknowledged));
     if failed > 0 || acknowledged == 0 {
         problems.push(format!("{failed} calls failed, {acknowledged} were acknowledged"));
     }
-    let untried = performance.faults.iter().filter(|fault| fault.injection != Injection::Injected);
+    let untried = outcome.faults.iter().filter(|fault| fault.injection != Injection::Injected);
     let untried = untried.map(|fault| format!("{} was not injected: {}", fault.fault, fault.why));
     problems.extend(untried);
-    problems.into_iter().map(|what| format!("{}: {what}", performance.name)).collect()
+    problems.into_iter().map(|what| format!("{}: {what}", outcome.name)).collect()
 }

@@ -57,7 +57,8 @@ impl WatcherLoad {
         let thread = host.spawner.runtime("watchers");
         let thread = thread.map_err(ChaosError::system("start a thread for watchers"))?;
         let low = thread.spawn("priority", async {
-            // If this fails, the measurements are pessimistic but still valid.
+            // If the thread's priority cannot be lowered, the measurements are pessimistic but
+            // valid.
             let _ = process::setpriority_process(Some(thread::gettid()), PRIORITY);
         });
         low.join().await;

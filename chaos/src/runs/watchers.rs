@@ -25,7 +25,7 @@ const CALL_LIMIT: Duration = Duration::from_secs(25);
 const LONGEST_CATCH_UP: Duration = Duration::from_secs(2);
 const MAX_SLOWDOWN_PERCENT: f64 = 20.0;
 /// Number of clients that fill the event log.
-const FILLERS: &str = "256";
+const FILL_CLIENTS: &str = "256";
 
 /// The events that each watcher subscribes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -142,7 +142,7 @@ async fn fill(
     events: u64,
 ) -> Result<(), ChaosError> {
     while log_bounds(client).await?.1 < events {
-        let arguments = ["writes", "--clients", FILLERS, "--duration", "5s"];
+        let arguments = ["writes", "--clients", FILL_CLIENTS, "--duration", "5s"];
         bench::<Bench>(program, &group.addresses(), &arguments.map(str::to_owned)).await?;
     }
     Ok(())

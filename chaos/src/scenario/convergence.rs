@@ -24,7 +24,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// The invariants checked in every scenario with instances.
+/// The invariants checked in every scenario that launches cloud instances.
 pub(super) const INVARIANTS: [&dyn Invariant; 12] = [
     &invariants::LaunchedOnce,
     &invariants::IntentFirst,
@@ -42,9 +42,10 @@ pub(super) const INVARIANTS: [&dyn Invariant; 12] = [
 
 /// The actor name in the event log for the scale-down controller, which terminates instances above
 /// a pool's target, even healthy ones.
-const SCALES_DOWN: &str = "controller:scale-down";
+const SCALE_DOWN_ACTOR: &str = "controller:scale-down";
 
-/// Waits until instances, records and targets match, then collects the evidence for the invariants.
+/// Waits until the cloud's instances match Navarch's records and pool targets, then collects the
+/// data for the invariant checks.
 pub(super) async fn wait_for_convergence(
     host: &Host,
     replicas: &Group,
@@ -60,7 +61,7 @@ pub(super) async fn wait_for_convergence(
     .await;
     let quiet = match quiet {
         Ok(evidence) => evidence,
-        // If the fleet never converges, `nothing-leaks` reports that from the final state.
+        // If the fleet never converges, the `nothing-leaks` invariant reports its final state.
         Err(ChaosError::Late { .. }) => {
             fleet_evidence(host, &client, &cloud, machines).await.map_err(tool_error)?
         }
@@ -72,8 +73,8 @@ pub(super) async fn wait_for_convergence(
     Ok(Evidence {
         history,
         heartbeats: cloud::heartbeats(host, &cloud).await.map_err(tool_error)?,
-        // The window covers the whole run: a node that sends heartbeats may be terminated only by a
-        // scale-down.
+        // The whole run is treated as a failover, so that the `healthy-kept` invariant always
+        // applies: only a scale-down may terminate a node that sends heartbeats.
         failovers: vec![Window { from_ms: 0, until_ms: u64::MAX }],
         terminated: journals.values().flat_map(|events| scaled_down(events)).collect(),
         journals,
@@ -86,11 +87,12 @@ pub(super) async fn wait_for_convergence(
 }
 
 /// Returns the IDs of the instances and machines that were terminated in a scale-down. From feature
-/// level 2 on, a node operation terminates any machine that has a node. The fake cloud uses the
-/// same ID for a machine and its node.
+/// level 2 on, scaling down a machine that has a node is logged as a node operation. The node's ID
+/// is then returned, which in the fake cloud is also the machine's ID.
 fn scaled_down(events: &[api::FleetEvent]) -> Vec<String> {
-    let direct =
-        events.iter().filter(|it| it.kind == "instance-terminating" && it.actor == SCALES_DOWN);
+    let direct = events
+        .iter()
+        .filter(|it| it.kind == "instance-terminating" && it.actor == SCALE_DOWN_ACTOR);
     let instances = direct.filter_map(|event| event.subject.strip_prefix("instance/"));
     let logs = operations(events).into_iter().filter(|log| log.cause == "scale-down");
     let logs = logs.filter(|log| log.steps.contains(&("terminate", STARTED)));

@@ -15,9 +15,9 @@ use crate::{
 pub struct Coverage {
     /// The number of runs.
     pub runs: usize,
-    /// The injected, skipped and indeterminate counts of each fault.
+    /// For each fault, how often it was injected, was skipped, and had no observed effect.
     pub faults: BTreeMap<String, [u64; 3]>,
-    /// The held, violated and unknown counts of each invariant.
+    /// For each invariant, the number of runs in which it held, was violated, and was inconclusive.
     pub invariants: BTreeMap<String, [u64; 3]>,
     /// The reasons why the set of runs does not pass, if any.
     pub violations: Vec<String>,

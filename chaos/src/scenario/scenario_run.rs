@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Timeout for all replicas to become ready after all faults are healed.
-const BACK_LIMIT: Duration = Duration::from_secs(90);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The results of one scenario run.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -47,7 +47,7 @@ pub struct ScenarioRun {
 }
 
 /// A fault that has been injected but not yet healed.
-struct Open {
+struct ActiveFault {
     fault: Box<dyn Fault>,
     until: Duration,
     /// The index of the fault's record.
@@ -59,7 +59,7 @@ struct Run {
     cluster: TestCluster,
     start: Instant,
     records: Vec<FaultRecord>,
-    open: Vec<Open>,
+    open: Vec<ActiveFault>,
 }
 
 /// Runs `scenario` with `seed`: starts the group, injects and heals the faults, and checks the
@@ -157,11 +157,11 @@ impl Run {
         self.records.push(record);
         if !skipped {
             let record = self.records.len() - 1;
-            self.open.push(Open { fault, until: act.until, record });
+            self.open.push(ActiveFault { fault, until: act.until, record });
         }
     }
 
-    async fn heal(&mut self, Open { mut fault, record, .. }: Open) {
+    async fn heal(&mut self, ActiveFault { mut fault, record, .. }: ActiveFault) {
         let healed = fault.heal(&mut self.cluster).await;
         let until_ms = self.now_ms();
         let Some(record) = self.records.get_mut(record) else { return };
@@ -185,7 +185,7 @@ impl Run {
         if let Some(links) = self.cluster.group.links() {
             links.clear();
         }
-        let deadline = self.host.clock.now() + BACK_LIMIT;
+        let deadline = self.host.clock.now() + RECOVERY_TIMEOUT;
         let all: Vec<_> = self.cluster.indices().collect();
         loop {
             self.cluster.revive(&all)?;
@@ -238,7 +238,7 @@ impl ScenarioRun {
         }
     }
 
-    /// Returns the numbers of injected, skipped and indeterminate faults.
+    /// Returns the numbers of faults that were injected, were skipped, and had no observed effect.
     pub fn injections(&self) -> [usize; 3] {
         [Injection::Injected, Injection::Skipped, Injection::Indeterminate]
             .map(|kind| self.faults.iter().filter(|fault| fault.injection == kind).count())

@@ -12,7 +12,7 @@ use crate::{
     shim::Shim,
 };
 
-/// Name of the pool in scenarios with instances.
+/// Name of the pool in scenarios that launch cloud instances.
 pub(super) const POOL: &str = "crew";
 
 /// The binaries and options shared by all scenario runs of a suite.
@@ -22,7 +22,8 @@ pub struct SuiteContext {
     pub group: GroupOptions,
     /// A second build of the binary, for mixed-version groups.
     pub other_program: Option<PathBuf>,
-    /// The shim library, or the reason why it is unavailable.
+    /// The preloaded library that injects disk and clock faults, or the reason why it is
+    /// unavailable.
     pub shim: Result<Shim, String>,
 }
 

@@ -71,7 +71,7 @@ pub async fn suite(
     if let Err(why) = &shim {
         eprintln!("SKIPPED: disk and clock faults: {why}");
     }
-    let means = SuiteContext { group, other_program: options.other_navarch.clone(), shim };
+    let context = SuiteContext { group, other_program: options.other_navarch.clone(), shim };
     let (start, mut report) = (host.clock.now(), SuiteReport::default());
     for (file, scenario) in &scenarios {
         let end = host.clock.now().since(start) + scenario.length + OVERHEAD;
@@ -81,17 +81,16 @@ pub async fn suite(
             continue;
         }
         let seed = options.seed.unwrap_or(scenario.seed);
-        let performance = perform(host, &means, scenario, seed).await?;
-        print_summary(&performance);
+        let outcome = perform(host, &context, scenario, seed).await?;
+        print_summary(&outcome);
         if let Some(directory) = &options.record {
             let command = format!("navarch-chaos scenario {} --seed {seed}", file.display());
-            performance.record(command, &build).save(directory)?;
+            outcome.record(command, &build).save(directory)?;
         }
         let name = &scenario.name;
-        let line =
-            performance.violations.iter().map(|line| format!("{name} (seed {seed}): {line}"));
+        let line = outcome.violations.iter().map(|line| format!("{name} (seed {seed}): {line}"));
         report.violations.extend(line);
-        report.performances.push(performance);
+        report.performances.push(outcome);
     }
     if report.performances.is_empty() {
         let what = format!("no scenario was run: {}", report.left_out.join("; "));
@@ -107,15 +106,15 @@ fn has_the_main_fault(scenario: &Scenario) -> bool {
 }
 
 /// Prints a scenario's summary to stderr, keeping stdout for the report.
-fn print_summary(performance: &ScenarioRun) {
-    let ScenarioRun { name, took_ms, violations, .. } = performance;
-    let [injected, skipped, indeterminate] = performance.injections();
+fn print_summary(outcome: &ScenarioRun) {
+    let ScenarioRun { name, took_ms, violations, .. } = outcome;
+    let [injected, skipped, indeterminate] = outcome.injections();
     eprintln!(
         "{name}: {injected} faults injected, {skipped} skipped, {indeterminate} indeterminate, {} violations, {:.0} s",
         violations.len(),
         Duration::from_millis(*took_ms).as_secs_f64()
     );
-    for fault in &performance.faults {
+    for fault in &outcome.faults {
         match fault.injection {
             Injection::Injected => {}
             Injection::Skipped => eprintln!("  SKIPPED: {name}: {}: {}", fault.fault, fault.why),
@@ -133,17 +132,17 @@ impl Report for SuiteReport {
         let heads =
             ["scenario", "seed", "took", "injected", "skipped", "indeterminate", "held", "writes"];
         let mut rows = vec![heads.map(str::to_owned).to_vec()];
-        for performance in &self.performances {
-            let [injected, skipped, indeterminate] = performance.injections();
-            let writes: u64 = performance.load.iter().map(|point| point.acknowledged).sum();
+        for outcome in &self.performances {
+            let [injected, skipped, indeterminate] = outcome.injections();
+            let writes: u64 = outcome.load.iter().map(|point| point.acknowledged).sum();
             rows.push(vec![
-                performance.name.clone(),
-                performance.seed.to_string(),
-                format!("{:.0} s", Duration::from_millis(performance.took_ms).as_secs_f64()),
+                outcome.name.clone(),
+                outcome.seed.to_string(),
+                format!("{:.0} s", Duration::from_millis(outcome.took_ms).as_secs_f64()),
                 injected.to_string(),
                 skipped.to_string(),
                 indeterminate.to_string(),
-                format!("{} of {}", performance.held(), performance.invariants.len()),
+                format!("{} of {}", outcome.held(), outcome.invariants.len()),
                 writes.to_string(),
             ]);
         }

@@ -141,7 +141,8 @@ impl<'a> PowerCut<'a> {
             Operation::Unlink { path, kept: number } => {
                 number.as_ref().map_or(Ok(()), |number| fs::rename(kept(number), path))
             }
-            // Losing a directory's entry makes all of its contents unreachable.
+            // Undoing the creation of a directory also removes its contents, which would be
+            // unreachable after a real power loss.
             Operation::MakeDirectory { path } => unless_missing(fs::remove_dir_all(path)),
             Operation::RemoveDirectory { path } => fs::create_dir_all(path),
             Operation::Write { .. }

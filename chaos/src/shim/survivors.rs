@@ -16,7 +16,7 @@ pub enum UnsyncedWrites {
 }
 
 impl UnsyncedWrites {
-    /// Chooses a random variant, most often `Some`.
+    /// Chooses at random whether no, all or (most often) some unsynced writes survive.
     pub fn draw(rng: &SharedRng) -> Self {
         match rng.below(8) {
             0 | 1 => Self::None,

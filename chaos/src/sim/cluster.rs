@@ -21,15 +21,16 @@ pub(super) const CLIENTS: &str = "clients";
 pub(super) const LATENCY: Duration = Duration::from_millis(4);
 /// Maximum message latency during the slow network fault.
 const SLOW_LATENCY: Duration = Duration::from_millis(250);
-/// Interval at which a flapping link toggles between held and released.
+/// Interval at which a flapping link switches between delaying and delivering messages.
 const FLAP: Duration = Duration::from_millis(300);
-/// Interval between jumps of a strobing clock.
+/// Interval between clock jumps during the fault that moves a clock back and forth.
 const STROBE: Duration = Duration::from_millis(700);
 /// Size of a clock jump: one hour, in milliseconds.
-const LEAP_MS: i64 = 3_600_000;
+const JUMP_MS: i64 = 3_600_000;
 /// How long a replica stays down in a rolling restart or after a disk failure.
 const DOWNTIME: Duration = Duration::from_secs(1);
-/// Number of instances removed at the start of a launch fault, to force new launches.
+/// Number of instances that the cloud terminates when a fault that affects launches starts. This
+/// forces Navarch to launch instances during the fault.
 const RECLAIMED_BY_LAUNCH_FAULT: usize = 2;
 /// Latency of a sync on a slow disk.
 const SLOW_SYNC: Duration = Duration::from_millis(400);
@@ -158,8 +159,8 @@ impl<'a> SimCluster<'a> {
             FaultKind::RollingRestart => self.restart_in_turn(fault.from),
             FaultKind::SyncFailure => {
                 self.apply(Action::RefuseSyncs(leader, true));
-                // The sync failure must be cleared explicitly, because a replica with nothing to
-                // sync does not crash and restart with a working disk.
+                // A failed sync normally crashes the replica, which restarts with a working disk.
+                // An idle replica may never sync, so the fault is also cleared at its end time.
                 self.plan(fault.until, Action::RefuseSyncs(leader, false));
                 vec![self.name(leader)]
             }
@@ -222,13 +223,13 @@ impl<'a> SimCluster<'a> {
 
     fn shift_clock(&mut self, fault: &Fault, leader: usize) {
         match fault.kind {
-            FaultKind::ClockForward => self.apply(Action::Wall(leader, LEAP_MS)),
-            FaultKind::ClockBack => self.apply(Action::Wall(leader, -LEAP_MS)),
+            FaultKind::ClockForward => self.apply(Action::Wall(leader, JUMP_MS)),
+            FaultKind::ClockBack => self.apply(Action::Wall(leader, -JUMP_MS)),
             _ => {
                 let mut at = fault.from;
                 let mut ahead = true;
                 while at < fault.until {
-                    self.plan(at, Action::Wall(leader, if ahead { LEAP_MS } else { -LEAP_MS }));
+                    self.plan(at, Action::Wall(leader, if ahead { JUMP_MS } else { -JUMP_MS }));
                     ahead = !ahead;
                     at += STROBE;
                 }

@@ -36,8 +36,8 @@ pub enum FaultKind {
     CloudOnly,
     /// All messages between replicas are delayed.
     SlowNetwork,
-    /// The leader's links alternate between held and released, which delays messages without losing
-    /// them.
+    /// The leader's network links are repeatedly blocked and unblocked, which delays messages
+    /// without losing them.
     Flapping,
     /// A replica's log sync fails, after which the replica must stop.
     SyncFailure,

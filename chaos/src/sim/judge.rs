@@ -38,7 +38,7 @@ const FORM_LIMIT: Duration = Duration::from_secs(30);
 /// Interval between attempts to raise the feature level.
 const RAISE_EVERY: Duration = Duration::from_secs(4);
 /// How long the workload continues after all faults are healed.
-const AFTERMATH: Duration = Duration::from_secs(3);
+const LOAD_AFTER_HEALING: Duration = Duration::from_secs(3);
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);
 
@@ -120,7 +120,7 @@ impl Judge {
             self.raise_level(&client)
         })
         .await?;
-        self.host.clock.sleep(AFTERMATH).await;
+        self.host.clock.sleep(LOAD_AFTER_HEALING).await;
         let history = workload.stop().await;
         self.trace.log(format_args!("clients have stopped"));
         let (host, cloud_model, trace) = (&self.host, &self.cloud_model, &self.trace);
@@ -137,8 +137,8 @@ impl Judge {
         let seen: RevocationResults = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
         fleet_results.push(seen.into_record());
         let mut violations = checked.beside(&history);
-        // Client invariants always have evidence, so an "unknown" verdict counts as a failure.
-        // Fleet invariants may legitimately have no evidence.
+        // The invariants on client calls always have data to check, so an inconclusive result
+        // counts as a failure. The fleet invariants may legitimately have nothing to check.
         violations.extend(invariants::unmet(&checked.invariants));
         violations.extend(invariants::violation_messages(&fleet_results));
         violations.extend(settled.err().map(|error| error.to_string()));
@@ -156,7 +156,7 @@ impl Judge {
     async fn raise_levels(&self, client: &Client) {
         loop {
             self.host.clock.sleep(RAISE_EVERY).await;
-            // Failures are temporary, and the next iteration retries.
+            // A failure to raise the feature level is temporary, so the next iteration retries.
             let _ = self.raise_level(client).await;
         }
     }

@@ -9,7 +9,7 @@
 //! | `cluster` | the simulated hosts, and fault injection into them |
 //! | `replica` | one replica's environment and restarts |
 //! | `network`, `tasks` | adapters from turmoil's network and executor to a replica's host traits |
-//! | `cloud` | a cloud model with faults and a ledger |
+//! | `cloud` | a cloud model with faults and an audit log |
 //! | `revocation` | checks that revoked tokens are rejected |
 //! | `churn` | generates work for the controllers |
 //! | `judge`, `recovery_phase` | the workload and checks; the wait for convergence |

@@ -40,7 +40,7 @@ impl SimulatedNetwork {
     }
 
     fn watch(&self, stream: TcpStream) -> Stream {
-        Stream::Other(Box::new(Watched {
+        Stream::Other(Box::new(TracedStream {
             stream,
             host: self.host.clone(),
             trace: self.trace.clone(),
@@ -108,13 +108,13 @@ impl Acceptor for SimulatedPort {
 }
 
 /// A connection that records its writes in the trace.
-struct Watched {
+struct TracedStream {
     stream: TcpStream,
     host: String,
     trace: Trace,
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for TracedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -124,7 +124,7 @@ impl AsyncRead for Watched {
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for TracedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

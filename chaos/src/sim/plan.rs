@@ -12,7 +12,7 @@ use crate::report::millis_of;
 /// Earliest start of a fault, which leaves time for the group to form and launch its first
 /// instances.
 const FIRST: Duration = Duration::from_secs(8);
-/// Minimum number of faults drawn for a plan.
+/// Minimum number of random faults generated for a simulation run.
 const MIN_FAULTS: usize = 4;
 const MAX_FAULTS: usize = 9;
 /// Mixed into the seed so that upgrade times use a separate random stream.
@@ -22,11 +22,11 @@ const LAUNCH_FAULT_SALT: u64 = 0x0bad_5a1e;
 /// Minimum duration of a fault.
 const SHORTEST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(15);
-/// Duration of a launch fault, long enough for instances to be marked as failed and for the backoff
-/// to start.
+/// Duration of a fault that affects instance launches. It is long enough for instances to be marked
+/// as failed and for the pool's launch backoff to start.
 const LAUNCH_FAULT_DURATION: Duration = Duration::from_secs(25);
 /// Minimum gap between two faults in the same subsystem.
-const REST: Duration = Duration::from_secs(1);
+const MIN_GAP: Duration = Duration::from_secs(1);
 
 /// The fault schedule of a simulation run, derived from its seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +76,8 @@ impl Plan {
     }
 }
 
-/// Draws a launch fault for half of all seeds, without affecting the seed's other faults.
+/// For half of all seeds, chooses a fault that affects instance launches. The choice does not
+/// change the seed's other faults.
 fn draw_launch_fault(seed: u64, length: Duration) -> Option<Fault> {
     let rng = SharedRng::seeded(seed ^ LAUNCH_FAULT_SALT);
     let kinds = FaultKind::LAUNCH_FAULTS;
@@ -87,8 +88,8 @@ fn draw_launch_fault(seed: u64, length: Duration) -> Option<Fault> {
     (from < until).then_some(Fault { kind, from, until })
 }
 
-/// Draws upgrade times for half of all seeds, which then start on the previous release. Does not
-/// affect the seed's faults.
+/// For half of all seeds, chooses when each replica is upgraded from the previous release. The
+/// choice does not change the seed's faults.
 fn draw_upgrades(seed: u64, length: Duration) -> Vec<Duration> {
     let rng = SharedRng::seeded(seed ^ UPGRADE_SALT);
     if rng.below(2) == 0 {
@@ -100,8 +101,8 @@ fn draw_upgrades(seed: u64, length: Duration) -> Vec<Duration> {
 
 fn are_compatible(one: &Fault, other: &Fault) -> bool {
     one.kind.subsystem() != other.kind.subsystem()
-        || one.until + REST < other.from
-        || other.until + REST < one.from
+        || one.until + MIN_GAP < other.from
+        || other.until + MIN_GAP < one.from
 }
 
 fn whole_ms(duration: Duration) -> Duration {

@@ -56,7 +56,8 @@ impl RevocationCheck<'_> {
     pub(super) async fn run(self) {
         for number in 0_u32.. {
             self.judge.host.clock.sleep(PAUSE).await;
-            // A failed round is skipped, because another follows soon.
+            // If creating or revoking the token fails, the next iteration tries again with a new
+            // token.
             let _ = self.create_and_revoke(&format!("guest-{number}")).await;
         }
     }
@@ -92,7 +93,8 @@ impl RevocationCheck<'_> {
     }
 }
 
-/// Returns a write request that has no side effects, since no autoscaler uses this pool's metrics.
+/// Returns the write request with which a token is tested. The request has no side effects, because
+/// it reports metrics for a pool without an autoscaler.
 fn action() -> api::ReportPoolMetricsRequest {
     let (pool, utilization) = ("by-hand".to_owned(), Some(50.0));
     api::ReportPoolMetricsRequest { pool, utilization, ..Default::default() }

@@ -37,7 +37,7 @@ const FAULTS: Duration = Duration::from_secs(60);
 /// Limit on simulated time, after which a run counts as hung.
 const END: Duration = Duration::from_secs(900);
 /// Interval between checks for instances that have finished booting.
-const TEND_EVERY: Duration = Duration::from_millis(100);
+const BOOT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Options for simulating one seed.
 #[derive(Clone, Debug, Default)]
@@ -65,7 +65,7 @@ pub struct SeedOutcome {
     pub simulated_ms: u64,
     /// The numbers of successful writes and reads.
     pub calls: (u64, u64),
-    /// The number of entries in the cloud's ledger.
+    /// The number of entries in the simulated cloud's audit log.
     pub machines: usize,
     /// The record of each fault.
     pub faults: Vec<FaultRecord>,
@@ -214,7 +214,7 @@ async fn nodes(cloud_model: CloudModel, trace: Trace) -> turmoil::Result {
     )?;
     loop {
         cloud_model.run_due_tasks(&agents);
-        clock.sleep(TEND_EVERY).await;
+        clock.sleep(BOOT_POLL_INTERVAL).await;
     }
 }
 

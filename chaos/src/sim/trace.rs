@@ -67,7 +67,8 @@ impl Inner {
         self.events += 1;
         let at = at.as_micros();
         if let Some(file) = &mut self.file {
-            // Only the hash affects the result, so a write error just truncates the file.
+            // An error writing the trace file is ignored, because only the trace's hash affects the
+            // result.
             let _ = writeln!(file, "{at} {what}");
         }
         let mut sink = Sink(&mut self.hasher);

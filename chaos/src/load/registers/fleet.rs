@@ -4,18 +4,19 @@ use crate::proc::FleetFile;
 
 /// The largest allowed pool target.
 const MAX_NODES: u64 = 200_000;
-/// Number of distinct values written to the configuration register. The number is small, so that
-/// some writes apply an unchanged configuration.
+/// Number of distinct values that the test writes to `max_nodes`. The number is small, so that some
+/// writes apply an unchanged configuration.
 const SPECS: u64 = 16;
 
-/// A fleet configuration in which pool targets, and one pool's `max_nodes`, act as registers.
+/// A fleet configuration in which pool target sizes, and one pool's `max_nodes`, serve as
+/// read/write registers for the linearizability check.
 #[derive(Clone, Debug)]
 pub struct RegisterFleet {
     base: FleetFile,
     pools: u32,
 }
 
-/// Identifies one register.
+/// A pool setting that the linearizability test reads and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Register {
     /// The target size of the pool with this number.
@@ -25,7 +26,8 @@ pub(super) enum Register {
 }
 
 impl RegisterFleet {
-    /// Adds `pools` register pools to `base`, which must not define any providers or pools.
+    /// Adds `pools` pools, whose target sizes serve as registers, to the configuration `base`.
+    /// `base` must not define any providers or pools.
     pub fn new(base: FleetFile, pools: u32) -> Self {
         Self { base, pools }
     }
@@ -36,7 +38,7 @@ impl RegisterFleet {
         FleetFile { server: self.base.server.clone(), sections }
     }
 
-    /// Returns the YAML that sets the configuration register to `value`.
+    /// Returns the YAML configuration that writes `value` to the register stored in `max_nodes`.
     pub(super) fn yaml(&self, value: u64) -> String {
         let mut text = "server:\n".to_owned();
         for line in &self.base.server {

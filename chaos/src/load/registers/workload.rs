@@ -17,7 +17,7 @@ use crate::{
     load::ClientRecorder,
 };
 
-/// Timeout for the calls that pause the register pools.
+/// Timeout for pausing each pool that the workload uses.
 const LIMIT: Duration = Duration::from_secs(25);
 
 /// Options for the register workload.

@@ -40,7 +40,7 @@ impl ProxyPort {
         let owner = search.await.ok().flatten();
         // The caller has already closed the connection, so there is nothing to forward.
         let Some(caller) = owner else { return };
-        // New connections are reset while a reset or half-open rule is active.
+        // A reset or half-open fault on this link also resets new connections.
         if self.fault(caller).is_some() {
             return self.reset(caller, near, None);
         }
@@ -70,7 +70,8 @@ impl ProxyPort {
                 self.record_hit(caller);
                 drop(far);
                 let mut rules = self.rules.clone();
-                // The caller's side stays open but receives nothing until the rule is removed.
+                // The caller's socket stays open but receives nothing until the half-open fault
+                // ends.
                 while self.fault(caller) == Some(ConnectionFault::HalfOpen)
                     && rules.changed().await.is_ok()
                 {}

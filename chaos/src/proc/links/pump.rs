@@ -89,7 +89,8 @@ impl Pump {
             link_state.record_hit();
             let changed = rules.changed();
             if !link_state.stalled {
-                // The rules are checked again after the flap period ends or a rule changes.
+                // Traffic stays blocked until a flapping link reopens or the fault rules change.
+                // The link's state is then checked again.
                 let _ = self.clock.timeout(flaps, changed).await;
             } else if changed.await.is_err() {
                 return link_state;

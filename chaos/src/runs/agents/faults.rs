@@ -163,9 +163,9 @@ async fn wait_for_heartbeats(fleet: &Fleet, since_ms: u64) -> Result<Duration, C
             page_token = page.next_page_token;
             if page_token.is_empty() {
                 let longest = seen.values().max().filter(|_| seen.len() == fleet.agents() as usize);
-                return longest.copied().ok_or(format!("{} agents are back", seen.len()));
+                return longest.copied().ok_or(format!("{} agents have reconnected", seen.len()));
             }
         }
     };
-    until(&fleet.host, "the return of all agents", 20 * INTERVAL, list).await
+    until(&fleet.host, "reconnection of all agents", 20 * INTERVAL, list).await
 }

@@ -47,8 +47,8 @@ impl Fleet {
         kind: AgentKind,
         options: &AgentsOptions,
     ) -> Result<Self, ChaosError> {
-        // Agents fsync their secret files, so those go in memory to avoid slowing the replicas'
-        // disk.
+        // The agents' files are kept in memory, because syncing their secrets to disk would slow
+        // down the replicas' disk.
         let scratch = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new());
         let scratch = scratch.map_err(ChaosError::system("create the agents' directory"))?;
         let parent = group.directory.take().unwrap_or_else(env::temp_dir);
@@ -101,7 +101,7 @@ impl Fleet {
             let directory = self.scratch.path().join(&name);
             fs::create_dir(&directory)
                 .and_then(|()| fs::write(directory.join(PLAN), serde_json::to_vec(&plan)?))
-                .map_err(ChaosError::system("write a generator's plan"))?;
+                .map_err(ChaosError::system("write a load generator's plan.json"))?;
             let arguments = vec!["agent-load".to_owned(), directory.display().to_string()];
             let mut process = Process::new(&name, &program, arguments, directory.join("log"));
             process.start()?;

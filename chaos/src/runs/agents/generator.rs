@@ -27,9 +27,9 @@ use super::{
 };
 use crate::{error::ChaosError, host::Host, proc::Security};
 
-/// The file with the generator's [`Plan`].
+/// Name of the file that describes which agents a load generator process runs.
 pub(super) const PLAN: &str = "plan.json";
-/// The file that holds the number of API call attempts by the agents that have failed so far.
+/// Name of the file in which a load generator reports its agents' total of failed call attempts.
 pub(super) const FAILURES: &str = "failures";
 /// The agents' network is down while this file exists.
 pub(super) const OUTAGE: &str = "outage";
@@ -86,7 +86,8 @@ impl Plan {
             return Box::pin(emulated::run(host, self, &id, number)).await;
         }
         let secrets = directory.join(&id);
-        fs::create_dir(&secrets).map_err(ChaosError::system("create a directory for a secret"))?;
+        fs::create_dir(&secrets)
+            .map_err(ChaosError::system("create an agent's secret directory"))?;
         let agent = self.agent(host, &id)?.0.for_load_test(secrets, INTERVAL);
         let ran = Box::pin(agent.run(CancellationToken::new())).await;
         ran.map_err(|error| ChaosError::tool(&id, error))
@@ -109,7 +110,8 @@ impl<S: Subscriber> Layer<S> for FailureCounter {
 /// Fails if the directory is unusable or an agent stops.
 pub async fn generate_load(host: &Host, directory: &Path) -> Result<(), ChaosError> {
     let plan = fs::read(directory.join(PLAN)).and_then(|json| Ok(serde_json::from_slice(&json)?));
-    let plan: Arc<Plan> = Arc::new(plan.map_err(ChaosError::system("read the generator's plan"))?);
+    let plan: Arc<Plan> =
+        Arc::new(plan.map_err(ChaosError::system("read the load generator's plan.json"))?);
     navarch_host::raise_open_files()
         .map_err(ChaosError::system("raise the limit of open files"))?;
     let attempts = Targets::new().with_target("navarch_client::call", Level::DEBUG);

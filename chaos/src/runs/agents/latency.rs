@@ -78,7 +78,7 @@ async fn xid(fleet: &Fleet, operator: &Client, number: u32) -> Result<Duration, 
         ((status == NodeStatus::Active) == expected).then_some(()).ok_or(format!("{status:?}"))
     };
     let measured = async {
-        until(host, "a registration", LIMIT, || is_active(true)).await?;
+        until(host, "the test node's registration", LIMIT, || is_active(true)).await?;
         host.clock.sleep(SETTLE.mul_f64(1.0 + rand::random::<f64>())).await;
         let injected = host.clock.now();
         gpus.inject(api::HealthEvent {
@@ -86,7 +86,8 @@ async fn xid(fleet: &Fleet, operator: &Client, number: u32) -> Result<Duration, 
             metrics: [("xid_code".to_owned(), "79".to_owned())].into(),
             ..Default::default()
         });
-        until(host, "the verdict on an XID", LIMIT, || is_active(false)).await?;
+        until(host, "the node's removal from service after XID 79", LIMIT, || is_active(false))
+            .await?;
         Ok(host.clock.now().since(injected))
     };
     tokio::select! {

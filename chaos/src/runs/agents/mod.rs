@@ -84,7 +84,7 @@ pub struct AgentsOptions {
 fn duration(text: &str) -> Result<Duration, String> {
     match parse_duration(text).map_err(|error| error.to_string())? {
         duration if duration >= INTERVAL => Ok(duration),
-        _ => Err("use at least one heartbeat interval, 30s".to_owned()),
+        _ => Err("the duration must be at least 30s, which is one heartbeat interval".to_owned()),
     }
 }
 

@@ -43,8 +43,7 @@ struct Measured {
 
 /// Fails early if `peers` lists a comparison system but Python or the measuring script is missing.
 pub(super) fn require(peers: &[Peer]) -> Result<(), ChaosError> {
-    let remedy =
-        "not found; --peers works in the root of the sources, after tests/peers/install.sh";
+    let remedy = "not found; run tests/peers/install.sh, then use --peers from the repository root";
     match [PYTHON, SCRIPT].into_iter().find(|file| !peers.is_empty() && !Path::new(file).exists()) {
         Some(missing) => Err(ChaosError::tool(missing, remedy)),
         None => Ok(()),

@@ -11,7 +11,7 @@ use crate::report::Report;
 const DIGESTS_PER_MINUTE: f64 = 12.0;
 /// The minimum run size (agents times seconds) at which the agents' call rate is checked. The
 /// number of calls is random, and varies too much in a smaller run.
-const LEAST_AGENT_SECONDS: u64 = 18_000;
+const MIN_AGENT_SECONDS: u64 = 18_000;
 /// The limit on calls per agent per minute. A healthy agent averages 2.4, or 3.2 if it does not
 /// skip unchanged health reports.
 const MAX_CALLS: f64 = 2.8;
@@ -50,17 +50,17 @@ impl Metric {
 
     fn label(self) -> &'static str {
         match self {
-            Self::CpuMs => "replicas' CPU ms per agent and minute",
-            Self::GeneratorCpuMs => "generators' CPU ms per agent and minute",
-            Self::Calls => "calls per agent and minute",
-            Self::Packets => "loopback packets per agent and minute",
+            Self::CpuMs => "replicas' CPU ms per agent per minute",
+            Self::GeneratorCpuMs => "generators' CPU ms per agent per minute",
+            Self::Calls => "calls per agent per minute",
+            Self::Packets => "loopback packets per agent per minute",
             Self::Entries => "log entries per minute",
-            Self::Syncs => "syncs per replica and minute",
+            Self::Syncs => "syncs per replica per minute",
             Self::LoggedReports => "health reports in the log",
             Self::MemoryKib => "replicas' KiB per agent",
             Self::CommandMs => "command to agent, p99 ms",
             Self::XidMs => "XID to cordon, p99 ms",
-            Self::ReturnIntervals => "intervals until all agents were seen",
+            Self::ReturnIntervals => "heartbeat intervals until all agents were seen",
             Self::Handshakes => "new connections per agent",
             Self::FirstShare => "largest share of connections, at first",
             Self::LastShare => "largest share of connections, at the end",
@@ -156,7 +156,7 @@ impl Series {
             let writes = 1.5 * DIGESTS_PER_MINUTE + 0.02 * f64::from(options.agents);
             limits.extend([(Metric::Entries, writes), (Metric::Syncs, 2.0 * writes)]);
             let agent_seconds = u64::from(options.agents) * options.duration.as_secs();
-            if kind == AgentKind::Current && agent_seconds >= LEAST_AGENT_SECONDS {
+            if kind == AgentKind::Current && agent_seconds >= MIN_AGENT_SECONDS {
                 limits.push((Metric::Calls, MAX_CALLS));
             }
         }
@@ -228,7 +228,7 @@ impl AgentsReport {
             for (metric, limit) in own.limits(options) {
                 let problem = match own.value(metric) {
                     Some(value) if value <= limit => continue,
-                    Some(value) => format!("{value:.2}, and the limit is {limit:.2}"),
+                    Some(value) => format!("{value:.2} exceeds the limit of {limit:.2}"),
                     None => "not measured".to_owned(),
                 };
                 violations.push(format!("{}: {}: {problem}", own.name, metric.label()));

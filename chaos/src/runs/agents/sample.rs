@@ -34,7 +34,7 @@ impl Usage {
         let replicas =
             (0..fleet.group.len()).map(|index| fleet.group.process(index).processor_time());
         let generators = fleet.generators.iter().map(|(process, _)| process.processor_time());
-        // The second number on an interface's line counts received packets; see proc_net(5).
+        // The second number on each line of /proc/net/dev counts received packets; see proc_net(5).
         let interfaces = fs::read_to_string("/proc/net/dev").unwrap_or_default();
         let loopback = interfaces.lines().find_map(|line| line.trim().strip_prefix("lo:"));
         Ok(Self {

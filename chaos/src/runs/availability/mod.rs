@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `options` | command-line options |
 //! | `measured_fault` | the faults and load levels |
-//! | `subject` | the interface to a system under test, implemented by `measure_navarch` and `measure_etcd` |
+//! | `subject` | the interface to a system under test, implemented by `navarch_subject` and `etcd_subject` |
 //! | `trial` | one trial: steady state, fault, first write, recovery |
 //! | `elections` | election start and end times, parsed from the replicas' logs |
 //! | `tally` | aggregates the trials of one fault into a record |
@@ -78,7 +78,7 @@ pub async fn availability(
     if run.options.etcd && run.etcd.is_none() {
         run.skip("etcd", "etcd is not installed; run tests/peers/install.sh".to_owned());
     }
-    // A count of 0 skips the fault trials but still allows the rejoin measurements.
+    // `--count 0` skips the downtime measurements, but `--rejoin` is still measured.
     let faults = if run.options.count == 0 { Vec::new() } else { run.options.faults.clone() };
     for kind in faults {
         for &load in run.options.load.each() {
@@ -124,7 +124,7 @@ impl Run<'_> {
         let mut done = 0;
         while done < self.options.count {
             if program.is_some() && done > 0 {
-                // All replicas already run the second build, so the next upgrade needs a new group.
+                // The previous round upgraded every replica, so the next round needs a new group.
                 measure_navarch.subject = self.measure_navarch(&record.name, kind, done).await?;
             }
             let turns = done..(done + round).min(self.options.count);

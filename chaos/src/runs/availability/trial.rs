@@ -19,8 +19,9 @@ use crate::{
 /// is measured.
 const STEADY_STATE: Duration = Duration::from_millis(700);
 
-/// How long acknowledgments are collected after a graceful transfer or an idle trial.
-const AFTERMATH: Duration = Duration::from_millis(500);
+/// How long writes are still measured after a graceful leadership transfer, or after a fault on an
+/// idle group.
+const MEASURE_AFTER_FAULT: Duration = Duration::from_millis(500);
 
 /// How long acknowledgments are collected after an unplanned failover under load, so that
 /// throughput can recover.
@@ -111,7 +112,7 @@ impl<S: Subject> Arm<S> {
         let injected = self.inject(plan.kind, stream, &mut active).await?;
         let aftermath = match (plan.load, plan.kind.is_graceful()) {
             (Load::Loaded, false) => RECOVERY,
-            _ => AFTERMATH,
+            _ => MEASURE_AFTER_FAULT,
         };
         self.host.clock.sleep(aftermath).await;
         let after = stream.take();
@@ -162,7 +163,7 @@ impl<S: Subject> Arm<S> {
             }
         }
         active.first_write = Some(self.host.clock.now().since(active.at));
-        // The probe write counts as an acknowledged call too.
+        // The extra write that measures downtime is included in the count of acknowledged calls.
         self.tally.acknowledged += 1;
         Ok(Injection::Injected)
     }

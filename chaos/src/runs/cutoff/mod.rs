@@ -2,7 +2,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `pool` | inspects the pool's instances, events and cloud ledger, and injects the partition |
+//! | `pool` | inspects the pool's instances, events and cloud audit log, and injects the partition |
 
 mod pool;
 
@@ -26,7 +26,7 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(180);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The breaker's quiet period before closing, shortened from the default of ten minutes.
+/// How long the circuit breaker waits after recovery before it closes. The default is ten minutes.
 const WINDOW: Duration = Duration::from_secs(10);
 /// The breaker opens when more than this percentage of nodes is unhealthy.
 const OPENS_ABOVE: u32 = 55;
@@ -116,8 +116,8 @@ async fn one(
     let group = Group::start(host, prepared(group, nodes)).await?;
     let pool = Pool { host, client: group.client()?, cloud: group.cloud_address() };
     pool.wait_for_heartbeats(nodes, 0, LIMIT).await?;
-    // Registration counts as a heartbeat, so missing heartbeats are detectable only after one
-    // timeout.
+    // Registration counts as a heartbeat, so the test waits for one heartbeat timeout, after which
+    // only real heartbeats keep a node alive.
     host.clock.sleep(TIMEOUT).await;
     let mut machines = pool.machines().await?;
     machines.truncate((nodes * percent).div_ceil(100) as usize);

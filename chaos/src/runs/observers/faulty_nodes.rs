@@ -51,7 +51,8 @@ impl FaultyNodes {
                 let changed = async {
                     report(&client, &node_id, HealthStatus::Unhealthy).await?;
                     clear(&client, &node_id).await?;
-                    // After an uncordon, the failing health check is ignored until it passes once.
+                    // After an uncordon, Navarch ignores the failing health check until it passes
+                    // once. This healthy report lets the next failure take effect.
                     report(&client, &node_id, HealthStatus::Healthy).await
                 };
                 if changed.await.is_err() {

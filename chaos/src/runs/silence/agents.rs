@@ -42,7 +42,7 @@ struct Shared {
     host: Host,
     interval: Duration,
     origin: Instant,
-    /// The number of acknowledged heartbeats in each tick since `origin`.
+    /// The number of acknowledged heartbeats in each time bucket since `origin`.
     answered: Vec<AtomicU64>,
     /// Each node's last acknowledged heartbeat, in milliseconds since `origin`, or 0 if there was
     /// none.
@@ -92,7 +92,8 @@ impl Agents {
         Ok(Self { shared, tasks })
     }
 
-    /// Returns the acknowledged heartbeats in each of `ticks` ticks, starting at `since`.
+    /// Returns the number of acknowledged heartbeats in each of `ticks` time buckets, starting at
+    /// `since`.
     pub(super) fn answered(&self, since: Instant, ticks: usize) -> Vec<u64> {
         let first = self.shared.tick(since);
         let last = (first + ticks).min(TICKS);

@@ -34,7 +34,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 const INTERVALS: u32 = 2;
 /// Target for the peak heartbeat rate after reconnection, as a multiple of the steady rate.
 const MAX_PEAK_RATIO: f64 = 2.0;
-/// Number of measurement ticks per second.
+/// Number of time buckets per second in which heartbeats are counted.
 const TICKS_PER_SECOND: usize = 10;
 const STEPS: usize = 4;
 

@@ -15,8 +15,8 @@ use crate::{
     sim::{Entropy, SeedOptions, SeedOutcome},
 };
 
-/// Maximum number of failed seeds to shrink.
-const SHRUNK_AT_MOST: usize = 5;
+/// Maximum number of failed seeds whose faults are reduced to a minimal failing set.
+const MAX_SEEDS_TO_SHRINK: usize = 5;
 /// Number of seeds between progress messages.
 const PROGRESS_EVERY: usize = 20;
 
@@ -90,7 +90,7 @@ async fn explain(
     for (seed, why, outcome) in tally.failed() {
         let mut replay = format!("navarch-chaos sim --seed {seed}");
         if let Some(outcome) = outcome
-            && failed.len() < SHRUNK_AT_MOST
+            && failed.len() < MAX_SEEDS_TO_SHRINK
         {
             let kept = shrink(host, entropy, outcome).await?;
             replay = format!("{replay} --only {kept}");

@@ -23,7 +23,7 @@ const STACK_BYTES: usize = 64 << 20;
 /// Environment variable that marks a child process, which prints only its outcome as JSON.
 const CHILD: &str = "NAVARCH_SIM_CHILD";
 
-/// Returns whether this process is a seeded child started by [`run_in_child`] or [`replay`].
+/// Returns whether this process was started by [`run_in_child`] or [`replay`] to simulate a seed.
 fn is_child() -> bool {
     env::var_os(CHILD).is_some()
 }

@@ -29,6 +29,6 @@ pub(super) async fn shrink(
 }
 
 /// Returns whether a run failed. A run that produced no outcome counts as failed.
-fn fails(played: Result<SeedOutcome, ChaosError>) -> bool {
-    played.map_or(true, |outcome| !outcome.violations.is_empty())
+fn fails(result: Result<SeedOutcome, ChaosError>) -> bool {
+    result.map_or(true, |outcome| !outcome.violations.is_empty())
 }

@@ -67,7 +67,8 @@ const ACTIONS: [Action; 9] = [
 impl Churn {
     /// Performs random actions until `stop` is canceled, and returns how many succeeded.
     pub(super) async fn run(self, stop: CancellationToken) -> usize {
-        // GPU failures come first, while there are still instances to repair.
+        // GPU failures are injected before the random actions, while there are still instances to
+        // repair.
         let (mut done, mut round) = (0, vec![Action::FailAGpu; 2]);
         while !stop.is_cancelled() {
             // Actions are drawn without replacement, so that even a short run covers each kind.

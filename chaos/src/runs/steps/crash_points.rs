@@ -2,8 +2,8 @@ use std::{collections::BTreeSet, fs, io, path::PathBuf};
 
 use crate::error::ChaosError;
 
-/// The directory in which replicas record the crash points that they reach, and in which the
-/// harness arms them.
+/// The directory that controls crash injection. Replicas record there which crash points (hooks
+/// between controller steps) they reach, and the harness marks those at which they must crash.
 pub(super) struct CrashPoints {
     folder: PathBuf,
 }

@@ -40,7 +40,7 @@ use crate::{
 
 /// Timeout for a replica to become ready again.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Minimum time spent discovering crash points.
+/// Minimum run time for the controllers to reach, and so reveal, their crash injection points.
 const WARM_UP: Duration = Duration::from_secs(30);
 /// Maximum delay between random kills, in milliseconds.
 const LONGEST_PAUSE_MS: u64 = 4_000;
@@ -76,7 +76,7 @@ pub struct StepsOptions {
 pub struct CrashPointResult {
     /// The point's name: `controller.step.before` or `controller.step.after`.
     pub point: String,
-    /// Milliseconds from arming until a leader crashed there, or `None` if none did.
+    /// Milliseconds from enabling the crash point until a leader crashed there, if one did.
     pub after_ms: Option<u64>,
 }
 
@@ -98,7 +98,7 @@ pub struct StepsReport {
     pub launched: usize,
     /// The number of instances that Navarch terminated.
     pub ended: usize,
-    /// Milliseconds from the last fault until records, instances and targets matched.
+    /// Milliseconds from the last fault until the cloud matched instance records and pool targets.
     pub settled_ms: u64,
     /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
@@ -123,7 +123,7 @@ pub async fn all_steps(
 }
 
 /// Crashes the leader at each controller step and then at random, under fleet churn and cloud
-/// faults. After recovery, compares the ledger, records and event log.
+/// faults. After recovery, compares the cloud, instance records and event log.
 ///
 /// # Errors
 /// Fails if the run cannot be completed or the fleet does not recover.
@@ -191,7 +191,7 @@ pub async fn steps(
 
 /// Instances launched outside Navarch. Those with this cluster's tag must be terminated.
 struct Planted {
-    /// The client for launching more such instances.
+    /// The client that launches instances directly at the fake cloud.
     foreign: ForeignMachines,
     /// The cluster ID, which tags Navarch's instances.
     cluster_id: String,
@@ -206,7 +206,7 @@ struct Run<'a> {
     /// The armed crash points, with the time at which each was armed.
     armed: BTreeMap<String, Instant>,
     struck: Vec<CrashPointResult>,
-    /// The number of restarts of crashed replicas, which ends up as one per triggered crash point.
+    /// The number of replica restarts so far. Each triggered crash point needs one.
     restarts: usize,
     random_kills: usize,
     freezes: usize,
@@ -277,7 +277,8 @@ impl Run<'_> {
             );
             self.struck.push(CrashPointResult { point, after_ms: Some(after_ms) });
         }
-        // Waiting for readiness could hang, since other replicas may crash and break quorum.
+        // The restarted replicas are not awaited, because further crashes may break the quorum that
+        // they need to become ready.
         while let Some(index) = self.group.ended() {
             self.group.start_replica(index)?;
             self.restarts += 1;

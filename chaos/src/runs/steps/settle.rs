@@ -83,8 +83,8 @@ async fn finish_operations(host: &Host, client: &Client, cloud: &str) -> Result<
     open.map_or(Ok(()), |operation| Err(format!("{operation:?}")))
 }
 
-/// Approves the termination of orphaned instances, which Navarch holds back because the test
-/// launched so many.
+/// Approves the termination of orphaned instances. The test launches so many that Navarch waits for
+/// an operator's approval.
 async fn release_orphans(client: &Client) -> Result<(), String> {
     let request = api::TerminateOrphansRequest::default();
     let answer = client.call::<TerminateOrphans>(request, &CallOptions::within(LIMIT)).await;
@@ -96,8 +96,8 @@ fn is_open_reboot(command: &api::CommandInfo) -> bool {
         && command.parameters.get("name").is_some_and(|name| name == RepairAction::Reboot.name())
 }
 
-/// Waits until instances, records and targets match, then checks all invariants. `foreign_id` is
-/// the ID of the instance that Navarch does not manage.
+/// Waits until the cloud's instances match Navarch's records and pool targets, then checks all
+/// invariants. `foreign_id` is the ID of the instance that Navarch does not manage.
 pub(super) async fn settle(
     host: &Host,
     group: &mut Group,
@@ -118,7 +118,7 @@ pub(super) async fn settle(
     });
     let evidence = match converged.await {
         Ok(evidence) => evidence,
-        // If the fleet never converges, its final state becomes the evidence of the violation.
+        // If the fleet never converges, the invariant checks report that from its final state.
         Err(ChaosError::Late { .. }) => fleet_evidence(host, client, &cloud, foreign_id)
             .await
             .map_err(tool_error("the group"))?,

@@ -18,7 +18,7 @@ pub(in crate::sim) struct CloudClient {
     pub(in crate::sim) clock: Clock,
 }
 
-/// The faults drawn for one request.
+/// The faults that were randomly chosen for one cloud API request.
 struct RequestFaults {
     faults: Vec<(FaultKind, u64)>,
     operation: Operation,
@@ -26,7 +26,7 @@ struct RequestFaults {
 
 impl RequestFaults {
     fn get(&self, kind: FaultKind) -> Option<u64> {
-        self.faults.iter().find(|(met, _)| *met == kind).map(|(_, ms)| *ms)
+        self.faults.iter().find(|(injected, _)| *injected == kind).map(|(_, ms)| *ms)
     }
 
     /// Returns the error for a request that got no response. As in the HTTP provider, a write is
@@ -56,31 +56,31 @@ impl CloudClient {
             return Err(ProviderError::Unauthorized("401 the key has expired".to_owned()));
         }
         self.cloud_model.record(format_args!("{} requests {operation:?}", self.replica.1));
-        let (met, takes) = self.cloud_model.draw_faults(|kind| kind.applies_to(operation));
-        let met = RequestFaults { faults: met, operation };
-        let slow = Duration::from_millis(met.get(FaultKind::Slow).unwrap_or(0));
+        let (injected, takes) = self.cloud_model.draw_faults(|kind| kind.applies_to(operation));
+        let injected = RequestFaults { faults: injected, operation };
+        let slow = Duration::from_millis(injected.get(FaultKind::Slow).unwrap_or(0));
         self.clock.sleep(takes + slow).await;
-        if let Some(ms) = met.get(FaultKind::RateLimited) {
+        if let Some(ms) = injected.get(FaultKind::RateLimited) {
             let retry_after = Duration::from_millis(ms);
             return Err(ProviderError::RateLimited { message: "fault".to_owned(), retry_after });
         }
-        if met.has(FaultKind::ErrorBefore) {
-            return Err(met.unanswered("500 internal error"));
+        if injected.has(FaultKind::ErrorBefore) {
+            return Err(injected.unanswered("500 internal error"));
         }
-        Ok(met)
+        Ok(injected)
     }
 
     /// Simulates the response, which may be lost even though the request took effect.
-    async fn respond<T>(&self, met: &RequestFaults, answer: T) -> Result<T, ProviderError> {
-        if met.has(FaultKind::ErrorAfter) {
-            return Err(met.unanswered("500 internal error"));
+    async fn respond<T>(&self, injected: &RequestFaults, answer: T) -> Result<T, ProviderError> {
+        if injected.has(FaultKind::ErrorAfter) {
+            return Err(injected.unanswered("500 internal error"));
         }
-        let lost = met.get(FaultKind::SuccessThenTimeout);
+        let lost = injected.get(FaultKind::SuccessThenTimeout);
         if let Some(ms) = lost {
             self.clock.sleep(Duration::from_millis(ms)).await;
         }
         if lost.is_some() || !self.cloud_model.reaches(self.replica.0) {
-            return Err(met.unanswered("the connection was closed without an answer"));
+            return Err(injected.unanswered("the connection was closed without an answer"));
         }
         Ok(answer)
     }
@@ -93,34 +93,35 @@ impl CloudClient {
 #[async_trait]
 impl Provider for CloudClient {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
-        let met = self.send(Operation::Order).await?;
-        if met.has(FaultKind::NoCapacity) && !self.cloud_model.has_launched(&order.instance_id) {
+        let injected = self.send(Operation::Order).await?;
+        if injected.has(FaultKind::NoCapacity) && !self.cloud_model.has_launched(&order.instance_id)
+        {
             return Err(ProviderError::Capacity("fault: no capacity".to_owned()));
         }
-        if let Some(ms) = met.get(FaultKind::DelayedCommit) {
+        if let Some(ms) = injected.get(FaultKind::DelayedCommit) {
             self.cloud_model.launch_later(&order.instance_id, &order.request_body, ms);
-            return Err(met.unanswered("500 internal error"));
+            return Err(injected.unanswered("500 internal error"));
         }
         let machine = self.cloud_model.order(
             self.requester(session),
             &order.instance_id,
             &order.request_body,
         )?;
-        self.respond(&met, machine).await
+        self.respond(&injected, machine).await
     }
 
     async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError> {
-        let met = self.send(Operation::Get).await?;
-        if met.has(FaultKind::Spurious404) {
+        let injected = self.send(Operation::Get).await?;
+        if injected.has(FaultKind::Spurious404) {
             return Ok(None);
         }
-        self.respond(&met, self.cloud_model.get(provider_ref)).await
+        self.respond(&injected, self.cloud_model.get(provider_ref)).await
     }
 
     async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
-        let met = self.send(Operation::List).await?;
-        let ago_ms = met.get(FaultKind::StaleList).unwrap_or(0);
-        self.respond(&met, self.cloud_model.list(label, ago_ms)).await
+        let injected = self.send(Operation::List).await?;
+        let ago_ms = injected.get(FaultKind::StaleList).unwrap_or(0);
+        self.respond(&injected, self.cloud_model.list(label, ago_ms)).await
     }
 
     async fn terminate(
@@ -128,16 +129,16 @@ impl Provider for CloudClient {
         provider_ref: &str,
         session: u64,
     ) -> Result<Termination, ProviderError> {
-        let met = self.send(Operation::Terminate).await?;
-        if met.has(FaultKind::Spurious404) {
+        let injected = self.send(Operation::Terminate).await?;
+        if injected.has(FaultKind::Spurious404) {
             return Ok(Termination::NeverExisted);
         }
         let ended = self.cloud_model.terminate(self.requester(session), provider_ref);
-        self.respond(&met, ended).await
+        self.respond(&injected, ended).await
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
-        let met = self.send(Operation::Types).await?;
-        self.respond(&met, self.cloud_model.types()).await
+        let injected = self.send(Operation::Types).await?;
+        self.respond(&injected, self.cloud_model.types()).await
     }
 }

@@ -31,8 +31,8 @@ const VANISHING: f64 = 0.25;
 /// The active request faults, as (kind, probability, delay in milliseconds).
 pub(in crate::sim) type CloudFaults = Vec<(FaultKind, f64, u64)>;
 
-/// The simulated cloud's instances and its ledger of launches and terminations, which are the run's
-/// ground truth.
+/// The simulated cloud's instances and its audit log of launches and terminations, which are the
+/// run's ground truth.
 #[derive(Clone)]
 pub(in crate::sim) struct CloudModel {
     inner: Arc<Mutex<Inner>>,
@@ -119,8 +119,8 @@ impl CloudModel {
         !self.lock().cut_off.contains(&replica)
     }
 
-    /// Draws the faults for one request, with their delays in milliseconds, and the request's base
-    /// latency.
+    /// Randomly chooses the faults for one request, with their delays in milliseconds, and the
+    /// request's base latency.
     pub(super) fn draw_faults(
         &self,
         applies: impl Fn(FaultKind) -> bool,
@@ -202,7 +202,7 @@ impl CloudModel {
         let filter = Filter { labels, after: None, limit: usize::MAX };
         let cloud = &self.lock().cloud;
         let mut machines = cloud.list(&filter, now_ms().saturating_sub(ago_ms)).machines;
-        // Real provider clients skip entries that they cannot parse.
+        // Instances with a malformed list entry are omitted, as a real provider client would do.
         machines.retain(|machine| !cloud.lists_oddly(&machine.id));
         machines
     }
@@ -291,7 +291,7 @@ impl CloudModel {
         self.lock().agents.keys().cloned().collect()
     }
 
-    /// Returns a copy of the ledger.
+    /// Returns a copy of the cloud's audit log.
     pub(in crate::sim) fn ledger(&self) -> Vec<AuditLogEntry> {
         self.lock().ledger.clone()
     }

@@ -79,9 +79,10 @@ impl Case {
         self.points.iter().flat_map(expand).collect()
     }
 
-    /// Returns the crash points that a leader must reach. Implied `.after` points are optional: an
-    /// applied proposal wakes the next controller, which may crash the leader before the proposing
-    /// controller reaches its `.after` point, with the same effect.
+    /// Returns the crash points that a leader must reach for the test to pass. An `.after` point is
+    /// required only if the case lists it explicitly. Once a controller's write is applied, the
+    /// next controller may crash the leader before that point is reached, which has the same
+    /// effect.
     pub(super) fn required_points(&self) -> Vec<String> {
         let mut points = self.points();
         points.retain(|point| !point.ends_with(".after") || self.points.contains(point));
@@ -118,7 +119,8 @@ impl Builder {
         self.step(step)
     }
 
-    /// Adds a repair and its verification. `setting` is the action that the pool must allow.
+    /// Adds the expected steps of a repair and its verification. `setting` is the value that the
+    /// pool's `health.repair` must have.
     fn repair(mut self, setting: &'static str, add: impl FnOnce(Self) -> Self) -> Self {
         self.case.repair = setting;
         self = add(self);
@@ -133,7 +135,8 @@ impl Builder {
 
     fn by_provider(mut self, setting: &'static str, step: &str, requests: usize) -> Self {
         self.case.effects.provider_repairs = requests;
-        // The agent acknowledges a restart command, but the leader acknowledges a host repair.
+        // A restart counts as a command executed by the agent, which acknowledges it. A host repair
+        // does not, because the leader acknowledges it.
         self.case.effects.commands += u32::from(step == "restart");
         self.repair(setting, |case| case.step(step))
     }
@@ -162,7 +165,7 @@ impl Builder {
     }
 }
 
-/// Returns all cases.
+/// Returns a test case for each kind of node operation.
 pub(super) fn all() -> Vec<Case> {
     let fault = |name, xid| Case::builder(name, "fault", Trigger::Xid(xid));
     let lost = |name, trigger| Case::builder(name, "unreachable", trigger);
@@ -179,9 +182,9 @@ pub(super) fn all() -> Vec<Case> {
         lost("unreachable-restart", Trigger::Silence)
             .by_provider("reboot", "restart", 1)
             .crashing_at(&["restarter.MarkDelivered.before", "restarter.restart.after"]),
-        // The next leader does not know whether the restart was sent, so it must not send another
-        // before the command's deadline. The deadline is 15 minutes away, so the test starts the
-        // machine's agent again instead of waiting.
+        // The leader crashes just before it asks the cloud to restart the machine. The next leader
+        // cannot know whether that request was sent, so it must not send another before the
+        // command's 15-minute deadline. The test starts the machine's agent instead of waiting.
         lost("unreachable-restart-unsent", Trigger::SilenceUntilLastCrash)
             .by_provider("reboot", "restart", 0)
             .crashing_at(&["restarter.restart.before"]),

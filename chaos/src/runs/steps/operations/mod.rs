@@ -18,7 +18,7 @@ use crate::{error::ChaosError, host::Host, proc::GroupOptions, report::Report, r
 /// The result for one kind of operation.
 #[derive(Clone, Debug, Serialize)]
 pub struct OperationResult {
-    /// The name of the case.
+    /// The name of the test case, as passed to `--operation`.
     pub name: String,
     /// The points at which a leader crashed or was killed.
     pub crashes: Vec<String>,

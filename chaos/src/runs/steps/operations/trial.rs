@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The repair steps, each of which is followed by the `verify` step.
 const REPAIRS: [&str; 4] = ["reset-gpu", "reboot", "restart", "repair-host"];
 
-/// Runs one case in a new group. Returns its result and the violations found.
+/// Tests one kind of node operation on a new replica group. Returns the result and any violations.
 pub(super) async fn run(
     host: &Host,
     options: &GroupOptions,
@@ -163,8 +163,9 @@ impl Trial<'_> {
             self.arm()?;
             return ForeignMachines::new(host, cloud)?.launch(ORPHAN, &cluster_id).await;
         }
-        // Except in the preflight case, the crash points are armed after this launch, so that it
-        // does not trigger those meant for a replacement's launch.
+        // Crash points are enabled only after the first machine is running, so that its launch does
+        // not trigger the crashes meant for its replacement. The preflight case enables them
+        // earlier, because it tests the first launch.
         let is_subject = self.case.trigger == Trigger::Preflight;
         if is_subject {
             self.arm()?;
@@ -223,7 +224,7 @@ impl Trial<'_> {
         .await
     }
 
-    /// Waits until a leader has crashed at every required point of the case.
+    /// Waits until a leader has crashed at every crash point that the test case requires.
     async fn wait_for_crashes(&self) -> Result<(), ChaosError> {
         until(self.host, "a crash at every point", OPERATION_LIMIT, || async {
             let armed =

@@ -66,7 +66,7 @@ pub(super) async fn judge(
 
 /// Waits until all replicas are ready and the pool is at its target size, then collects evidence.
 async fn collect(host: &Host, replicas: &mut Group) -> Result<Evidence, ChaosError> {
-    // A replica may have just reached the last crash point, so it needs time to exit.
+    // The delay lets a replica that has just reached the last crash point finish exiting.
     host.clock.sleep(Duration::from_millis(200)).await;
     while let Some(index) = replicas.ended() {
         replicas.start_replica(index)?;
