@@ -27,6 +27,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "reports", "rollout", "scaling", "store", "topology",
         ],
     ),
+    ("breaker", &["store"]),
     ("checks", &["reports", "store"]),
     ("client", &[]),
     ("config", &["reports"]),
@@ -34,6 +35,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "controllers",
         &[
+            "breaker",
             "checks",
             "config",
             "notify",

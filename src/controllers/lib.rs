@@ -40,6 +40,7 @@ mod testing;
 
 use std::sync::Arc;
 
+use navarch_breaker::MissingInstances;
 use navarch_notify::Observers;
 use navarch_scaling::{Autoscalers, metrics_source::Sources};
 use navarch_store::{leader::Controller, liveness::Liveness};
@@ -54,9 +55,7 @@ pub use self::{
 };
 use self::{
     bootstrap::{bootstrapper::Bootstrapper, set_ups::SetUps},
-    breaker::{
-        breaker_controller::Breaker, lost_nodes::LostNodes, missing_instances::MissingInstances,
-    },
+    breaker::{breaker_controller::Breaker, lost_nodes::LostNodes},
     notify::keyed_calls::BusyKeys,
     provisioning::{stale_instances::StaleInstances, unresolved_launches::UnresolvedLaunches},
     scheduling::{scheduler_nodes, schedulers::Schedulers},

@@ -1,6 +1,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_breaker::{
+    BreakerAssessment, FEW, FailureRatios, HeartbeatSnapshot, MissingInstances, describe_domain,
+};
 use navarch_fleet::{
     Breaker as Record, BreakerCounts, BreakerKey, BreakerScope, FleetState, LogTime, NodeId,
     limits::MAX_UNREACHABLE,
@@ -11,15 +14,7 @@ use navarch_store::{
     liveness::{self, Liveness},
 };
 
-use crate::{
-    breaker::{
-        domains,
-        failure_ratios::{BreakerAssessment, FEW, FailureRatios},
-        heartbeats::HeartbeatSnapshot,
-        missing_instances::MissingInstances,
-    },
-    periods::{IDLE_PERIOD, heartbeat_check_period},
-};
+use crate::periods::{IDLE_PERIOD, heartbeat_check_period};
 
 const NAME: &str = "breaker";
 
@@ -159,7 +154,7 @@ impl BreakerInputs<'_> {
         };
         Some(match self.step(key, seen).or_else(update)? {
             Kind::RecordBreaker(change) if change.open => Kind::RecordBreaker(RecordBreaker {
-                reason: domains::describe(seen.counts),
+                reason: describe_domain(seen.counts),
                 unreachable,
                 ..change
             }),

@@ -5,6 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use navarch_breaker::{FailureRatios, HeartbeatSnapshot, MissingInstances, NodeHeartbeat};
 use navarch_fleet::{FleetState, Liveness as Heartbeat, LogTime, PoolName};
 use navarch_proto::fleet::{DeclareLost, proposal::Kind};
 use navarch_store::{
@@ -12,14 +13,7 @@ use navarch_store::{
     liveness::{self, Liveness},
 };
 
-use crate::{
-    breaker::{
-        failure_ratios::FailureRatios,
-        heartbeats::{HeartbeatSnapshot, NodeHeartbeat},
-        missing_instances::MissingInstances,
-    },
-    periods::heartbeat_check_period,
-};
+use crate::periods::heartbeat_check_period;
 
 const NAME: &str = "lost-nodes";
 const MINUTE_MS: u64 = 60_000;

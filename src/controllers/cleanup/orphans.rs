@@ -8,6 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use navarch_breaker::MissingInstances;
 use navarch_fleet::{EventKind, FleetState, Instance, LogTime, NodeId};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, StandDown, proposal::Kind};
@@ -19,7 +20,6 @@ use navarch_store::{
 
 use crate::{
     Providers,
-    breaker::missing_instances::MissingInstances,
     cleanup::{
         disposal::is_drained,
         listing_history::{Findings, ListingHistory},

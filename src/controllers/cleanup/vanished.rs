@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use navarch_breaker::BreakerCheck;
 use navarch_fleet::{FleetState, Instance};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::{Machine, MachineState, ProviderError};
@@ -15,7 +16,7 @@ use super::{
     listing_history::Absence,
     orphans::{Orphans, PASS_TIMEOUT},
 };
-use crate::{breaker::breaker_check::BreakerCheck, provisioning::launch_response};
+use crate::provisioning::launch_response;
 
 /// Maximum number of missing machines looked up by ID after one listing. The rest wait for the next
 /// listing.

@@ -1,6 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_breaker::{BreakerCheck, MissingInstances};
 use navarch_fleet::{EventKind, FleetState, LogTime};
 use navarch_proto::fleet::proposal::Kind;
 use navarch_store::{
@@ -11,7 +12,6 @@ use navarch_store::{
 use super::planner::Planner;
 use crate::{
     Providers,
-    breaker::{breaker_check::BreakerCheck, missing_instances::MissingInstances},
     periods::{BUSY_PERIOD, IDLE_PERIOD},
     provisioning::shortage::{self, LaunchPlanner},
     scheduling::schedulers::Schedulers,

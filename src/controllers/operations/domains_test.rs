@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use navarch_breaker::MissingInstances;
 use navarch_fleet::{InstanceState, LogTime, NVLINK_LABEL, TOPOLOGY_LABEL};
 use navarch_proto::fleet::{BreakerForce, BreakerScope, OverrideBreaker, PoolSpec, proposal::Kind};
 
 use super::fixture::{Fixture, HOUR, xid};
 use crate::{
-    breaker::{lost_nodes::LostNodes, missing_instances::MissingInstances},
-    scaling::spares::Spares,
-    scheduling::schedulers::Schedulers,
+    breaker::lost_nodes::LostNodes, scaling::spares::Spares, scheduling::schedulers::Schedulers,
 };
 
 /// Creates a pool with four racks of `size` machines, `m-i1` and so on, under two spine switches.

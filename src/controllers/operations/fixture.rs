@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use navarch_breaker::MissingInstances;
 use navarch_fleet::{
     InstanceState, LogTime, NodeCommand, Operation, REPAIR_LABEL, SchedulingState,
 };
@@ -24,7 +25,7 @@ use super::{
     controller::Operations, host_repairs::HostRepairs, restarter::Restarter, rollouts::Rollouts,
 };
 use crate::{
-    breaker::{breaker_controller::Breaker, missing_instances::MissingInstances},
+    breaker::breaker_controller::Breaker,
     cleanup::retention::Retention,
     notify::alerts::Alerts,
     replacement::replacer::Replacer,

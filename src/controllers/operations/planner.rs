@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use navarch_breaker::BreakerCheck;
 use navarch_fleet::{
     Cause, Denial, FleetState, Gate, GateRule, Instance, LogTime, Node, Operation, Step,
     limits::MAX_REFRESHED,
@@ -13,7 +14,6 @@ use navarch_scaling::LaunchHold;
 use navarch_store::liveness::Liveness;
 
 use crate::{
-    breaker::breaker_check::BreakerCheck,
     provisioning::shortage::{LaunchPlanner, PlacementState, truncate_reason},
     scheduling::schedulers::{SchedulerAnswer, Schedulers},
 };

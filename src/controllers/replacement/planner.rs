@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use navarch_breaker::{BreakerCheck, FEW};
 use navarch_fleet::{
     BreakerKey, Drain, FleetState, Instance, InstanceState, LogTime, Node, Repair, RepairAction,
     RepairStep, SchedulingState,
@@ -10,7 +11,6 @@ use navarch_proto::fleet::{
 use navarch_scaling::LaunchHold;
 
 use crate::{
-    breaker::{breaker_check::BreakerCheck, failure_ratios::FEW},
     provisioning::shortage::{LaunchPlanner, PlacementState, above_target, truncate_reason},
     replacement::{
         candidate::{ReplacementCandidate, assess, retire},

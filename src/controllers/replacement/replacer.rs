@@ -1,6 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_breaker::{BreakerCheck, MissingInstances};
 use navarch_fleet::{EventKind, FleetState, LogTime, Node};
 use navarch_proto::fleet::proposal::Kind;
 use navarch_store::{
@@ -10,7 +11,6 @@ use navarch_store::{
 
 use crate::{
     Providers,
-    breaker::{breaker_check::BreakerCheck, missing_instances::MissingInstances},
     notify::drain_backoff::DrainBackoff,
     periods::{BUSY_PERIOD, IDLE_PERIOD},
     provisioning::shortage::{self, LaunchPlanner},

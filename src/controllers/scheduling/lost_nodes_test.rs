@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_breaker::MissingInstances;
 use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{NodeMetadata, RegisterNodeRequest},
@@ -15,7 +16,6 @@ use navarch_store::leader::Controller;
 
 use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
-    breaker::missing_instances::MissingInstances,
     cleanup::orphans::Orphans,
     notify::alerts::Alerts,
     operations::controller::Operations,

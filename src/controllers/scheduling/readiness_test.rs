@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_breaker::MissingInstances;
 use navarch_proto::api::{GpuInfo, RegisterNodeRequest};
 use navarch_proto::fleet::{
     ApplyFleetSpec, Autoscaling, CordonNode, Demand, FailureKind, NodeShape, NotifierSpec,
@@ -13,7 +14,6 @@ use navarch_store::leader::Controller;
 
 use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
-    breaker::missing_instances::MissingInstances,
     operations::controller::Operations,
     scaling::autoscaler::Autoscaler,
     testing::{TestFleet, pool, scheduler::ScriptedScheduler, spec},

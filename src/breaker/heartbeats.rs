@@ -6,42 +6,44 @@ use imbl::OrdMap;
 use navarch_fleet::{BreakerKey, BreakerScope, Domain, FleetState, InstanceState, LogTime, Node};
 use navarch_store::liveness::{self, LastHeartbeat, Liveness};
 
-use crate::breaker::missing_instances::MissingInstances;
+use crate::missing_instances::MissingInstances;
 
 /// One node's heartbeat status, as observed by the leader.
 #[derive(Clone, Copy)]
-pub(crate) struct NodeHeartbeat<'a> {
-    pub(crate) node: &'a Node,
+pub struct NodeHeartbeat<'a> {
+    /// The observed node.
+    pub node: &'a Node,
     /// The latest of the node's last heartbeat, its registration and the start of the leader
     /// session.
     last_seen_ms: u64,
     /// Whether the node has sent no heartbeat for 1.5 intervals, or its machine is missing from the
     /// provider's listing.
-    pub(crate) silent: bool,
+    pub silent: bool,
     /// How long the node may be silent before it is declared lost.
-    pub(crate) timeout_ms: u64,
+    pub timeout_ms: u64,
     /// When the node's breaker last closed. Earlier silence does not count toward the timeout.
     resumed_ms: u64,
     /// Whether the node is lost and its instance is no longer running or already has a running
     /// replacement.
-    pub(crate) replaced: bool,
+    pub replaced: bool,
 }
 
 impl NodeHeartbeat<'_> {
-    pub(crate) fn silent_for_ms(&self, now_ms: u64) -> u64 {
+    /// Returns how long the node has been silent, in milliseconds.
+    pub fn silent_for_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.last_seen_ms)
     }
 
     /// Returns the time on the replicated clock at which the node will have been silent for
     /// `timeouts` heartbeat timeouts.
-    pub(crate) fn due_ms(&self, timeouts: u64) -> u64 {
+    pub fn due_ms(&self, timeouts: u64) -> u64 {
         let counts_from = self.last_seen_ms.max(self.resumed_ms);
         counts_from.saturating_add(self.timeout_ms.saturating_mul(timeouts))
     }
 }
 
 /// The heartbeat status of all nodes at one point in time.
-pub(crate) struct HeartbeatSnapshot<'a> {
+pub struct HeartbeatSnapshot<'a> {
     fleet: &'a FleetState,
     heartbeats: OrdMap<u32, LastHeartbeat>,
     opened_ms: u64,
@@ -55,7 +57,8 @@ pub(crate) struct HeartbeatSnapshot<'a> {
 }
 
 impl<'a> HeartbeatSnapshot<'a> {
-    pub(crate) fn new(
+    /// Captures the leader's record of heartbeats and missing machines.
+    pub fn new(
         fleet: &'a FleetState,
         liveness: &Liveness,
         missing_instances: &MissingInstances,
@@ -74,14 +77,14 @@ impl<'a> HeartbeatSnapshot<'a> {
     }
 
     /// Returns whether the leader session has lasted long enough for any node to count as silent.
-    pub(crate) fn can_judge(&self) -> bool {
+    pub fn can_judge(&self) -> bool {
         let silence_ms = silence_ms(self.usual_interval_ms);
         self.opened_ms.saturating_add(silence_ms) < self.now_ms
     }
 
     /// Returns the nodes that are expected to send heartbeats. Nodes whose instance is failed,
     /// terminating or terminated are excluded, unless they were already lost.
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeHeartbeat<'a>> {
+    pub fn nodes(&self) -> impl Iterator<Item = NodeHeartbeat<'a>> {
         let nodes = self.fleet.nodes().filter(|node| self.expects_heartbeats(node));
         nodes.map(|node| self.status_of(node))
     }

@@ -15,19 +15,19 @@ use super::{
 };
 
 /// Minimum number of nodes that a failure domain needs to have a breaker.
-pub(super) const LEAST_NODES: usize = 4;
+pub(crate) const LEAST_NODES: usize = 4;
 
 /// A failure domain's node counts and its failing nodes.
-pub(super) struct DomainGroup<'a> {
-    pub(super) group: Group,
-    pub(super) failing: Vec<NodeHeartbeat<'a>>,
+pub(crate) struct DomainGroup<'a> {
+    pub(crate) group: Group,
+    pub(crate) failing: Vec<NodeHeartbeat<'a>>,
 }
 
-pub(super) type Domains<'a> = BTreeMap<Domain<'a>, DomainGroup<'a>>;
+pub(crate) type Domains<'a> = BTreeMap<Domain<'a>, DomainGroup<'a>>;
 
 /// Counts a node in each of its failure domains. If an operator has forced a breaker that covers
 /// the node closed, the node's failure does not open any other breaker.
-pub(super) fn count<'a>(
+pub(crate) fn count<'a>(
     domains: &mut Domains<'a>,
     fleet: &FleetState,
     one: NodeHeartbeat<'a>,
@@ -53,7 +53,7 @@ pub(super) fn count<'a>(
 impl<'a> FailureRatios<'a> {
     /// Returns the failure domains with a tripped breaker, and the widest domains whose failures no
     /// other breaker covers. Each comes with the IDs of its unreachable nodes.
-    pub(super) fn incidents(&self, fleet: &FleetState, now: LogTime) -> Vec<(&Group, Vec<String>)> {
+    pub fn incidents(&self, fleet: &FleetState, now: LogTime) -> Vec<(&Group, Vec<String>)> {
         let is_affected =
             |one: &&DomainGroup<'_>| one.group.is_tripped || self.judge(&one.group).mass;
         let mut affected: Vec<_> = self.domains.values().filter(is_affected).collect();
@@ -81,7 +81,7 @@ impl<'a> FailureRatios<'a> {
 }
 
 /// Describes a domain's state, such as `18 of 18 nodes are unreachable`.
-pub(super) fn describe(BreakerCounts { lost, silent, unhealthy, size }: BreakerCounts) -> String {
+pub fn describe_domain(BreakerCounts { lost, silent, unhealthy, size }: BreakerCounts) -> String {
     match (lost + silent, unhealthy) {
         (0, 0) => format!("none of the {size} nodes is failing now"),
         (0, _) => format!("{unhealthy} of {size} nodes are unhealthy"),

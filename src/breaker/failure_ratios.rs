@@ -8,38 +8,39 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::Settings;
 
-use crate::breaker::{
+use crate::{
     domains::{self, Domains},
     heartbeats::{NodeHeartbeat, ZoneName, pool_of, zone_of},
 };
 
 /// A breaker never opens for this many failing nodes or fewer.
-pub(crate) const FEW: usize = 2;
+pub const FEW: usize = 2;
 
 /// Counts of failing nodes for the whole fleet, each pool and each zone.
-pub(crate) struct FailureRatios<'a> {
+pub struct FailureRatios<'a> {
     settings: &'a Settings,
     whole: Group,
     pools: HashMap<&'a str, Group>,
     zones: HashMap<ZoneName<'a>, Group>,
     /// The counts for each failure domain. Empty below feature level 2.
-    pub(super) domains: Domains<'a>,
+    pub(crate) domains: Domains<'a>,
     /// Whether any node is sending heartbeats.
     any_heartbeat: bool,
 }
 
 /// The node counts and relevant breaker state of one breaker scope: the fleet, a pool or a zone.
-pub(crate) struct Group {
-    pub(crate) key: BreakerKey,
+pub struct Group {
+    /// The breaker that these nodes belong to.
+    pub key: BreakerKey,
     share: Share,
     /// Only unhealthy verdicts after this time count toward the breaker threshold. The time is one
     /// breaker window before now or, if the breaker is open, one window before it opened. An
     /// operator must therefore clear the verdicts that opened the breaker.
     unhealthy_from_ms: u64,
     /// Whether an operator has forced the breaker closed.
-    pub(super) forced_closed: bool,
+    pub(crate) forced_closed: bool,
     /// Whether the breaker is recorded as tripped.
-    pub(super) is_tripped: bool,
+    pub(crate) is_tripped: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -65,17 +66,18 @@ impl Share {
 
 /// Whether a breaker should open or may close, based on the current node counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BreakerAssessment {
+pub struct BreakerAssessment {
     /// Whether so many nodes are failing that Navarch must stop declaring nodes lost and replacing
     /// them.
-    pub(crate) mass: bool,
+    pub mass: bool,
     /// Whether so few nodes are failing that the breaker can close if this lasts for a full window.
-    pub(crate) calm: bool,
-    pub(crate) counts: BreakerCounts,
+    pub calm: bool,
+    /// The node counts that the assessment is based on.
+    pub counts: BreakerCounts,
 }
 
 impl Group {
-    pub(super) fn of(fleet: &FleetState, key: BreakerKey, now_ms: u64) -> Self {
+    pub(crate) fn of(fleet: &FleetState, key: BreakerKey, now_ms: u64) -> Self {
         let window_ms = fleet.settings().breaker_window_ms;
         let now = LogTime::from_ms(now_ms);
         let breaker = fleet.breaker(&key);
@@ -93,7 +95,7 @@ impl Group {
     /// Counts a node in the first category that applies: lost, silent or unhealthy, unless
     /// maintenance or a cloud notice explains its outage. Returns whether the node was counted as
     /// failing.
-    pub(super) fn count(
+    pub(crate) fn count(
         &mut self,
         fleet: &FleetState,
         one: &NodeHeartbeat<'_>,
@@ -116,11 +118,11 @@ impl Group {
         self.share.troubled() > before
     }
 
-    pub(super) fn count_as_working(&mut self) {
+    pub(crate) fn count_as_working(&mut self) {
         self.share.all += 1;
     }
 
-    pub(super) fn counts(&self) -> BreakerCounts {
+    pub(crate) fn counts(&self) -> BreakerCounts {
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let Share { lost, silent, unhealthy, all, replaced: _ } = self.share;
         BreakerCounts {
@@ -133,7 +135,8 @@ impl Group {
 }
 
 impl<'a> FailureRatios<'a> {
-    pub(crate) fn of(
+    /// Counts the failing nodes of every breaker.
+    pub fn of(
         fleet: &'a FleetState,
         nodes: impl IntoIterator<Item = NodeHeartbeat<'a>>,
         now_ms: u64,
@@ -180,19 +183,19 @@ impl<'a> FailureRatios<'a> {
 
     /// Returns whether no node sends heartbeats in a fleet so small that all of its nodes may
     /// really be down.
-    pub(crate) fn is_tiny_and_silent(&self) -> bool {
+    pub fn is_tiny_and_silent(&self) -> bool {
         !self.any_heartbeat && self.whole.share.all <= FEW
     }
 
     /// Returns the breaker with the widest scope that covers `node` and that the current failure
     /// counts would open, if any.
-    pub(crate) fn breaker_check(&self, node: &Node) -> Option<BreakerKey> {
+    pub fn breaker_check(&self, node: &Node) -> Option<BreakerKey> {
         let domains = node.domains().filter_map(|domain| Some(&self.domains.get(&domain)?.group));
         self.wider_check(node).or_else(|| self.first_mass(domains))
     }
 
     /// Returns the fleet, pool or zone breaker of `node` that current failures would open, if any.
-    pub(super) fn wider_check(&self, node: &Node) -> Option<BreakerKey> {
+    pub(crate) fn wider_check(&self, node: &Node) -> Option<BreakerKey> {
         self.first_mass(self.wider_groups(node))
     }
 
@@ -210,19 +213,19 @@ impl<'a> FailureRatios<'a> {
 
     /// Returns the number of nodes in `node`'s pool that are expected to send heartbeats. A lost
     /// node and its replacement count as one.
-    pub(crate) fn pool_size(&self, node: &Node) -> usize {
+    pub fn pool_size(&self, node: &Node) -> usize {
         let group = self.pools.get(pool_of(node));
         group.map_or(0, |group| group.share.all - group.share.replaced)
     }
 
     /// Returns the counts for the fleet and for every pool and zone that has nodes.
-    pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
+    pub fn groups(&self) -> impl Iterator<Item = &Group> {
         [&self.whole].into_iter().chain(self.pools.values()).chain(self.zones.values())
     }
 
     /// Assesses one breaker scope. The fleet breaker opens when every zone exceeds the threshold or
     /// no node sends heartbeats.
-    pub(crate) fn judge(&self, group: &Group) -> BreakerAssessment {
+    pub fn judge(&self, group: &Group) -> BreakerAssessment {
         let is_mostly = |one: &Group| one.share.is_above(self.settings.breaker_open_percent);
         let (mass, calm) = if group.key == self.whole.key {
             let everywhere = !self.any_heartbeat || self.zones.values().all(is_mostly);

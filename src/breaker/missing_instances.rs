@@ -7,11 +7,11 @@ use std::{
 /// sweep writes them, and the breaker counts them as silent. Discarded when the leader session
 /// closes.
 #[derive(Clone, Default)]
-pub(crate) struct MissingInstances(Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>);
+pub struct MissingInstances(Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>);
 
 impl MissingInstances {
     /// Replaces the set of instances missing from `provider`'s listing.
-    pub(crate) fn listed(&self, provider: &str, missing: impl Iterator<Item = String>) {
+    pub fn listed(&self, provider: &str, missing: impl Iterator<Item = String>) {
         let missing: BTreeSet<_> = missing.collect();
         let mut all = self.lock();
         if missing.is_empty() {
@@ -22,16 +22,16 @@ impl MissingInstances {
     }
 
     /// Drops the entries of providers for which `is_known` returns false.
-    pub(crate) fn retain(&self, is_known: impl Fn(&str) -> bool) {
+    pub fn retain(&self, is_known: impl Fn(&str) -> bool) {
         self.lock().retain(|provider, _| is_known(provider));
     }
 
     /// Returns the IDs of the missing instances of all providers.
-    pub(crate) fn all(&self) -> BTreeSet<String> {
+    pub fn all(&self) -> BTreeSet<String> {
         self.lock().values().flatten().cloned().collect()
     }
 
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.lock().values().map(BTreeSet::len).sum()
     }
 
