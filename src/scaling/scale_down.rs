@@ -34,10 +34,13 @@ impl<'a> ScaleDownPlan<'a> {
         Self::new(fleet, liveness, pool.name.as_str(), pool.target, is_protected)
     }
 
-    /// Plans the scale-down to a `target` that an operator has set. Unlike an automatic scale-down,
-    /// it may remove nodes that are in maintenance.
+    /// Plans the scale-down to an operator's new `target`. Maintenance protects no node if that is
+    /// lower than the current target.
     pub fn requested(fleet: &'a FleetState, liveness: &Liveness, pool: &str, target: u32) -> Self {
-        Self::new(fleet, liveness, pool, target, |_| false)
+        let is_lower = fleet.pool(pool).is_some_and(|pool| target < pool.target);
+        let is_protected =
+            |node: &Node| !is_lower && fleet.is_protected_from_scale_down(node, fleet.log_time());
+        Self::new(fleet, liveness, pool, target, is_protected)
     }
 
     fn new(

@@ -45,3 +45,5 @@ mod replacements_test;
 mod rollouts_test;
 #[cfg(test)]
 mod setbacks_test;
+#[cfg(test)]
+mod stale_decisions_test;

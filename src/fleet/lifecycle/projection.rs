@@ -87,7 +87,12 @@ impl FleetState {
 
     /// Returns the deadline of an operation's drain. Jobs are killed at the deadline, so it applies
     /// only while the reason for it, such as a fault, still exists and the operation may continue.
-    fn drain_deadline(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<LogTime> {
+    pub(crate) fn drain_deadline(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        now: LogTime,
+    ) -> Option<LogTime> {
         let own = operation.drain?.deadline;
         let fault = node.faults().find(|fault| self.is_confirmed(node, fault, now));
         match operation.cause {

@@ -208,7 +208,10 @@ impl FleetState {
         now: LogTime,
     ) -> Option<&'static str> {
         let is_concluding = operation.step() == Some(Step::Verify);
-        if need.is_some() || is_concluding || self.is_irreversible(operation) {
+        // A replacement that has begun is not replanned, so it ends here if it is turned off.
+        let is_turned_off = (operation.cause, operation.goal) == (Cause::Fault, Step::Terminate)
+            && !self.offers(node, Step::Terminate);
+        if (need.is_some() && !is_turned_off) || is_concluding || self.is_irreversible(operation) {
             return None;
         }
         match operation.cause {

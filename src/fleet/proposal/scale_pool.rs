@@ -26,8 +26,9 @@ pub(super) fn apply(
     let reason = wording!(state.level(), scaled_manually(context.actor, why, &proposal.reason));
     let wanted = proposal.target + state.wanted_spares(&proposal.pool, proposal.target);
     let shrinks = state.has_operations() && state.pool_counts(&proposal.pool).size() > wanted;
+    let lowered_at = (proposal.target < pool.target).then_some(context.now);
     let after = Pool {
-        scaled_down_at: shrinks.then_some(context.now),
+        scaled_down_at: lowered_at.or(pool.scaled_down_at).filter(|_| shrinks),
         target: proposal.target,
         reason: stored(&reason, MAX_REASON_BYTES),
         hold_until,

@@ -306,8 +306,12 @@ impl Context<'_> {
             hold_until_ms: self.world.now + HOUR,
             reason: String::new(),
         };
+        let is_lower = scale.target < target;
         if self.propose(Kind::ScalePool(scale)) {
             self.world.pools[pool].scaled_at = self.world.now;
+            if is_lower {
+                self.world.pools[pool].lowered_at = self.world.now;
+            }
         }
     }
 

@@ -171,7 +171,7 @@ impl Case<'_> {
         let Some(hold) = self.machine.hold else { return false };
         let is_scaled_down = self.act == Act::Terminate
             && self.is_surplus
-            && self.world.pools[self.machine.pool].scaled_at >= hold.since;
+            && self.world.pools[self.machine.pool].lowered_at >= hold.since;
         // Navarch learns of a cordon in the scheduler only while the scheduler responds.
         let is_known = !hold.is_in_scheduler || self.world.scheduler_down_until < hold.since;
         // Resuming a rollout retries the machines on which its program failed.

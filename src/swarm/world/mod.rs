@@ -59,6 +59,8 @@ pub(crate) struct PoolControls {
     /// The start and the end of the time for which the operator opened the pool's breaker.
     pub(crate) breaker_open: (u64, u64),
     pub(crate) scaled_at: u64,
+    /// When the operator last lowered the pool's target.
+    pub(crate) lowered_at: u64,
     pub(crate) rollout: Option<OrderedRollout>,
     /// The number of waiting jobs that can run, if the pool has a queue.
     pub(crate) queue: u32,

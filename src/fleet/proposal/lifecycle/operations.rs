@@ -37,17 +37,17 @@ pub(super) fn create(
         let message = format!("operation {id} took over: {}", need.reason);
         finish(state, context, node.id.as_str(), OperationState::Canceled, &message);
     }
-    let had_own_date =
-        earlier.is_some_and(|one| matches!(one.cause, Cause::Interruption | Cause::Planned));
-    let drain = earlier.and_then(|earlier| earlier.drain).and_then(|drain| match need.cause {
+    let drain = earlier.filter(|one| one.drain.is_some()).and_then(|earlier| match need.cause {
         Cause::Preflight | Cause::Planned => None,
         Cause::Interruption if !node.is_interruption_near(&state.settings, now) => None,
         Cause::ScaleDown | Cause::Orphan | Cause::NotJoined => {
             Some(DrainRequest { deadline: None })
         }
         // An interruption's or a rollout's drain deadline does not carry over to another cause.
-        _ if had_own_date => Some(DrainRequest { deadline: None }),
-        _ => Some(drain),
+        _ if matches!(earlier.cause, Cause::Interruption | Cause::Planned) => {
+            Some(DrainRequest { deadline: None })
+        }
+        _ => Some(DrainRequest { deadline: state.drain_deadline(node, earlier, now) }),
     });
     let operation = Operation {
         id,
