@@ -19,7 +19,8 @@ impl SchedulerWork {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(query);
     }
 
-    pub(crate) fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
+    /// Returns whether the node's scheduler reports work on it, or `None` without a recent report.
+    pub fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
         let query = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
         query(fleet, node, now_ms)
     }

@@ -227,3 +227,24 @@ async fn reason_for_a_pool_target_states_its_age_if_it_quotes_old_metrics() {
         assert_eq!(reason(fleet.log_time().plus_ms(3 * HOUR_MS)), expected);
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn drained_instance_is_not_terminated_before_the_deadline_if_its_scheduler_reports_work() {
+    use navarch_proto::fleet::{DrainNode, FinishDrain};
+
+    let (store, liveness, node_id) = (fleet(), Liveness::default(), "m1".to_owned());
+    let deadline_ms = store.log_time_ms() + HOUR_MS;
+    accept(
+        &store,
+        Kind::DrainNode(DrainNode { node_id: node_id.clone(), deadline_ms, ..Default::default() }),
+    );
+    accept(&store, Kind::FinishDrain(FinishDrain { node_id, ..Default::default() }));
+    let fleet = store.view().fleet;
+    let is_allowed = |ms| {
+        let (instance, now) = (fleet.instance("i1").unwrap(), LogTime::from_ms(ms));
+        super::terminate_instance::require_no_work(&fleet, &liveness, instance, now).is_ok()
+    };
+    assert!(is_allowed(deadline_ms - 1));
+    liveness.scheduler_work().set(std::sync::Arc::new(|_, _, _| Some(true)));
+    assert_eq!([deadline_ms - 1, deadline_ms].map(is_allowed), [false, true]);
+}

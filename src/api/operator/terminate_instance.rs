@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use navarch_fleet::{Drain, FleetState, Instance, SchedulingState};
+use navarch_fleet::{Drain, FleetState, Instance, LogTime, SchedulingState};
 use navarch_proto::{
     api::{
         TerminateInstanceRequest, TerminateInstanceResponse, TerminateOrphansRequest,
@@ -7,6 +7,7 @@ use navarch_proto::{
     },
     fleet::{TerminateInstance, proposal::Kind},
 };
+use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use crate::{
@@ -25,7 +26,7 @@ pub(crate) async fn terminate_instance(
     // An instance that is already terminating is not checked for workloads, so that a retried
     // request succeeds.
     if !request.force && instance.is_live() {
-        require_no_work(&fleet, instance)?;
+        require_no_work(&fleet, &call.api.liveness, instance, call.now())?;
     }
     let instance_id = instance.id.to_string();
     let terminate = TerminateInstance {
@@ -62,9 +63,24 @@ pub(crate) async fn terminate_orphans(
 }
 
 /// Checks that the instance has no node, or that its node is drained or terminated.
-fn require_no_work(fleet: &FleetState, instance: &Instance) -> Result<(), Status> {
+pub(super) fn require_no_work(
+    fleet: &FleetState,
+    liveness: &Liveness,
+    instance: &Instance,
+    now: LogTime,
+) -> Result<(), Status> {
     let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return Ok(()) };
+    let is_busy = liveness.scheduler_work().is_busy(fleet, node, now.as_ms()) == Some(true);
     match node.administrative {
+        SchedulingState::Draining(Drain { drained: true, deadline, .. })
+            if is_busy && deadline.is_none_or(|at| now < at) =>
+        {
+            Err(Status::failed_precondition(format!(
+                "node {} was drained, but its scheduler reports work on it; wait for the work to \
+                 end, or force the termination",
+                node.id
+            )))
+        }
         SchedulingState::Draining(Drain { drained: true, .. }) | SchedulingState::Terminated => {
             Ok(())
         }

@@ -119,11 +119,11 @@ impl Drainer {
     }
 }
 
-/// Returns whether a lost node's drain has nothing to wait for. A drain that is part of an
-/// operation precedes a disruptive step, so it still queries the workload system: jobs may outlive
-/// the agent.
+/// Returns whether a lost node's drain has nothing to wait for. From feature level 2 on, every drain
+/// belongs to an operator or an operation, and waits for the workload system: jobs may outlive the
+/// agent.
 fn is_presumed_dead(node: &Node) -> bool {
-    node.is_lost() && node.operation().is_none_or(|operation| operation.drain.is_none())
+    node.is_lost() && node.operator_hold().is_none() && node.operation().is_none()
 }
 
 fn is_accepted(node: &Node) -> bool {

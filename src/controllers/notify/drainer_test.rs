@@ -83,7 +83,19 @@ async fn drain_that_the_workload_scheduler_never_acknowledges_finishes_at_its_de
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_of_lost_node_finishes_immediately() {
+async fn manual_drain_keeps_waiting_for_the_webhook_when_the_node_is_lost() {
+    let world = world("webhook");
+    world.raise_level_to(2);
+    drain(&world, 0);
+    let (node_id, node_revision) = ("m-i1".to_owned(), world.node("m-i1").revision.0);
+    world.accept(Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
+    assert_eq!(finished(&world), None);
+    world.reconcile(&mut world.drainer());
+    assert!(!world.workloads.take_calls().is_empty());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drain_of_lost_node_finishes_immediately_below_feature_level_2() {
     let world = world("webhook");
     drain(&world, 0);
     let node_revision = world.node("m-i1").revision.0;

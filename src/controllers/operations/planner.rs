@@ -252,11 +252,12 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                 };
             }
             Cause::Planned => true,
+            Cause::Operator | Cause::Fault => false,
             _ if fleet.instance_of(node).is_none() => return Ok(Witness::Unspecified),
             Cause::ScaleDown | Cause::NotJoined => true,
             Cause::Preflight => step == Some(Step::Terminate),
             Cause::Interruption => false,
-            Cause::Operator | Cause::Orphan | Cause::Fault | Cause::Check => {
+            Cause::Orphan | Cause::Check => {
                 return Ok(Witness::Unspecified);
             }
         };

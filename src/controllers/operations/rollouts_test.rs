@@ -284,3 +284,16 @@ async fn rollout_plan_puts_idle_nodes_first_and_estimates_the_cost_of_downtime()
     // The canary and two pairs take 10 minutes each, on five machines at $2 an hour.
     assert_eq!((plan.expected_seconds, plan.expected_cents), (1_800, Some(167)));
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn resumed_rollout_checks_again_that_the_gpus_are_idle() {
+    let mut fleet = upgrading(1).await;
+    fleet.finish_drain(NODE).await;
+    fleet.change(Change::Pause).await;
+    fleet.answer(NODE, "await-idle", "").await;
+    fleet.run(HOUR).await;
+    fleet.change(Change::Resume).await;
+    fleet.run(1).await;
+    fleet.answer(NODE, "await-idle", "").await;
+    assert_eq!(fleet.progress(NODE), "planned run running");
+}

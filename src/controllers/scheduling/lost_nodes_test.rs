@@ -227,3 +227,27 @@ async fn machine_without_registered_agent_is_kept_while_it_runs_a_job() {
     world.run(80).await;
     assert_eq!(ended(&world), [1, 1]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn repair_waits_for_a_job_that_started_after_the_node_was_drained() {
+    use navarch_proto::fleet::{CreateOperation, DrainNode};
+
+    let mut world = Fixture::new(pool("a", 10, 10)).await;
+    let [node_id, cause, action, reason] =
+        ["m-i2", "operator", "replace", "fan"].map(str::to_owned);
+    world.fleet.accept(Kind::DrainNode(DrainNode {
+        node_id: node_id.clone(),
+        reason: reason.clone(),
+        ..Default::default()
+    }));
+    world.run(20).await;
+    assert_eq!(world.fleet.node("m-i2").administrative.to_string(), "drained");
+    world.slurm.run("n2", &["job 17"]);
+    world.run(10).await;
+    world.fleet.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+    world.run(600).await;
+    assert!(world.fleet.instance("i2").is_live());
+    world.slurm.run("n2", &[]);
+    world.run(20).await;
+    assert!(!world.fleet.instance("i2").is_live());
+}

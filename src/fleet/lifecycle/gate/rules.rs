@@ -216,7 +216,7 @@ impl Request<'_> {
                 self.witness == Witness::Busy && self.step.ends_work(),
                 "the scheduler reports work on the node",
             ),
-            Cause::Planned => {
+            Cause::Planned | Cause::Fault | Cause::Operator => {
                 let deadline = self.operation.drain.and_then(|drain| drain.deadline);
                 let is_protected = deadline.is_none_or(|at| self.now < at);
                 objection(

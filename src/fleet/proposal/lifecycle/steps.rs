@@ -21,6 +21,9 @@ use crate::{
     state::FleetState,
 };
 
+/// How long an agent's report of idle GPUs allows a rollout's action to start, in milliseconds.
+const IDLE_REPORT_MS: u64 = 60_000;
+
 pub(in crate::proposal) fn advance(
     proposal: &AdvanceOperation,
     state: &mut FleetState,
@@ -32,7 +35,12 @@ pub(in crate::proposal) fn advance(
         Change::Start if operation.started_at.is_none() => {
             let permit = state.gate(context.now).check(&node, step, proposal.witness());
             let permit = permit.map_err(|denial| Refusal::stale(denial.reason))?;
-            start(state, context, &node, step, &permit)?;
+            match has_stale_idle_report(state, context, &node, operation) {
+                true => edit_operation(state, node.id.as_str(), |one| {
+                    one.plan.insert(0, Step::AwaitIdle)
+                }),
+                false => start(state, context, &node, step, &permit)?,
+            }
         }
         Change::Skip
             if matches!(step, Step::LaunchReplacement | Step::Restart | Step::RepairHost) =>
@@ -73,6 +81,21 @@ fn current<'a>(
             node.id, proposal.step, proposal.operation_id
         ))
     })
+}
+
+/// Returns whether the agent must report idle GPUs again, for example after a pause. Without a
+/// workload system, a cordon does not keep new jobs off the node.
+fn has_stale_idle_report(
+    state: &FleetState,
+    context: &Context<'_>,
+    node: &Node,
+    operation: &Operation,
+) -> bool {
+    let report = operation.done.last().filter(|one| one.step == Step::AwaitIdle);
+    report.is_some_and(|one| one.at.plus_ms(IDLE_REPORT_MS) < context.now)
+        && operation.step().is_some_and(Step::ends_work)
+        && operation.attempts == 0
+        && !state.has_workload_system(node)
 }
 
 fn start(
