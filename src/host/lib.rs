@@ -47,7 +47,10 @@ pub use spawner::{Spawner, SystemSpawner, TaskHandle};
 pub use unvectored::Unvectored;
 
 #[doc(hidden)]
-pub use self::{bounded_read::read_at_most, hex::hex, open_files::raise_open_files};
+pub use self::{
+    bounded_read::read_at_most, environment::TOKEN_VARIABLES, hex::hex,
+    open_files::raise_open_files,
+};
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]
 pub use self::{guard::Mishap, instant::Moment, network::Port, shared_rng::Chance};

@@ -22,13 +22,6 @@ const NO_CONNECTION: i32 = 255;
 /// Maximum number of bytes of session output to keep. The limit leaves room for a long login
 /// banner.
 const MAX_OUTPUT_BYTES: usize = 65_536;
-/// The replica's secrets, which are removed from the environment of `ssh`.
-const WITHHELD: [&str; 4] = [
-    "NAVARCH_AUTH_TOKEN",
-    "NAVARCH_AGENT_TOKEN",
-    "NAVARCH_AUTH_TOKEN_OLD",
-    "NAVARCH_AGENT_TOKEN_OLD",
-];
 
 /// The SSH connection parameters for one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,7 +97,7 @@ impl Ssh {
 
     fn command(&self, program: &Path, target: &Target) -> Command {
         let mut command = Command::new(program);
-        for name in WITHHELD {
+        for name in navarch_host::TOKEN_VARIABLES {
             command.env_remove(name);
         }
         // The user's SSH configuration and agent are ignored, so that all replicas behave the same.

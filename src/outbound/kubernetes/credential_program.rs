@@ -23,8 +23,6 @@ const ANSWER_LIMIT: usize = 256 * 1024;
 const REFRESH_MARGIN_MS: u64 = 60_000;
 /// How long a token without an expiry time is cached, in milliseconds.
 const DEFAULT_LIFETIME_MS: u64 = 600_000;
-/// The replica's secrets, which are removed from the plugin's environment.
-const SECRET_VARIABLES: [&str; 2] = ["NAVARCH_AUTH_TOKEN", "NAVARCH_AGENT_TOKEN"];
 
 /// An exec credential plugin, such as `aws eks get-token`. Source: "client-go credential plugins",
 /// Kubernetes documentation.
@@ -171,7 +169,7 @@ impl CredentialProgram {
         }
         let variables = self.env.iter().flatten().map(|one| (&one.name, &one.value));
         let mut command = Command::new(&self.command);
-        for name in SECRET_VARIABLES {
+        for name in navarch_host::TOKEN_VARIABLES {
             command.env_remove(name);
         }
         command

@@ -15,9 +15,6 @@ use super::BackupError;
 const MAX_TIMEOUT: Duration = Duration::from_secs(1_800);
 /// Maximum number of characters of the command's output to include in an error.
 const MAX_OUTPUT_CHARS: usize = 200;
-/// The replica's secrets, which are removed from the command's environment. All other variables are
-/// inherited.
-const WITHHELD: [&str; 2] = ["NAVARCH_AUTH_TOKEN", "NAVARCH_AGENT_TOKEN"];
 
 /// Runs `command` in the root directory, with the path of a finished backup as its last argument.
 /// The command and its child processes are killed on timeout or when the future is dropped.
@@ -30,7 +27,7 @@ pub(super) async fn run_command(
     let Some((program, arguments)) = command.split_first() else { return Ok(()) };
     let limit = every.min(MAX_TIMEOUT);
     let mut started = Command::new(program);
-    for name in WITHHELD {
+    for name in navarch_host::TOKEN_VARIABLES {
         started.env_remove(name);
     }
     started
