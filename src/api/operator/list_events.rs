@@ -113,9 +113,9 @@ pub(super) fn check_happened(fleet: &FleetState, since: u64) -> Result<(), Statu
     let last = fleet.last_event_index();
     if since > last {
         return Err(Status::out_of_range(format!(
-            "there is no event {since} yet, the newest is {last}: the replica group has been \
-             restored from a snapshot; start again without `since`, or from the snapshot's last \
-             event"
+            "there is no event {since} yet, the newest is {last}: the index is wrong, or the \
+             replica group was restored from a snapshot; start again without `since`, or from an \
+             earlier event"
         )));
     }
     Ok(())

@@ -28,8 +28,8 @@ pub(super) fn check(
     Err(Status::failed_precondition(lines.join(". Also, ")))
 }
 
-/// Returns every such change in `wanted`. The state machine itself rejects a change of type, URL
-/// or project without `--force`.
+/// Returns the changes in `wanted` that would hide machines. The state machine itself rejects a
+/// change of type, URL or project without `--force`.
 fn find(fleet: &FleetState, wanted: &FleetSpec) -> Vec<HiddenMachines> {
     let hidden = wanted.providers.iter().filter_map(|after| {
         let before = fleet.provider_spec(&after.name).filter(|one| one.r#type == after.r#type)?;

@@ -126,7 +126,8 @@ fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     } else {
         "the machines must be drained and terminated first"
     };
-    format!("the pool is being removed, {left} machines are left: {waits}")
+    let machines = if left == 1 { "machine is" } else { "machines are" };
+    format!("the pool is being removed, {left} {machines} left: {waits}")
 }
 
 fn target(pool: &Pool, now: LogTime) -> String {

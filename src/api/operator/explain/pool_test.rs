@@ -180,7 +180,7 @@ async fn pool_explanation_shows_why_the_removal_of_the_pool_has_not_finished() {
     };
     let summary = || explained().summary;
     assert!(explained().findings.iter().any(|one| one.topic == "removal"));
-    let left = "size 1, target 0 (within 0 to 3): the pool is being removed, 1 machines are left: ";
+    let left = "size 1, target 0 (within 0 to 3): the pool is being removed, 1 machine is left: ";
     assert_eq!(summary(), format!("{left}the machines must be drained and terminated first"));
     let pool = "a".to_owned();
     accept(&store, Kind::PausePool(PausePool { pool, paused: true, ..Default::default() }));
