@@ -1,4 +1,5 @@
-//! Runs this node's part of an active check.
+//! Runs this node's part of an active check, which is a test program such as nccl-tests that runs
+//! on idle GPUs.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -35,16 +36,17 @@ fn settings(command: &NodeCommand) -> Option<(Vec<(&'static str, String)>, Durat
     Some((environment, Duration::from_millis(parameter("timeout_ms")?.parse().ok()?)))
 }
 
-/// Runs the program, unless the GPUs are in use. It is killed if the check is canceled.
+/// Runs the active check's program, unless the GPUs are in use. Canceling the check kills the
+/// program.
 pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagnostic) -> Outcome {
     let Some((environment, limit)) = settings(command) else {
         return Outcome::could_not_run(format!(
-            "invalid parameters of a check: {:?}",
+            "invalid active check parameters: {:?}",
             command.parameters
         ));
     };
     match shared.probe.processes().await {
-        Ok(1..) => return Outcome::could_not_run("a process uses the GPUs"),
+        Ok(1..) => return Outcome::could_not_run("the GPUs are in use by another process"),
         Err(error) if shared.settings().gpus > 0 => {
             return Outcome::could_not_run(format!(
                 "cannot determine whether the GPUs are in use: {error}"
@@ -65,7 +67,7 @@ pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagno
         outcome = ran => outcome.unwrap_or_else(|| match limit <= own_limit {
             // A timeout is a failure, because a collective operation (as in NCCL) hangs on a dead
             // link.
-            true => Outcome::failed(format!("the program did not end within {limit:?}")),
+            true => Outcome::failed(format!("the active check timed out after {limit:?}")),
             false => Outcome::could_not_run(format!(
                 "the program was killed after {own_limit:?}; raise the agent's --diagnostic-timeout to the check's timeout"
             )),

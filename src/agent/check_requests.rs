@@ -19,16 +19,16 @@ pub(super) struct CheckRequests {
 struct State {
     is_requested: bool,
     has_notice_change: bool,
-    /// The number of the latest repair, counted from 1.
+    /// The sequence number of this node's latest repair, starting at 1.
     repair: u64,
-    /// The number of the latest repair after which the event sources have been polled.
+    /// The sequence number of the latest repair after which the health event sources were polled.
     polled: u64,
     /// When the latest repair took effect, in Unix milliseconds.
     repaired_ms: Option<u64>,
 }
 
 impl CheckRequests {
-    /// Requests a report without waiting for the interval.
+    /// Requests an immediate report of the health checks, ahead of the next interval.
     pub(super) fn request(&self) {
         self.lock().is_requested = true;
         self.changed.notify_one();
@@ -68,7 +68,8 @@ impl CheckRequests {
         self.lock().repaired_ms
     }
 
-    /// Sends check results, unless a repair newer than number `repair` has made them outdated.
+    /// Sends health check results that were collected after repair number `repair`. They are
+    /// discarded as outdated if the node has been repaired again since.
     pub(super) async fn send_unless_held(&self, repair: u64, send: impl Future) {
         let _sending = self.sending.lock().await;
         if self.repair() == repair {
@@ -76,18 +77,20 @@ impl CheckRequests {
         }
     }
 
-    /// Returns the number of the latest repair.
+    /// Returns the sequence number of this node's latest repair.
     pub(super) fn repair(&self) -> u64 {
         self.lock().repair
     }
 
-    /// Records that the event sources were polled after `repair`, and requests a report.
+    /// Records that the health event sources were polled after repair number `repair`, and requests
+    /// a health report.
     pub(super) fn polled_after(&self, repair: u64) {
         self.lock().polled = repair;
         self.request();
     }
 
-    /// Returns the number of the latest repair, or `None` while check results are delayed.
+    /// Returns the sequence number of the latest repair, or `None` while health check results must
+    /// wait for the event sources to be polled after that repair.
     pub(super) fn released_repair(&self) -> Option<u64> {
         let state = self.lock();
         (state.polled == state.repair).then_some(state.repair)

@@ -34,8 +34,9 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
     let expected = shared.config.expected_gpus.unwrap_or(settings.gpus);
     let down = fault.as_ref().map(|fault| driver_down(shared, fault, expected));
     let without_driver = fault.zip(down.as_ref()).map(|(fault, down)| no_driver(fault.kind, down));
-    // With `--expected-gpus 0`, the operator overrides the GPU count that the group has for the
-    // machine. A driver that hangs is not known to be running.
+    // The driver's state is omitted while the driver hangs, because the state is unknown. It is
+    // also omitted with `--expected-gpus 0`, so that the control plane does not apply its own
+    // expected GPU count.
     let running = hung_for.is_none().then_some(DriverReport::Running);
     let report = down.map(DriverReport::Down).or(running);
     let report = report.filter(|_| shared.config.expected_gpus != Some(0));

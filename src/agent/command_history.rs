@@ -71,7 +71,7 @@ pub(super) enum CommandStatus {
 pub(super) struct CommandHistory {
     path: Option<PathBuf>,
     entries: VecDeque<Entry>,
-    /// Whether the file was corrupt, and no command has been delivered since.
+    /// Whether the history file was corrupt at startup and no command has been delivered since.
     is_lost: bool,
 }
 
@@ -88,8 +88,8 @@ struct Entry {
 
 impl CommandHistory {
     /// Opens the history in `directory`, which must exist. Without a directory, the history is kept
-    /// in memory only. A corrupt file is no error, because a machine whose agent cannot start
-    /// would be replaced. Source: hashicorp/nomad#2560.
+    /// in memory only. A corrupt file is treated as empty instead of as an error, because a machine
+    /// whose agent cannot start would be replaced. Source: hashicorp/nomad#2560.
     pub(super) fn open(directory: Option<&Path>) -> Result<Self, AgentError> {
         let Some(directory) = directory else {
             return Ok(Self { path: None, entries: VecDeque::new(), is_lost: false });
@@ -111,9 +111,9 @@ impl CommandHistory {
         })
     }
 
-    /// Returns whether the delivered command may have run already although a corrupt file lost its
-    /// record. Each command is acknowledged before the next one starts, so this is true only for
-    /// the first command delivered after the loss.
+    /// Returns `true` for the first command that is delivered after the history file was found
+    /// corrupt, because that command may have run already. Later commands cannot have run, since
+    /// each command is acknowledged before the next one starts.
     pub(super) fn take_loss(&mut self) -> bool {
         std::mem::take(&mut self.is_lost)
     }

@@ -74,7 +74,8 @@ async fn execute_all(
             shared.check_requests.hold_for_repair().await;
         }
         let acknowledged = acknowledge(shared, &command, outcome).await;
-        // An acknowledgment that seems to have failed may have taken effect.
+        // Report the node's health after a repair even if the acknowledgment returned an error,
+        // because the control plane may still have received it.
         if is_repair {
             repair::report_state(shared);
         }
@@ -144,8 +145,8 @@ async fn outcome(
     Some(finish(history, id, outcome))
 }
 
-/// Returns whether a command is safe to execute twice: a preflight check, a wait or a repair. A
-/// reboot cannot repeat, because it runs only during the boot for which it was requested.
+/// Returns whether a command is safe to execute twice: a preflight check, a wait for idle GPUs or a
+/// repair. A reboot cannot repeat, because it runs only during the boot for which it was requested.
 fn is_repeatable(command: &NodeCommand) -> bool {
     repair::of(command).is_some()
         || rollout::is_wait(command)

@@ -148,9 +148,9 @@ fn check_outcome(mut ended: ProgramEnd) -> Outcome {
 /// is from the end.
 fn keep_both_ends(output: &mut Vec<u8>) {
     // Leave a margin, because a cut can split a UTF-8 character, whose replacement is longer.
-    const ROOM: usize = MAX_TEXT - 256;
-    if output.len() > ROOM {
-        let middle = ROOM / 4..output.len() - ROOM / 4 * 3;
+    const MAX_KEPT_BYTES: usize = MAX_TEXT - 256;
+    if output.len() > MAX_KEPT_BYTES {
+        let middle = MAX_KEPT_BYTES / 4..output.len() - MAX_KEPT_BYTES / 4 * 3;
         output.splice(middle, *b"\n[...]\n");
     }
 }

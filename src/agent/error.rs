@@ -38,7 +38,8 @@ pub enum AgentError {
         /// The locked state directory.
         path: PathBuf,
     },
-    /// The command history file is corrupt. The agent recovers from that, so it never returns this.
+    /// The command history file is corrupt. This error is never returned, because the agent
+    /// recovers from a corrupt history.
     #[error(
         "command history {path} is corrupt: {problem}; move the file away to continue (commands \
          still queued for this node may then run twice)"

@@ -37,7 +37,7 @@ struct Reporter {
     first: bool,
     /// Whether the last checks found a problem that the group has not acknowledged.
     has_unsent_problem: bool,
-    /// The number of the latest repair whose events have been reported.
+    /// The sequence number of the latest repair after which all health events were reported.
     repair: u64,
     recent: RecentEvents,
 }
@@ -71,7 +71,7 @@ impl Reporter {
         if shared.check_requests.take_notice_request() {
             let request =
                 ReportHealthRequest { notices: shared.notice_set(), ..Default::default() };
-            // If this fails, the notices are sent with the next health check results.
+            // If this report fails, the cloud notices are sent with the next health check results.
             let _ = report(shared, request, None).await;
         }
         let released = shared.check_requests.released_repair();
@@ -101,8 +101,8 @@ impl Reporter {
             () = shared.clock.sleep_until(next.unwrap_or(now)), if next.is_some() => {}
             () = shared.check_requests.changed() => {}
             () = shared.outbox.added() => shared.clock.sleep(COALESCE).await,
-            // Report unsent problems now, because a node that sends heartbeats again counts as
-            // healthy until the group receives them.
+            // Report unsent health problems immediately. Once heartbeats resume, the control plane
+            // treats the node as healthy until it receives such a report.
             () = shared.outage.recovered() => {
                 self.pace(shared, true);
                 if self.has_unsent_problem {
@@ -126,7 +126,7 @@ impl Reporter {
         }
         shared.check_requests.set_repaired_ms(None);
         let _ = shared.clock.timeout(WRITE_TIMEOUT, shared.outbox.written()).await;
-        // The first batch may be a smaller one that is being retried.
+        // Allow one extra batch of events, because the first may be a retry that is not full.
         for _ in 0..=shared.outbox.counts().0.div_ceil(MAX_BATCH) {
             if !self.report_batch(shared).await {
                 return false;
@@ -206,7 +206,8 @@ async fn report_checks(shared: &Shared, repair: u64) -> bool {
     has_unsent_problem
 }
 
-/// Sends a report, and returns the `health_version` of the response.
+/// Sends a health report. Returns the response's `health_version`, which the agent uses to skip
+/// later reports that have not changed.
 async fn report(
     shared: &Shared,
     mut request: ReportHealthRequest,

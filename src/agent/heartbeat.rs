@@ -20,7 +20,7 @@ use super::{
 /// without a heartbeat.
 pub const LONGEST_CALL: Duration = Duration::from_secs(1);
 /// Timeout for connecting to one replica and checking its readiness.
-const LONGEST_PROBE: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of consecutive heartbeat failures before a warning is logged. A single failure is normal
 /// during an election.
 const WARN_AFTER_FAILURES: u32 = 3;
@@ -94,19 +94,20 @@ pub fn after_beat(interval: Duration, failed: bool, random: f64) -> Duration {
 /// after a failure the next heartbeat tries up to three replicas. Normally one replica gets the
 /// full timeout, in case the leader is slow. Every second retry also gets the full timeout, because
 /// connecting over a high-latency link may take more than a third of it.
-fn longest_try(failures: u32) -> Duration {
+fn replica_timeout(failures: u32) -> Duration {
     if failures.is_multiple_of(2) { LONGEST_CALL } else { LONGEST_CALL / 3 }
 }
 
-/// Returns the options for a heartbeat. After a failure, the agent first connects to a replica that
-/// is ready. Handshakes are slow when a whole fleet returns, and would use up the heartbeat's timeout.
+/// Returns the call options for a heartbeat. After a failure, the agent first connects to a ready
+/// replica, because handshakes are slow when a whole fleet reconnects and would use up the
+/// heartbeat's timeout.
 async fn call_options(shared: &Shared, failures: u32) -> CallOptions {
-    let timeout = (shared.settings().heartbeat / 10).min(LONGEST_PROBE);
+    let timeout = (shared.settings().heartbeat / 10).min(PROBE_TIMEOUT);
     // Skip the readiness probe if a short heartbeat interval would give it no more time than the
     // heartbeat itself.
     let is_ready =
         failures > 0 && timeout > LONGEST_CALL && shared.client().find_ready_replica(timeout).await;
-    let attempt_timeout = if is_ready { LONGEST_CALL } else { longest_try(failures) };
+    let attempt_timeout = if is_ready { LONGEST_CALL } else { replica_timeout(failures) };
     CallOptions { attempt_timeout, ..CallOptions::within(LONGEST_CALL) }
 }
 

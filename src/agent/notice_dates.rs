@@ -13,13 +13,13 @@ pub(super) struct NoticeDates {
     #[serde(skip)]
     path: Option<PathBuf>,
     boot: String,
-    /// Unix milliseconds by kind of notice.
+    /// The estimated date of each kind of notice, in Unix milliseconds.
     dates: BTreeMap<String, u64>,
 }
 
 impl NoticeDates {
-    /// Loads the dates that were saved during this boot. An empty boot ID is unknown and matches
-    /// nothing.
+    /// Loads the dates that were saved during this boot. Nothing is loaded if the boot ID is
+    /// unknown (empty).
     pub(super) fn open(directory: Option<&Path>, boot: String) -> Self {
         let path = directory.map(|directory| directory.join("notices.json"));
         let bytes = path.as_ref().and_then(|path| fs::read(path).ok());

@@ -36,7 +36,7 @@ pub(super) struct Notice {
     pub(super) kind: &'static str,
     pub(super) at_ms: u64,
     pub(super) summary: String,
-    /// Whether the machine only reboots.
+    /// Whether the notice announces only a reboot, after which the machine returns.
     pub(super) is_reboot: bool,
     /// The end of a reboot's maintenance window, if the cloud names one.
     pub(super) until_ms: Option<u64>,
@@ -55,7 +55,7 @@ pub(super) struct NoticeReader {
     dates: NoticeDates,
     /// The notices of the reclaim and maintenance endpoints. `None` until the endpoint was read.
     known: [Option<Vec<Notice>>; 2],
-    /// Google's advance notice. Not every machine type has that endpoint.
+    /// Google Cloud's advance maintenance notice, which not every machine type provides.
     upcoming: Option<Notice>,
 }
 

@@ -52,8 +52,9 @@ impl NoticeSource {
     }
 }
 
-/// Polls for notices until the agent stops. Each notice is reported once as an event, which leaders
-/// of earlier releases need, and all current notices are sent with every report of check results.
+/// Polls for the cloud's interruption and maintenance notices until the agent stops. Every report
+/// of check results lists all current notices. Each notice is also sent once as a health event, for
+/// leaders that run an earlier release.
 pub(super) async fn run(shared: &Shared) {
     let Some(NoticeSource { cloud, url }) = &shared.notices else { return };
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();

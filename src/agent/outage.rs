@@ -1,5 +1,6 @@
-//! After an outage, lets heartbeats reconnect first, because they are spread over a whole interval.
-//! If polls and reports retried on their own, the initial rate of TLS handshakes would triple.
+//! Delays command polls and health reports during a control plane outage until a heartbeat
+//! succeeds. The fleet's heartbeats are spread over a whole interval, so agents reconnect
+//! gradually. Independent retries would triple the initial rate of TLS handshakes.
 
 use std::time::Duration;
 
@@ -10,12 +11,12 @@ use super::shared::jittered;
 
 /// The number of consecutive failed heartbeats that indicates an outage. One failure is normal
 /// during an election.
-const LEAST_FAILURES: u32 = 2;
+const MIN_FAILURES: u32 = 2;
 /// The longest time that other calls wait for a successful heartbeat. They have longer timeouts,
 /// and may succeed although every heartbeat fails.
-const LONGEST_WAIT: Duration = Duration::from_secs(300);
+const MAX_WAIT: Duration = Duration::from_secs(300);
 
-/// Whether the latest heartbeats have failed.
+/// Detects a control plane outage from consecutive heartbeat failures.
 #[derive(Default)]
 pub(super) struct Outage {
     failures: watch::Sender<u32>,
@@ -36,14 +37,14 @@ impl Outage {
     }
 
     pub(super) fn is_ongoing(&self) -> bool {
-        *self.failures.borrow() >= LEAST_FAILURES
+        *self.failures.borrow() >= MIN_FAILURES
     }
 
     /// Waits until a heartbeat succeeds, but only for a few minutes.
     pub(super) async fn wait(&self, clock: &Clock) {
         let mut failures = self.failures.subscribe();
-        let ended = async { drop(failures.wait_for(|count| *count < LEAST_FAILURES).await) };
-        let _ = clock.timeout(jittered(LONGEST_WAIT, 0.5), ended).await;
+        let ended = async { drop(failures.wait_for(|count| *count < MIN_FAILURES).await) };
+        let _ = clock.timeout(jittered(MAX_WAIT, 0.5), ended).await;
     }
 }
 
@@ -63,7 +64,7 @@ mod tests {
         let clock = Clock::fake(Arc::clone(&fake));
         outage.record(1);
         assert!(outage.wait(&clock).now_or_never().is_some());
-        for (failures, time) in [(0, Duration::ZERO), (9, LONGEST_WAIT)] {
+        for (failures, time) in [(0, Duration::ZERO), (9, MAX_WAIT)] {
             outage.record(2);
             let mut wait = Box::pin(outage.wait(&clock));
             assert!(wait.as_mut().now_or_never().is_none());

@@ -14,14 +14,14 @@ use tonic::Code;
 
 use super::shared::{Shared, jittered};
 
-/// The longest poll that a replica allows.
-const LONGEST: Duration = Duration::from_secs(300);
-const SHORTEST: Duration = Duration::from_secs(30);
-/// After this many polls without a failure, the agent tries longer ones again.
+/// The maximum duration of a long poll that a replica allows.
+const MAX_POLL: Duration = Duration::from_secs(300);
+const MIN_POLL: Duration = Duration::from_secs(30);
+/// The number of successful polls after which a shortened poll duration is doubled.
 const POLLS_BEFORE_GROWTH: u32 = 100;
-/// The minimum number of heartbeat intervals between reconnections that the group asks for. A load
-/// balancer may choose the same replica every time.
-const INTERVALS_BETWEEN_MOVES: u32 = 4;
+/// The minimum number of heartbeat intervals between reconnections for load rebalancing. It
+/// prevents a reconnect loop if a load balancer chooses the same replica every time.
+const INTERVALS_BETWEEN_RECONNECTS: u32 = 4;
 
 /// Ends the current command poll when a heartbeat fails or is answered by a different replica,
 /// because the poll may then be waiting on the wrong connection.
@@ -52,7 +52,7 @@ impl PollRoute {
 /// Moves the agent to a new connection, unless it did so recently.
 pub(super) fn reconnect(shared: &Shared) {
     let (route, now) = (&shared.poll_route, shared.clock.now());
-    let pause = shared.settings().heartbeat * INTERVALS_BETWEEN_MOVES;
+    let pause = shared.settings().heartbeat * INTERVALS_BETWEEN_RECONNECTS;
     let mut moved_at = route.moved_at.lock().unwrap_or_else(PoisonError::into_inner);
     if moved_at.is_none_or(|at| now.since(at) >= pause) {
         tracing::info!(
@@ -68,13 +68,13 @@ pub(super) fn reconnect(shared: &Shared) {
 /// 60 s.
 pub(super) struct Poller {
     limit: Duration,
-    /// The number of polls that succeeded since the limit last changed.
+    /// The number of successful polls since the poll duration was last adjusted.
     successes: u32,
 }
 
 impl Poller {
     pub(super) fn new() -> Self {
-        Self { limit: LONGEST, successes: 0 }
+        Self { limit: MAX_POLL, successes: 0 }
     }
 
     /// Waits for commands. Returns `None` if the call failed.
@@ -84,7 +84,7 @@ impl Poller {
         let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
         // The first poll has a random length, so that nodes that start together spread out.
         let timeout = if self.successes == 0 { jittered(self.limit, 0.1) } else { self.limit };
-        let options = CallOptions { tries: 1, ..CallOptions::within(timeout.max(SHORTEST)) };
+        let options = CallOptions { tries: 1, ..CallOptions::within(timeout.max(MIN_POLL)) };
         let client = shared.client();
         let polled = tokio::select! {
             biased;
@@ -112,13 +112,13 @@ impl Poller {
     fn succeeded(&mut self) {
         self.successes += 1;
         if self.successes > POLLS_BEFORE_GROWTH {
-            *self = Self { limit: (self.limit * 2).min(LONGEST), successes: 1 };
+            *self = Self { limit: (self.limit * 2).min(MAX_POLL), successes: 1 };
         }
     }
 
     fn failed_after(&mut self, waited: Duration) {
-        if waited >= SHORTEST {
-            *self = Self { limit: (self.limit / 2).max(SHORTEST), successes: 0 };
+        if waited >= MIN_POLL {
+            *self = Self { limit: (self.limit / 2).max(MIN_POLL), successes: 0 };
         }
     }
 }
@@ -133,13 +133,13 @@ mod tests {
     fn long_poll_duration_shrinks_after_proxy_timeouts_and_grows_after_successful_polls() {
         let mut poller = Poller::new();
         poller.failed_after(Duration::from_secs(1));
-        assert_eq!(poller.limit, LONGEST, "a refused connection says nothing about timeouts");
+        assert_eq!(poller.limit, MAX_POLL, "a refused connection says nothing about timeouts");
         for expected in [150, 75, 37, 30, 30] {
-            poller.failed_after(SHORTEST);
+            poller.failed_after(MIN_POLL);
             assert_eq!(poller.limit.as_secs(), expected);
         }
         (0..5 * POLLS_BEFORE_GROWTH).for_each(|_| poller.succeeded());
-        assert_eq!(poller.limit, LONGEST);
+        assert_eq!(poller.limit, MAX_POLL);
     }
 
     #[test]

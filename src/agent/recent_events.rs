@@ -2,7 +2,7 @@ use std::collections::VecDeque;
 
 use navarch_proto::{api::HealthEvent, timestamp::to_unix_ms};
 
-/// The number of events that are kept.
+/// The maximum number of delivered health events that are kept for resending after a repair.
 const KEPT: usize = 64;
 
 /// The latest events that the group has received.

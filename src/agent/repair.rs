@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// blocks if no command is pending.
 const PENDING_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum time for the machine to shut down after a reboot is requested.
-const LONGEST_SHUTDOWN: Duration = Duration::from_secs(900);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Name of the built-in GPU check. A configured diagnostic with the same name overrides it.
 pub(super) const CHECK_GPUS: &str = "check-gpus";
@@ -93,8 +93,8 @@ pub(super) async fn execute(
     let mut outcome = program.run(action.name(), &shared.clock, limit, &command.command_id).await;
     if action == RepairAction::Reboot && outcome.succeeded {
         // The shutdown normally kills the agent during this sleep.
-        shared.clock.sleep(LONGEST_SHUTDOWN).await;
-        let waited = LONGEST_SHUTDOWN.as_secs() / 60;
+        shared.clock.sleep(SHUTDOWN_TIMEOUT).await;
+        let waited = SHUTDOWN_TIMEOUT.as_secs() / 60;
         outcome = Outcome::failed(format!("the machine did not shut down within {waited} min"));
     }
     shared.check_requests.set_repaired_ms(outcome.succeeded.then(|| shared.clock.wall_ms()));
@@ -143,8 +143,8 @@ fn check_boot_id(shared: &Shared, command: &NodeCommand) -> Result<(), String> {
     }
 }
 
-/// Reports the machine's state after a repair was acknowledged: first the faults that DCGM still
-/// lists, then the checks.
+/// Reports the machine's health after a repair was acknowledged: first the faults that DCGM still
+/// lists, then the health check results.
 pub(super) fn report_state(shared: &Shared) {
     match shared.dcgm {
         Some(_) => shared.repaired.notify_one(),

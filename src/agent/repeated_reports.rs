@@ -1,4 +1,4 @@
-//! Leaves out health reports that contain nothing new.
+//! Skips health reports that contain nothing new.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -56,19 +56,21 @@ impl RepeatedReports {
         self.lock().known.as_ref().map(|(_, version)| *version)
     }
 
-    /// Records the `health_version` of a heartbeat's response. `before` is [`Self::version`] from when
-    /// the heartbeat was sent, because the response says nothing about a later report.
+    /// Discards the cached health report if a heartbeat response shows a different
+    /// `health_version`, so that the next report is sent. `before` is [`Self::version`] at the time
+    /// the heartbeat was sent. A report that was acknowledged after that time is kept.
     pub(super) fn observe(&self, before: Option<u64>, health_version: u64) {
         self.lock().known.take_if(|(_, known)| Some(*known) == before && *known != health_version);
     }
 
-    /// Makes sure that the next report is sent. After a registration, for example, the group has no
-    /// report, and the failed heartbeats before it still count as an outage.
+    /// Forces the next health report to be sent, even during an outage. After a registration, for
+    /// example, the control plane needs a report, but earlier heartbeat failures may still indicate
+    /// an outage.
     pub(super) fn require_next(&self) {
         self.lock().is_required = true;
     }
 
-    /// Forgets the last report, because the group may no longer have it.
+    /// Discards the cached health report, because the control plane's copy may no longer match it.
     pub(super) fn reset(&self) {
         self.lock().known = None;
     }
@@ -79,8 +81,9 @@ pub(super) fn is_healthy(report: &ReportHealthRequest) -> bool {
         && report.notices.as_ref().is_none_or(|notices| notices.events.is_empty())
 }
 
-/// Returns the parts of a report that the group acts on, or `None` if it shows any problem. The
-/// message of a passed check is left out, because it may contain a reading.
+/// Returns the parts of a health report that the control plane acts on, or `None` if the report
+/// shows any problem. Messages of passed checks are omitted, because they may contain measurements
+/// that vary between reports.
 fn summary(report: &ReportHealthRequest) -> Option<ReportHealthRequest> {
     let mut summary = is_healthy(report).then(|| report.clone())?;
     for result in &mut summary.results {
@@ -100,7 +103,7 @@ mod tests {
         ReportHealthRequest { results: vec![result], ..Default::default() }
     }
 
-    /// Counts how many of ten checks are reported after the report `last`.
+    /// Returns how many of ten identical `next` reports are sent after `last` was acknowledged.
     fn sent(last: &ReportHealthRequest, versions: [u64; 2], next: &ReportHealthRequest) -> usize {
         let reports = RepeatedReports::default();
         reports.acknowledged(last, versions[0]);

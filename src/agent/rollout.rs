@@ -1,4 +1,5 @@
-//! The commands of rollouts, other than repairs.
+//! Executes the node commands of a rollout: waiting for idle GPUs and running the rollout's
+//! program.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ pub(super) async fn await_idle(
     }
 }
 
-/// Runs a rollout's program while the agent keeps the GPU driver closed, so that it can be unloaded.
+/// Runs a rollout's program. The agent releases its GPU driver handles first, so that the program
+/// can unload the driver.
 pub(super) async fn run(
     shared: &Shared,
     command: &NodeCommand,

@@ -65,7 +65,7 @@ pub(super) struct Shared {
     pub(super) repeated_reports: RepeatedReports,
     pub(super) poll_route: PollRoute,
     pub(super) outage: Outage,
-    /// The shortest interval at which the loops look for changes on the machine.
+    /// The minimum interval for polling local state, such as GPU events.
     pub(super) least_local_interval: Duration,
     /// All current cloud notices. `None` until they are known.
     notice_set: Mutex<Option<NoticeSet>>,
@@ -98,7 +98,8 @@ pub(super) struct Settings {
     /// Number of successful registrations. The count is used to recognize `not_found` responses
     /// that refer to an earlier registration.
     pub(super) registrations: u64,
-    /// Number of the latest registration that the group reported as unknown, or 0 if none.
+    /// The sequence number of the latest registration that the control plane no longer recognized,
+    /// or 0 if none.
     forgotten: u64,
     /// Delay before re-registering, if the group specified one.
     pub(super) register_after: Option<Duration>,

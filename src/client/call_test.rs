@@ -112,7 +112,8 @@ impl Fixture {
     }
 }
 
-/// Otherwise, calls with short timeouts could never finish connecting to a distant replica.
+/// If a call's timeout canceled the connection attempt, calls with short timeouts could never
+/// connect to a distant replica.
 #[tokio::test]
 async fn connection_attempt_continues_after_its_call_times_out() {
     let fixture = Fixture::with_latency(SECOND / 2);

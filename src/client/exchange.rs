@@ -104,7 +104,7 @@ async fn gather(
     body: Bytes,
 ) -> Result<Reply<Bytes>, h2::Error> {
     let (head, mut incoming) = begin(sender, in_flight, request, body).await?;
-    let mut gathered = Gathered::default();
+    let mut gathered = BodyBuffer::default();
     while let Some(chunk) = incoming.data().await {
         let chunk = chunk?;
         in_flight.record_data();
@@ -140,12 +140,12 @@ fn refusal(trailers: Option<&HeaderMap>, head: &response::Parts, body: &[u8]) ->
 /// Accumulates the chunks of a response body. The first chunk is not copied, because most responses
 /// have only one.
 #[derive(Default)]
-struct Gathered {
+struct BodyBuffer {
     first: Bytes,
     all: BytesMut,
 }
 
-impl Gathered {
+impl BodyBuffer {
     /// Appends a chunk. Returns `false` if the body exceeds the size limit.
     fn push(&mut self, chunk: Bytes) -> bool {
         if self.first.is_empty() && self.all.is_empty() {

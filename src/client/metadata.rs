@@ -74,7 +74,8 @@ pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata
     request
 }
 
-/// Keeps a value that rarely repeats out of the replica's header table (RFC 7541, section 6.2.3).
+/// Excludes a rarely repeated header value from the replica's HPACK compression table (RFC 7541,
+/// section 6.2.3).
 fn unindexed(mut value: HeaderValue) -> HeaderValue {
     value.set_sensitive(true);
     value

@@ -22,8 +22,9 @@ impl Balance {
         (self == Self::Sticky).then_some(Duration::from_secs(60))
     }
 
-    /// Returns the extra time for handshakes once a replica has accepted the TCP connection. If many
-    /// clients started over after a slow handshake, they would keep the replica busy.
+    /// Returns the extra time for TLS and HTTP/2 handshakes once a replica has accepted the TCP
+    /// connection. Without it, many clients would retry slow handshakes and keep the replica
+    /// overloaded.
     pub(super) fn handshake_grace(self) -> Duration {
         Duration::from_secs(if self == Self::Sticky { 4 } else { 0 })
     }
@@ -62,7 +63,7 @@ pub struct ClientOptions {
     /// benefit from more.
     pub connections_per_replica: usize,
     /// Combined timeout for DNS lookup and the TCP, TLS and HTTP/2 handshakes. Defaults to 1 s.
-    /// With [`Balance::Sticky`], the last two may take 4 s longer.
+    /// With [`Balance::Sticky`], the TLS and HTTP/2 handshakes get an extra 4 s.
     pub connect_timeout: Duration,
     /// Keepalive period. Defaults to 250 ms. Agents use several seconds, because there are many of
     /// them.

@@ -193,7 +193,7 @@ mod tests {
         assert_eq!(order(&picker, picker.round(false, true), clock.now())[0], 2);
     }
 
-    /// Following the hint would send the token to an unconfigured address.
+    /// Following a leader hint to an unconfigured address would leak the token to that address.
     #[test]
     fn client_ignores_a_leader_address_that_is_not_among_its_configured_replicas() {
         let picker = picker(3, Balance::EachCall, 0, &clock());

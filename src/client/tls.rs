@@ -17,9 +17,9 @@ use super::{ClientError, ClientOptions};
 const SYSTEM_CA_BUNDLES: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// The TLS configuration of a client's `https` endpoints, which follows changes of the CA file.
+/// The TLS configuration of a client's `https` endpoints. It is reloaded when the CA file changes.
 pub(super) struct ClientTls {
-    /// The CA file, unless certificates are not verified.
+    /// The path of the CA file. `None` if certificate verification is disabled.
     file: Option<PathBuf>,
     /// The CA file's last read content, and the TLS configuration from its last valid content.
     current: Mutex<(Vec<u8>, Arc<ClientConfig>)>,

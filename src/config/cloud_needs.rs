@@ -107,13 +107,14 @@ fn market_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) ->
     })
 }
 
-/// Sources: "Tag restrictions" in the EC2 user guide, "Organize resources using labels" in the
-/// Compute Engine documentation, and `RequestedTagEntry` in Lambda's OpenAPI document.
+/// Returns a warning if the pool's labels exceed the cloud's limits. Sources: "Tag restrictions" in
+/// the EC2 user guide, "Organize resources using labels" in the Compute Engine documentation, and
+/// `RequestedTagEntry` in Lambda's OpenAPI document.
 fn label_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
     let (count, key_length, value_length) = match ProviderType::of(spec)? {
-        // One more tag holds the machine's name.
+        // AWS allows 50 tags, and one of them is needed for the machine's name.
         ProviderType::Aws => (50 - OWN_LABELS - 1, 128, 256),
-        // Longer keys and values are shortened.
+        // No length limit applies on Google Cloud, because Navarch truncates long labels.
         ProviderType::Gcp => (64 - OWN_LABELS, usize::MAX, usize::MAX),
         ProviderType::Lambda => (usize::MAX, usize::MAX, 128),
         _ => return None,

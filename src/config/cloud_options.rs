@@ -34,7 +34,7 @@ enum Shape {
     Proxy,
     LaunchTemplate,
     NetworkCards,
-    /// A duration within the limits of flex-start machines.
+    /// A run duration within the range that Google Cloud allows for flex-start machines.
     RunDuration,
 }
 
@@ -128,7 +128,7 @@ pub(super) fn read(section: &Section<'_>, keys: &[&str]) -> BTreeMap<String, Str
     options
 }
 
-/// The inverse of [`read`].
+/// Converts stored provider options back to YAML. This is the inverse of [`read`].
 pub(super) fn write(options: &BTreeMap<String, String>) -> Block {
     SHAPES.into_iter().fold(Block::default(), |block, (key, shape)| {
         let entries = options.iter().filter_map(|(name, value)| {
@@ -165,7 +165,7 @@ fn list(section: &Section<'_>, key: &str, items: &[String]) -> String {
 }
 
 fn is_proxy(section: &Section<'_>, key: &str, url: &str) -> bool {
-    // The configuration is stored in the log, so it must not hold a password.
+    // A proxy URL must not contain a password, because the configuration is stored in the Raft log.
     let checked = match url.contains('@') {
         true => Err("remove the user and password; proxies with a login are not supported".into()),
         false => check_url(url),

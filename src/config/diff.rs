@@ -105,7 +105,7 @@ fn block_changes<T: Named>(
             continue;
         };
         if before.retiring() && !spec.retiring() {
-            lines.push(format!("{path}: kept after all (its pending removal is canceled)"));
+            lines.push(format!("{path}: kept (its pending removal is canceled)"));
         }
         lines.extend(before.leaves(&path).changes(&spec.leaves(&path)));
     }

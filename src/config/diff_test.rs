@@ -99,10 +99,7 @@ fn config_diff_reports_a_removed_pool_once_and_notes_that_the_pool_is_draining()
     let batch = retires.pools.iter_mut().find(|pool| pool.name == "batch").unwrap();
     batch.retiring = true;
     assert_eq!(diff(&retires, &new), [""; 0]);
-    assert_eq!(
-        diff(&retires, &old),
-        ["pools.batch: kept after all (its pending removal is canceled)"]
-    );
+    assert_eq!(diff(&retires, &old), ["pools.batch: kept (its pending removal is canceled)"]);
 }
 
 #[test]

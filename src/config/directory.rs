@@ -13,7 +13,7 @@ use super::{
     pools,
 };
 
-/// The file name of the merged text.
+/// The placeholder file name for the configuration that is merged from a directory.
 pub(super) const MERGED: &str = "(merged files)";
 const MAX_FILES: usize = 2_000;
 const MAX_DEPTH: usize = 8;
@@ -21,7 +21,8 @@ const MAX_DEPTH: usize = 8;
 /// endless.
 const MAX_ENTRIES: usize = 100_000;
 
-/// Returns the merged text. Each pool, provider and setting must be in only one file.
+/// Merges a directory's YAML files into one document. Each pool, provider and setting must be
+/// defined in only one file.
 pub(super) fn merge(directory: &Path) -> Result<String, ConfigError> {
     let failed = |source| ConfigError::Read { path: directory.to_owned(), source };
     let (mut files, mut referenced, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
@@ -49,12 +50,14 @@ pub(super) fn merge(directory: &Path) -> Result<String, ConfigError> {
         }
     }
     if origins.is_empty() {
-        return Err(failed(io::Error::other("it has no *.yaml or *.yml file with settings")));
+        return Err(failed(io::Error::other(
+            "the directory has no *.yaml or *.yml file with settings",
+        )));
     }
     Ok(merged.write())
 }
 
-/// Returns about how many bytes it takes to write a value without aliases.
+/// Estimates a YAML value's size in bytes, with its aliases expanded.
 fn expanded_size(node: &Node) -> usize {
     1 + match &node.value {
         Value::Null => 0,
@@ -66,8 +69,8 @@ fn expanded_size(node: &Node) -> usize {
     }
 }
 
-/// Returns the sorted YAML files. It includes subdirectories, because a pool in a skipped file would
-/// be removed.
+/// Returns the sorted paths of the YAML files under `root`. Subdirectories are included, because
+/// applying the configuration would remove any pool whose file was skipped.
 fn list(root: &Path) -> io::Result<Vec<PathBuf>> {
     let within = |count: usize, limit: usize, what: &str| match count <= limit {
         true => Ok(()),
@@ -119,7 +122,10 @@ fn add<'a>(
         let Some(block) = file.as_ref().and_then(|file| file.free_section(name)) else { continue };
         for entry in block.entries() {
             if let Some(first) = origins.insert((name, entry.key.clone()), path) {
-                block.problem(&entry.key, format!("is also in {}; keep one", first.display()));
+                block.problem(
+                    &entry.key,
+                    format!("is also in {}; define it in only one file", first.display()),
+                );
             }
             merged.map_mut(name).entries_mut().push((entry.key.clone(), Yaml::from(&entry.node)));
         }
@@ -141,7 +147,7 @@ pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigE
             let chain = std::iter::successors(child(&root, &problem.key), |(entry, rest)| {
                 child(&entry.node, rest)
             });
-            // Several files may have the top-level key.
+            // A top-level key such as `pools` may be in several files, so require a deeper match.
             if let Some((entry, _)) = chain.skip(1).last() {
                 report.problem(&problem.key, entry.key_span.clone(), &problem.message);
             }

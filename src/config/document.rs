@@ -67,15 +67,16 @@ pub fn parse(report: &Report, text: &str) -> Option<Node> {
         Err(error) => {
             let mut span = error.location().map_or(0..0, |location| error_span(&location, text));
             let mut message = DefaultMessageFormatter.format_message(&error).into_owned();
-            // The parser points to the start of the preceding value, which may be several lines
-            // before the tab.
+            // Point a tab error at the tab itself. The parser points to the start of the preceding
+            // value, which may be several lines earlier.
             if message.contains("found a tab")
                 && let Some(tab) = text.get(span.start..).and_then(|rest| rest.find('\t'))
             {
                 span = span.start + tab..span.start + tab + 1;
             }
             if message.contains("breached: Documents") {
-                message = "it has several documents; remove the `---` between them".to_owned();
+                message =
+                    "the file has several documents; remove the `---` between them".to_owned();
             }
             let hint = invisible_character(text).unwrap_or_default();
             report.problem("", span, format!("not usable as YAML: {message}{hint}"));
@@ -90,7 +91,8 @@ pub(super) fn is_invisible(letter: char) -> bool {
         || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
-/// Returns a clause that locates the first invisible character outside a comment.
+/// Returns an error message suffix with the line of the first invisible character outside a
+/// comment.
 fn invisible_character(text: &str) -> Option<String> {
     text.trim_start_matches('\u{feff}').lines().zip(1..).find_map(|(line, number)| {
         let code = u32::from(line.split('#').next()?.chars().find(|letter| is_invisible(*letter))?);

@@ -10,7 +10,7 @@ pub(super) const KEYS: [&str; 3] = ["action", "max_unavailable", "max_surge"];
 /// A number of nodes, or a percentage of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Amount {
-    /// A number.
+    /// An absolute number of nodes.
     Nodes(u32),
     /// A percentage from 0 to 100.
     Percent(u32),
@@ -121,7 +121,7 @@ pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[Provide
     }
 }
 
-/// Adds the values of this module's keys, and the maintenance windows, to a diff.
+/// Adds a pool's boot disk, drift and maintenance window settings to a configuration diff.
 pub(super) fn add_leaves(leaves: &mut Leaves, path: &str, pool: &PoolSpec) {
     let entries = pool.providers.iter().enumerate();
     let entries = entries.map(|(at, entry)| (format!("{path}.providers[{at}]"), &entry.boot_disk));

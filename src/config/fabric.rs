@@ -24,13 +24,13 @@ pub(super) const TRIGGERS: [(&str, SweepTrigger); 4] = [
 const MAX_CHECKS: usize = 8;
 const MAX_SPARES: u32 = 1_000_000;
 const DEFAULT_TIMEOUT_MS: u64 = 300_000;
-const LONGEST_TIMEOUT_MS: u64 = 6 * 3_600_000;
+const MAX_TIMEOUT_MS: u64 = 6 * 3_600_000;
 /// The default of PyTorch's `MASTER_PORT`.
 const DEFAULT_PORT: u32 = 29_500;
 const DEFAULT_PREFIX: &str = "navarch.dev/";
 pub(super) const GIGABYTE: f64 = 1e9;
 
-/// Reads the keys of this module into a pool.
+/// Reads a pool's `active_checks`, `topology` and `spares` settings.
 pub(super) fn read(section: &Section<'_>, pool: &mut PoolSpec) {
     (pool.spares, pool.spares_per_nvlink_domain) = read_spares(section);
     pool.topology = section.section("topology", &TOPOLOGY_KEYS).map(|block| read_topology(&block));
@@ -67,7 +67,8 @@ fn read_spares(section: &Section<'_>) -> (u32, bool) {
 fn read_topology(block: &Section<'_>) -> PoolTopology {
     let sets_labels = block.flag("node_labels").unwrap_or(false);
     let prefix = block.text("label_prefix").unwrap_or_else(|| DEFAULT_PREFIX.to_owned());
-    // Source: "Syntax and character set" in the Kubernetes documentation of labels.
+    // The prefix must be valid in a Kubernetes label. Source: "Syntax and character set" in the
+    // Kubernetes documentation of labels.
     let is_part = |part: &str| {
         let is_plain = |one: char| one.is_ascii_lowercase() || one.is_ascii_digit() || one == '-';
         !part.is_empty() && part.chars().all(is_plain) && part.trim_matches('-') == part
@@ -99,7 +100,7 @@ fn read_check(check: &Section<'_>, name: &str) -> ActiveCheck {
         check.problem("diagnostic", message);
     }
     let timeout_ms = check.duration_ms("timeout", Zero::Refused).unwrap_or(DEFAULT_TIMEOUT_MS);
-    if timeout_ms > LONGEST_TIMEOUT_MS {
+    if timeout_ms > MAX_TIMEOUT_MS {
         check.problem(
             "timeout",
             format!("{} is too long; the limit is 6h", format_millis(timeout_ms)),
@@ -130,7 +131,7 @@ fn read_check(check: &Section<'_>, name: &str) -> ActiveCheck {
     }
 }
 
-/// Adds the values of this module's keys to a diff.
+/// Adds a pool's `active_checks`, `topology` and `spares.per` settings to a configuration diff.
 pub(super) fn add_leaves(leaves: &mut Leaves, path: &str, pool: &PoolSpec) {
     let per = if pool.spares_per_nvlink_domain { "nvlink-domain" } else { "" };
     leaves.put(format!("{path}.spares.per"), per);

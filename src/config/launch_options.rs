@@ -14,8 +14,9 @@ use super::{
 pub(super) const TEMPLATE_KEYS: [&str; 3] = ["id", "name", "version"];
 pub(super) const NIC_KEYS: [&str; 3] = ["subnetwork", "network", "type"];
 
-/// Google allows flex-start machines to run for seven days ("About Flex-start VMs"). A node drains
-/// for the last 65 minutes, so a much shorter run would do no work.
+/// The allowed range of `max_run_duration`. Google allows flex-start machines to run for seven days
+/// ("About Flex-start VMs"). A node drains for the last 65 minutes, so a very short run would do no
+/// work.
 const RUN_DURATION_MS: std::ops::RangeInclusive<u64> = 2 * 3_600_000..=7 * 86_400_000;
 
 /// The launch options that request a network which is limited to one zone.
@@ -92,7 +93,8 @@ fn entries<'a>(
     pool.providers.iter().filter_map(with_provider)
 }
 
-/// Reads `single_zone`, which is on by default if the pool asks for a fast network.
+/// Reads `single_zone`. It defaults to true if the pool requests a network that cannot span zones,
+/// such as EFA.
 pub(super) fn single_zone(
     section: &Section<'_>,
     pool: &PoolSpec,
@@ -106,7 +108,7 @@ pub(super) fn single_zone(
     section.flag("single_zone").unwrap_or_else(|| options.any(is_on))
 }
 
-/// Rejects the options that a launch would ignore.
+/// Rejects launch options that the pool's providers do not support or would ignore.
 pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[ProviderSpec]) {
     for (entry, spec) in entries(pool, providers) {
         let Some(kind) = ProviderType::of(spec) else { continue };
@@ -117,9 +119,9 @@ pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[Provide
         }
     }
     let own = pool.providers.iter().filter(|entry| entry.market != "flex");
-    let is_for_nothing = own.clone().any(|one| one.launch_options.contains_key("max_run_duration"))
+    let has_no_effect = own.clone().any(|one| one.launch_options.contains_key("max_run_duration"))
         || (section.has("max_run_duration") && own.count() == pool.providers.len());
-    if is_for_nothing {
+    if has_no_effect {
         let at = if section.has("max_run_duration") { "max_run_duration" } else { "providers" };
         section.problem(at, "`max_run_duration` applies only to `market: flex`; remove it");
     }
@@ -135,7 +137,7 @@ pub(super) fn unsupported(entry: &PoolProvider, kind: ProviderType, key: &str) -
     )
 }
 
-/// Adds the values of this module's keys to a diff.
+/// Adds a pool's launch options to a configuration diff.
 pub(super) fn add_leaves(leaves: &mut Leaves, path: &str, pool: &PoolSpec) {
     let entries = pool.providers.iter().enumerate();
     let entries = entries.map(|(at, one)| (format!("{path}.providers[{at}]"), &one.launch_options));

@@ -16,7 +16,7 @@ const MAX_MOUNTS: usize = 32;
 /// and every increase within the window is stored.
 const WINDOWS_MS: std::ops::RangeInclusive<u64> = 60_000..=7 * 86_400_000;
 
-/// Returns the settings, or `None` if the block has none.
+/// Reads the machine check settings from a `health` block. Returns `None` if none are set.
 pub(super) fn read(health: &Section<'_>) -> Option<MachineChecks> {
     let mut all = MachineChecks {
         expect: expectations(health),

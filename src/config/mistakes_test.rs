@@ -150,7 +150,7 @@ fn invalid_server_and_provider_settings_are_rejected(#[case] text: &str, #[case]
 }
 
 #[rstest]
-#[case::name("replica: a b", "a replica's name has 1 to 63 letters")]
+#[case::name("replica: a b", "a replica's name must have 1 to 63 letters")]
 #[case::open(
     "peer_address: ':50052'",
     "f.yaml:2:17: cluster.peer_address: `:50052` is not on loopback, so the peer port needs certificates"

@@ -80,7 +80,10 @@ pub fn with_pools(
             let Some(pool) = read.iter_mut().find(|one| one.name == pool) else { continue };
             match files.get(&path) {
                 Some(text) => pool.user_data.clone_from(text),
-                None => file.problem("pools", format!("send the content of {path} in `files`")),
+                None => file.problem(
+                    "pools",
+                    format!("the request lacks the content of {path}; send it in `files`"),
+                ),
             }
         }
         base.pools.retain(|pool| !names.contains(&pool.name));

@@ -51,7 +51,8 @@ pub(super) fn read(provider: &Section<'_>) -> BTreeMap<String, String> {
     prices
 }
 
-/// The inverse of [`read`], for options without the prefix `prices.`.
+/// Converts stored prices back to YAML, as the inverse of [`read`]. The keys must not have the
+/// prefix `prices.`.
 pub(super) fn write(prices: impl Iterator<Item = (String, String)>) -> Option<Yaml> {
     let mut types = None;
     for (key, price) in prices {

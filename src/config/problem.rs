@@ -182,7 +182,7 @@ impl Report {
     }
 }
 
-/// Leaves out repeated notes, because parts of a file may be read twice.
+/// Removes duplicate errors and warnings, which occur when part of a file is read twice.
 fn distinct(notes: &[Note]) -> impl Iterator<Item = &Note> {
     let mut seen = HashSet::new();
     notes.iter().filter(move |note| seen.insert(*note))

@@ -296,8 +296,8 @@ impl ProviderType {
         }
     }
 
-    /// Returns whether launches honor a key that a pool sets. Adapters and custom providers receive
-    /// all such keys in the launch request.
+    /// Returns whether this provider type supports the pool setting `key` at launch. Fake, HTTP and
+    /// custom providers accept every key, because they receive all of them in the launch request.
     pub(crate) fn supports(self, key: &str) -> bool {
         matches!(self, Self::Fake | Self::Http | Self::Custom)
             || self.properties().keys.contains(&key)

@@ -229,7 +229,7 @@ fn name_of(section: &Section<'_>, key: &str) -> Option<String> {
     let name = section.required_text(key, "r1")?;
     let named = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
     if name.len() > 63 || !name.chars().all(named) {
-        let message = "a replica's name has 1 to 63 letters, digits, `-`, `_` and `.`";
+        let message = "a replica's name must have 1 to 63 letters, digits, `-`, `_` and `.`";
         section.problem(key, message);
     }
     Some(name)

@@ -60,7 +60,7 @@ const MAX_NODES: u32 = 10_000_000;
 /// and its cordon must not come later.
 const MIN_INTERRUPTION_LEAD_MS: u64 = 65 * MINUTE_MS;
 
-/// The repairs that need no provider.
+/// The repairs that are allowed on a standalone node, which no provider manages.
 const STANDALONE_REPAIRS: [RepairAction; 2] = [RepairAction::ResetGpu, RepairAction::Reboot];
 
 /// Reads the fleet settings from the `server` and `instance_manager` blocks.

@@ -72,7 +72,7 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     ];
     let options = navarch_fleet::LAUNCH_OPTIONS
         .map(|key| (key, pool.launch_options.get(key) == lender.launch_options.get(key)));
-    // Each pool chooses its own zone, and a spare in another zone is of no use.
+    // Single-zone pools choose their zones independently, and cannot use a spare in another zone.
     if pool.single_zone && pool.zones.len() != 1 {
         return Err(format!(
             "this pool stays in one zone, but pool {name} may use another; set `zones` to the \

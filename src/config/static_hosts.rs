@@ -34,7 +34,10 @@ pub(super) fn read(provider: &Section<'_>, max_gpus: u32) -> Vec<StaticHost> {
     for section in provider.sections("hosts", &KEYS) {
         let Some(host) = read_one(&section, max_gpus) else { continue };
         if !known.insert((host.address.clone(), host.ssh_port)) {
-            section.problem("address", format!("`{}` is in the list twice", ssh_address(&host)));
+            section.problem(
+                "address",
+                format!("`{}` is in the list twice; remove one entry", ssh_address(&host)),
+            );
         }
         hosts.push(host);
     }

@@ -79,7 +79,10 @@ impl<'a> Section<'a> {
             return None;
         };
         if text.len() > MAX_TEXT {
-            let message = format!("{} bytes long, and at most {MAX_TEXT} are allowed", text.len());
+            let message = format!(
+                "the value is {} bytes long, but at most {MAX_TEXT} are allowed",
+                text.len()
+            );
             self.report.problem(path, node.span.clone(), message);
             return None;
         }

@@ -1,4 +1,4 @@
-//! Weekly periods, which scheduled scaling and maintenance windows share.
+//! Weekly time windows, used by both scheduled autoscaling and maintenance windows.
 
 use jiff::{Timestamp, civil::Weekday, tz::TimeZone};
 use navarch_proto::fleet::MaintenanceWindow;

@@ -12,10 +12,11 @@ use super::{
     xid,
 };
 
-/// Maximum number of observations of events, and of checks, in one proposal.
+/// Maximum number of health findings in one Raft proposal. The limit applies separately to events
+/// and to checks.
 const MAX_OBSERVATIONS: usize = 32;
 
-/// The distinct findings of one report, which the fleet state turns into conditions.
+/// The distinct findings of one health report, which the fleet state stores as node conditions.
 #[derive(Default)]
 pub(super) struct Observations {
     found: Vec<Observation>,
@@ -59,7 +60,7 @@ impl Observations {
             return;
         }
         self.found.push(new);
-        // Over the limit, the least urgent observation is dropped. Ties drop the last one.
+        // If there are too many findings, drop the least urgent. Among equals, drop the newest.
         let positions = (0..self.found.len()).rev();
         if self.found.len() > MAX_OBSERVATIONS
             && let Some(least) = positions.min_by_key(|position| urgency(&self.found[*position]))

@@ -4,7 +4,7 @@ use std::io::{self, Read};
 ///
 /// # Errors
 ///
-/// Fails if `source` does.
+/// Returns any I/O error from reading `source`.
 pub fn read_at_most(source: impl Read, limit: u64) -> io::Result<Option<Vec<u8>>> {
     let mut bytes = Vec::with_capacity(64);
     let size = source.take(limit.saturating_add(1)).read_to_end(&mut bytes)?;

@@ -20,7 +20,8 @@ pub struct Fabric {
     pub clique_id: u32,
 }
 
-/// Returns `None` if the GPU has no fabric, or the driver does not report it.
+/// Returns a GPU's NVLink fabric state, or `None` if the GPU has no fabric or the driver does not
+/// report it.
 pub fn fabric(device: &Device<'_>) -> Option<Fabric> {
     let fabric = with_health(device).or_else(|| without_health(device))?;
     (fabric.state != 0).then_some(fabric)
@@ -28,7 +29,8 @@ pub fn fabric(device: &Device<'_>) -> Option<Fabric> {
 
 fn with_health(device: &Device<'_>) -> Option<Fabric> {
     let call = device.nvml().lib().nvmlDeviceGetGpuFabricInfoV.as_ref().ok()?;
-    // `NVML_STRUCT_VERSION` in nvml.h. Version 3, which only adds a field, needs a newer driver.
+    // Request version 2 of the struct, encoded as by `NVML_STRUCT_VERSION` in nvml.h. Version 3
+    // only adds a field and needs a newer driver.
     let version = u32::try_from(size_of::<nvmlGpuFabricInfo_v2_t>()).ok()? | (2 << 24);
     let mut info = nvmlGpuFabricInfoV_t {
         version,

@@ -9,23 +9,24 @@ use serde_json::Value;
 
 /// The line that agents put in place of the middle of a long output.
 const GAP: &str = "[...]";
-/// The words that start the line after the last row.
+/// The start of the summary line that closes an nccl-tests table.
 const CLOSING: &str = "Out of bounds values";
 /// The end of the label that `mpirun --tag-output` puts before each piece of a line.
 const MPI_TAG: &str = "<stdout>:";
 const BYTES_PER_GB: f64 = 1e9;
 
-/// What the output of a check's program says.
+/// The result that was parsed from the output of an active check's program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckOutput {
     /// The program completed a measurement.
     Measured {
         /// The bus bandwidth, which is never 0.
         bytes_per_second: u64,
-        /// The size of the largest message, or 0 if the program names none.
+        /// The largest message size that was tested, or 0 if the program does not report it.
         size_bytes: u64,
     },
-    /// The program computed wrong values. The text says how many.
+    /// The program detected data corruption. The message includes the number of wrong values, if
+    /// known.
     Wrong(String),
     /// The output has a table or a line of JSON, but no measurement. The text says why.
     Incomplete(String),
@@ -70,7 +71,7 @@ fn without_labels(line: &str) -> &str {
     rest
 }
 
-/// Returns `None` if the line is not a JSON result.
+/// Parses a JSON result line. Returns `None` for any other line.
 fn parse_json(line: &str) -> Option<CheckOutput> {
     if !line.starts_with('{') || !(line.contains("\"busbw\"") || line.contains("\"wrong\"")) {
         return None;
@@ -126,13 +127,14 @@ fn number(cell: &str) -> Option<f64> {
     cell.parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.0)
 }
 
-/// The positions of the columns. A row has a group of columns for out-of-place operation, which
-/// starts with the time, and usually the same group again for in-place operation.
+/// The column positions in an nccl-tests table. A row has a group of columns for out-of-place
+/// operation, which starts with the time, and usually the same group again for in-place operation.
 #[derive(Clone, Copy)]
 struct Layout {
-    /// The number of columns before the first group.
+    /// The number of columns before the out-of-place measurements.
     leading: usize,
-    /// The position of `redop`, which some versions leave blank for collectives without one.
+    /// The position of the `redop` (reduction operation) column. Some versions of nccl-tests leave
+    /// it blank for collectives that do no reduction.
     operation: Option<usize>,
     group_width: usize,
     /// The position of the `busbw` column within a column group.
@@ -202,7 +204,7 @@ struct Table {
     follows_gap: bool,
     /// The sum of the `#wrong` columns of all tables.
     wrong: f64,
-    /// Whether any closing line reported a failure.
+    /// Whether the summary line of any nccl-tests table reported a failure.
     has_failed: bool,
 }
 
@@ -284,11 +286,13 @@ impl Table {
             (false, _) if self.layout.is_none() && !self.has_measurements => CheckOutput::Nothing,
             (false, _) => incomplete("the result table is truncated: its closing line is missing"),
             (true, Some(Row { size, busbw: Some(busbw) })) => measured(busbw, size),
-            (true, Some(_)) => incomplete("the row of the largest size has no bus bandwidth"),
+            (true, Some(_)) => {
+                incomplete("the row of the largest message size has no bus bandwidth")
+            }
             (true, None) if self.has_gap => incomplete(
                 "the output is so long that the table's last rows were dropped; lower NCCL_DEBUG",
             ),
-            (true, None) => incomplete("the table has no rows"),
+            (true, None) => incomplete("the result table has no rows"),
         }
     }
 }

@@ -20,7 +20,7 @@ fn table() -> String {
     [HEADER, SMALL, LARGE, END].concat()
 }
 
-/// A header and a row in the layout of each version and option.
+/// A sample table header and row for each nccl-tests version and output option.
 const LAYOUTS: [(&str, &str); 7] = [
     (
         "size count type redop time algbw busbw error time algbw busbw error",
@@ -115,7 +115,7 @@ fn nccl_tests_table_without_its_closing_line_or_measurements_is_reported_as_inco
     assert_incomplete(&[HEADER, LARGE, "# Out of bounds values : 1"].concat(), "closing line");
     assert_incomplete(&[HEADER, END].concat(), "no rows");
     let unmeasured = "8000000000 2000000000 float sum -1\n";
-    assert_incomplete(&[HEADER, SMALL, unmeasured, END].concat(), "largest size");
+    assert_incomplete(&[HEADER, SMALL, unmeasured, END].concat(), "largest message size");
 }
 
 #[test]
@@ -176,10 +176,10 @@ fn check_output_without_an_nccl_tests_table_or_a_json_result_line_yields_no_meas
 
 #[test]
 fn fuzz_check_output_is_parsed_without_panic() {
-    const SIGNS: [&str; 10] =
+    const DICTIONARY: [&str; 10] =
         ["\n[...]\n", "<stdout>:", " time ", " busbw ", " 0 ", "1e999", "N/A", "\u{e4}", LOG, END];
     let json = r#"{"busbw": 1.5, "wrong": 0, "size": 1024}"#;
-    let mut target = Target::text("check-output", &SIGNS).seed(table()).seed(json.to_owned());
+    let mut target = Target::text("check-output", &DICTIONARY).seed(table()).seed(json.to_owned());
     for (header, row) in LAYOUTS {
         target = target.seed(format!("# {header}\n8000000000 2000000000 float {row}\n{END}"));
     }

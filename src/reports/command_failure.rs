@@ -34,10 +34,12 @@ const TOOL_MESSAGES: [&str; 10] = [
     ": invalid option -- ",
     "error: unrecognized arguments: ",
     "PARSE ERROR: ",
-    // `nvidia-smi --gpu-reset`, as quoted in NVIDIA/NVSentinel#1690 and NVIDIA/gpu-operator#118.
+    // Errors of `nvidia-smi --gpu-reset` on a busy GPU. Sources: NVIDIA/NVSentinel#1690 and
+    // NVIDIA/gpu-operator#118.
     "In use by another client",
     "is currently in use by another process",
-    // `dcgmi`: `dcgmi/Command.cpp` and `dcgmlib/src/dcgm_errors.c` in NVIDIA/DCGM.
+    // Errors of `dcgmi` when DCGM is unreachable or busy. Sources: `dcgmi/Command.cpp` and
+    // `dcgmlib/src/dcgm_errors.c` in NVIDIA/DCGM.
     "Unable to connect to host engine",
     "unable to establish a connection to the specified host",
     "Host engine connection invalid/disconnected",
@@ -47,7 +49,8 @@ const TOOL_MESSAGES: [&str; 10] = [
 /// Returns whether the error and output of a failed command show that it could not run, so that
 /// the failure says nothing about the machine.
 pub fn could_not_run(error: &str, output: &str) -> bool {
-    // A program's own text follows its exit status, so it cannot be mistaken for an agent's error.
+    // Check for an exit status first, so that the program output after it is never mistaken for an
+    // error from the agent.
     if let Some(status) = number_after(error, "exit status") {
         let is_printed = |message: &&str| error.contains(message) || output.contains(message);
         return EXIT_STATUSES.contains(&status) || TOOL_MESSAGES.iter().any(is_printed);

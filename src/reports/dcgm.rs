@@ -23,7 +23,7 @@ const MAX_MESSAGE: usize = 4 << 10;
 
 /// The first words of DCGM's messages. In these patterns, `#` matches a number and `*` matches any
 /// word.
-const OPENINGS: [&str; 11] = [
+const MESSAGE_PREFIXES: [&str; 11] = [
     "Detected",
     "GPU #",
     "GPU had",
@@ -223,7 +223,7 @@ fn split(text: &str) -> Vec<&str> {
         // does not start a new message.
         let continues = gap.contains(':') || ["in", "for", "on", "the", "this"].contains(&before);
         let opens = |opening| starts_with(&words[at..], opening, |one, other| one == other);
-        if follows_comma || (!continues && OPENINGS.into_iter().any(opens)) {
+        if follows_comma || (!continues && MESSAGE_PREFIXES.into_iter().any(opens)) {
             messages.push(text[start..offsets[at]].trim_end_matches([',', ' ']));
             start = offsets[at];
         }

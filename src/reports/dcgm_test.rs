@@ -114,9 +114,9 @@ fn only_hardware_failures_set_dcgm_health_to_failure() {
 
 #[test]
 fn fuzz_dcgm_messages_are_parsed_without_panic() {
-    const SIGNS: [&str; 8] =
+    const DICTIONARY: [&str; 8] =
         ["XID ", "link ", " is currently down", ", ", ":", "99999999999", "\u{e4}", "GPU "];
-    let mut target = Target::text("dcgm-message", &SIGNS);
+    let mut target = Target::text("dcgm-message", &DICTIONARY);
     for (text, _) in samples() {
         target = target.seed(text);
     }

@@ -75,7 +75,7 @@ impl DriverReport {
 impl DriverDown {
     /// Returns the message of a check on a machine that should have `expected` GPUs.
     pub fn message(&self, expected: usize) -> String {
-        let booting = if self.is_booting { " yet, the machine has just booted" } else { "" };
+        let booting = if self.is_booting { " so far (the machine has just booted)" } else { "" };
         format!("0 of {expected} expected GPUs found{booting}: {}", self.reason)
     }
 }

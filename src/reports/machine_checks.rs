@@ -20,7 +20,7 @@ const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
-/// The default time that a node stays on hold after the problem has cleared.
+/// The default time that a node stays unschedulable after its problem has cleared.
 pub const RELEASE_AFTER_MS: u64 = 10 * MINUTE;
 /// The minimum time that a warning stays active after a counter exceeded its limit.
 pub const WARNING_LASTS_MS: u64 = HOUR;
@@ -47,7 +47,7 @@ impl Action {
     pub const ALL: [Self; 6] =
         [Self::Off, Self::Warn, Self::Hold, Self::ResetGpu, Self::Reboot, Self::Replace];
 
-    /// Returns the name in the configuration.
+    /// Returns the action's name as written in the configuration file.
     pub fn name(self) -> &'static str {
         ["off", "warn", "hold", "reset-gpu", "reboot", "replace"][self as usize]
     }
@@ -60,9 +60,9 @@ pub struct Rule {
     pub action: Action,
     /// How long a problem must last before it is reported.
     pub after_ms: u64,
-    /// How long the node is kept from new work before a repair starts.
+    /// How long the node stays unschedulable before a repair starts.
     pub hold_for_ms: u64,
-    /// The highest value that is not a problem, if the check has one.
+    /// The threshold above which a value is a problem. `None` if the check has no threshold.
     pub limit: Option<u32>,
     /// The time over which a counter's increase is summed, or 0 if the check reads no counter.
     pub window_ms: u64,
@@ -122,9 +122,9 @@ pub fn built_in(name: &str) -> Option<Rule> {
 /// # Errors
 /// Returns what is wrong with the name, and the remedy.
 pub fn check_custom_name(name: &str) -> Result<(), String> {
-    const OF_GPUS: [&str; 4] = ["boot", "nvml", "xid", "gpu-driver"];
+    const GPU_CHECKS: [&str; 4] = ["boot", "nvml", "xid", "gpu-driver"];
     let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-_.".contains(one);
-    if built_in(name).is_some() || OF_GPUS.contains(&name) {
+    if built_in(name).is_some() || GPU_CHECKS.contains(&name) {
         return Err(format!("{name:?} is a built-in check; choose another name"));
     }
     match (1..=63).contains(&name.len()) && name.chars().all(is_allowed) {
@@ -151,7 +151,8 @@ impl Rule {
     }
 }
 
-/// Returns a check result that requests neither a hold nor a repair.
+/// Returns a check result without the details that mark a node as on hold (unschedulable) or
+/// request a repair.
 pub fn result(
     check: &str,
     component: &str,
@@ -167,7 +168,8 @@ pub fn result(
     }
 }
 
-/// Returns the result for a problem. With `waits`, the node is held and its repair does not start.
+/// Returns the result of a check that found a problem. If `waits` is set and the action is a
+/// repair, the node only becomes unschedulable and the repair does not start yet.
 pub fn problem(
     (check, component): (&str, &str),
     message: &str,

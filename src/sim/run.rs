@@ -237,10 +237,10 @@ fn sample(at_ms: u64, now: &Snapshot) -> Sample {
 /// Selects the events to show in a report, skipping the four routine events that every machine
 /// produces. Also returns how many other events were omitted.
 fn excerpt(events: &[FleetEvent]) -> (Vec<Line>, usize) {
-    const EVERY_MACHINE: [&str; 4] =
+    const ROUTINE_EVENTS: [&str; 4] =
         ["instance-bought", "instance-running", "node-joined", "node-registered"];
     let notable: Vec<_> =
-        events.iter().filter(|event| !EVERY_MACHINE.contains(&event.kind.as_str())).collect();
+        events.iter().filter(|event| !ROUTINE_EVENTS.contains(&event.kind.as_str())).collect();
     let left_out = notable.len().saturating_sub(EXCERPT);
     let (first, last) = match left_out {
         0 => (notable.as_slice(), &[][..]),

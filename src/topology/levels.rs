@@ -46,8 +46,9 @@ fn host_name(description: &str) -> &str {
     managed.map_or(description, |(name, _)| name)
 }
 
-/// `leaves` has each node's set of leaf switches. Maps each nonempty set to the node's switch path
-/// and to the leaf switches that most nodes with that path are linked to.
+/// Derives switch paths from `leaves`, which has each node's set of leaf switches. Maps each
+/// nonempty set to its switch path and to the leaf switches that most nodes with that path are
+/// linked to.
 pub(crate) fn domains(
     listing: &Listing,
     names: &Names,
@@ -90,7 +91,8 @@ pub(crate) fn domains(
             path.push((name, children));
             next = parent;
         }
-        // A top level with one child adds no information, and may be a leaf whose machines are off.
+        // Drop a top-level switch group that has only one child. It adds no information, and may
+        // really be a leaf switch whose machines are powered off.
         while path.len() > 1 && path.last().is_some_and(|(_, children)| *children == 1) {
             path.pop();
         }
@@ -121,8 +123,8 @@ fn level_above(listing: &Listing, level: &[Group], reached: &mut Switches) -> Ve
     reached.extend(sets.iter().flatten());
     let mut groups = group(sets.iter().zip(level).map(|(set, one)| (set, one.nodes)));
     for Group { switches, children, .. } in &mut groups {
-        // A leaf whose machines are off looks like a parent of its spines, but links to only one
-        // group.
+        // Prefer switches that link several child groups. A leaf switch whose machines are powered
+        // off looks like a parent of its spines, but links to only one group.
         let links = counts(children.iter().flat_map(|child| &sets[*child]));
         let joins = |guid: &&Guid| links.get(guid).is_some_and(|count| *count > 1);
         let joining: Switches = switches.iter().filter(joins).copied().collect();

@@ -1,10 +1,11 @@
-//! The format is described under "Topology file format" in ibnetdiscover(8).
+//! Parses the output of `ibnetdiscover`, as described under "Topology file format" in
+//! ibnetdiscover(8).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) type Guid = u64;
 
-/// InfiniBand numbers the ports of a device with one byte.
+/// The maximum number of links per device, because an InfiniBand port number is one byte.
 const MAX_LINKS: usize = 255;
 
 /// The switches and adapters in the output of `ibnetdiscover`.
@@ -18,7 +19,7 @@ pub struct Listing {
 #[derive(Clone, Debug)]
 pub(crate) struct Switch {
     pub(crate) description: String,
-    /// The switches that it has a link to.
+    /// The other switches that this switch is linked to.
     pub(crate) neighbors: BTreeSet<Guid>,
 }
 
@@ -29,7 +30,7 @@ pub struct Adapter {
     pub guid: u64,
     /// The node description, which usually starts with the machine's host name.
     pub description: String,
-    /// The switches that it has a link to.
+    /// The switches that this adapter is linked to.
     pub(crate) leaves: BTreeSet<Guid>,
 }
 
@@ -39,7 +40,7 @@ struct Record<'a> {
     description: &'a str,
     /// The system image GUID, which all parts of one device share.
     system: Option<Guid>,
-    /// The other end of each link, with the number of the line that names it.
+    /// The GUID of the device at the other end of each link, with the link's line number.
     peers: Vec<(Guid, usize)>,
 }
 
@@ -94,7 +95,7 @@ impl Listing {
         self.switches.len()
     }
 
-    /// Returns the number of machines' adapters.
+    /// Returns the number of host adapters, excluding those that are built into switches.
     pub fn adapter_count(&self) -> usize {
         self.adapters.len()
     }
@@ -105,7 +106,7 @@ impl Listing {
     }
 }
 
-/// Lines of other kinds, such as the headings of chassis, are skipped.
+/// Parses the devices and their links, by GUID. Other lines, such as chassis headings, are skipped.
 fn records(text: &str) -> Result<BTreeMap<Guid, Record<'_>>, String> {
     let mut records = BTreeMap::new();
     let (mut current, mut system) = (None, None);

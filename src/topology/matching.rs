@@ -22,22 +22,22 @@ pub struct Import<'a> {
 /// A node's location according to `ibnetdiscover` output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// The switch path.
+    /// The switches from the top level down to the node, separated by `/`.
     pub path: String,
     /// How the node's adapters were recognized.
     pub matched_by: MatchedBy,
-    /// The leaf switches of the node's domain that it has no link to.
+    /// The leaf switches that this node is not linked to, although most nodes with its path are.
     pub missing_leaves: Vec<String>,
-    /// The switches outside the node's domain that it has a link to.
+    /// The leaf switches that this node is linked to, although most nodes with its path are not.
     pub other_leaves: Vec<String>,
 }
 
 /// How a node's adapters were recognized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MatchedBy {
-    /// By the GUIDs that its agent reports.
+    /// The adapters have GUIDs that the node's agent reports.
     Guid,
-    /// By its host name in the adapters' descriptions.
+    /// The adapters' descriptions contain the node's host name.
     HostName,
 }
 
@@ -55,7 +55,7 @@ pub enum Unmatched {
 impl fmt::Display for Unmatched {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
-            Self::NotListed => "no adapter has its GUID or host name",
+            Self::NotListed => "no adapter matches the node's GUIDs or host name",
             Self::AmbiguousHostName => "no GUID matches, and its host name is not unique",
             Self::NotConnected => "its adapters have no link to a switch",
         })
@@ -124,7 +124,7 @@ impl Listing {
     }
 }
 
-/// Returns the form in which host names are compared, unless the name identifies no machine.
+/// Normalizes a host name for comparison. Returns `None` if the name cannot identify a machine.
 fn host_key(name: &str) -> Option<String> {
     Some(short_host_name(name).to_lowercase()).filter(|name| !["", "localhost"].contains(&&**name))
 }

@@ -1,5 +1,6 @@
-//! The rules are those of topology.conf(5), and of `switch_record.c` and `block_record.c` in Slurm
-//! 24.11. slurmctld exits if a file violates them.
+//! Generates Slurm's `topology.conf`. The output follows the rules in topology.conf(5), and in
+//! `switch_record.c` and `block_record.c` of Slurm 24.11, because slurmctld exits on an invalid
+//! file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,8 @@ use crate::{
 };
 
 const MAX_NAME_BYTES: usize = 64;
-/// Slurm's parser of name lists reads the digits at the end of a name as one number.
+/// The maximum number of trailing digits in a name. Slurm's hostlist parser reads them as one
+/// number.
 const MAX_FINAL_DIGITS: usize = 9;
 const MAX_BLOCK_LEVELS: u32 = 16;
 const ROOT: &str = "root";
@@ -28,7 +30,7 @@ pub enum NodeNames {
     NodeId,
 }
 
-/// A `topology.conf`.
+/// A generated `topology.conf` file for Slurm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Export {
     /// The contents of the file.
@@ -44,7 +46,8 @@ pub struct Export {
 /// Returns the problem and its remedy if there is no node, or one has no usable name.
 pub fn slurm_tree(members: &[Member<'_>], node_names: NodeNames) -> Result<Export, String> {
     let nodes = slurm_names(members, node_names)?;
-    // The root has the empty path. Each switch has its own nodes and the switches under it.
+    // Map each switch's path to its directly attached nodes and its child switches. The root's path
+    // is empty.
     let mut switches: BTreeMap<&str, (Vec<&str>, BTreeSet<&str>)> = BTreeMap::new();
     for (member, node) in members.iter().zip(nodes) {
         let mut parent = "";
@@ -94,7 +97,8 @@ pub fn slurm_block(
 ) -> Result<Export, String> {
     check_block_sizes(sizes)?;
     let nodes = slurm_names(members, node_names)?;
-    // Slurm forms larger blocks from consecutive ones, so the order is that of the tree.
+    // List the blocks in switch tree order, because Slurm combines consecutive blocks into larger
+    // ones.
     let mut blocks: Vec<(Option<Domain<'_>>, Vec<&str>)> = Vec::new();
     let mut positions = BTreeMap::new();
     for group in neighborhoods(members) {
@@ -115,7 +119,9 @@ pub fn slurm_block(
     let largest = blocks.iter().map(|(_, nodes)| nodes.len()).max().unwrap_or(0);
     if largest < sizes[0] {
         let first = sizes[0];
-        return Err(format!("no block has {first} nodes; use a first size of at most {largest}"));
+        return Err(format!(
+            "no block has {first} nodes; use a first block size of at most {largest}"
+        ));
     }
     let names = Names::new(blocks.iter().filter_map(|(domain, _)| *domain));
     let mut lines = vec![BLOCK_HEADER.to_owned()];
@@ -203,7 +209,8 @@ struct Names<'a> {
 }
 
 impl<'a> Names<'a> {
-    /// Names each domain by its own name, or by its whole path if another domain has the same name.
+    /// Assigns a unique Slurm name to each switch or NVLink domain. Switches that share a name are
+    /// named by their full paths.
     fn new(domains: impl Iterator<Item = Domain<'a>>) -> Self {
         let own_name = |domain| match domain {
             Domain::Switch(path) => path.rsplit_once('/').map_or(path, |(_, last)| last),

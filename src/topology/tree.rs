@@ -7,7 +7,7 @@ use crate::{Member, natural_order};
 /// A switch or an NVLink domain in the tree, or the nodes whose location is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Branch<'a> {
-    /// `None` for the nodes that have neither a path nor an NVLink domain.
+    /// The switch or NVLink domain. `None` for the branch of nodes whose location is unknown.
     pub domain: Option<Domain<'a>>,
     /// The number of switches above the branch.
     pub depth: usize,
@@ -18,11 +18,11 @@ pub struct Branch<'a> {
 /// The nodes that have the same switch path and the same NVLink domain. Unknown values are empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Neighborhood<'a> {
-    /// The switch path.
+    /// The switches from the top level down to the nodes, separated by `/`.
     pub path: &'a str,
     /// The NVLink domain.
     pub nvlink_domain: &'a str,
-    /// The nodes.
+    /// The indexes of the nodes in the input slice.
     pub members: Vec<usize>,
 }
 
@@ -49,8 +49,8 @@ pub fn neighborhoods<'a>(members: &[Member<'a>]) -> Vec<Neighborhood<'a>> {
     all
 }
 
-/// Returns all domains, each directly before those under it. An NVLink domain is under the nearest
-/// switch that has all its nodes.
+/// Returns all switches and NVLink domains in depth-first order. An NVLink domain is listed under
+/// the lowest switch that is common to all its nodes.
 pub fn tree<'a>(members: &[Member<'a>]) -> Vec<Branch<'a>> {
     let mut switches: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     let mut nvlinks: BTreeMap<&str, (&str, Vec<usize>)> = BTreeMap::new();
@@ -85,7 +85,7 @@ pub fn tree<'a>(members: &[Member<'a>]) -> Vec<Branch<'a>> {
     all.into_iter().map(|(_, _, branch)| branch).chain(unknown).collect()
 }
 
-/// Returns the path of each switch on a path, from the top level down.
+/// Returns every prefix of a switch path. For example, `a/b/c` yields `a`, `a/b` and `a/b/c`.
 pub(crate) fn switches_of(path: &str) -> impl Iterator<Item = &str> {
     let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
     ends.filter(|end| *end > 0).map(move |end| &path[..end])

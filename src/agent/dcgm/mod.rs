@@ -60,13 +60,14 @@ pub(super) async fn run(shared: &Shared) {
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
     let mut monitor = Monitor::resume(shared.outbox.dcgm_state(), boot);
     let (mut failures, mut is_watching) = (0, false);
-    // The number of the repair, if any, after which check results are delayed until DCGM is polled.
+    // After a repair, health check results wait for the next DCGM poll. This holds the repair's
+    // sequence number until then.
     let mut repair = None;
     loop {
         // DCGM is stopped while GPUs are reset.
         if !shared.is_resetting_gpus() {
             if !is_watching {
-                // Group 0 is all GPUs, and `a` is all systems.
+                // Enable all of DCGM's health watches (`-s a`) on all GPUs (`-g 0`).
                 is_watching =
                     run_dcgmi(shared, program, &["health", "-g", "0", "-s", "a"]).await.is_ok();
             }

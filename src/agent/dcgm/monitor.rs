@@ -19,8 +19,8 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    /// Continues from the saved state if it belongs to this boot. An empty boot ID is unknown and
-    /// matches nothing.
+    /// Resumes from the saved state if it was saved during this boot. The state is never treated as
+    /// current if the boot ID is unknown (empty).
     pub(super) fn resume(saved: Option<DcgmState>, boot: String) -> Self {
         let state = match saved.unwrap_or_default() {
             saved if !boot.is_empty() && saved.boot == boot => saved,
@@ -36,9 +36,9 @@ impl Monitor {
         self.reported.clear();
     }
 
-    /// Returns the incidents to report. `links_up` must have been read before `incidents`, or a
-    /// link that came up between the two would appear to have gone down. It is `None` if the link
-    /// states could not be read.
+    /// Returns the incidents to report. `links_up` is `None` if the NVLink states could not be
+    /// read. It must be read before `incidents`, or a link that came up between the two readings
+    /// would appear to have gone down.
     pub(super) fn poll(
         &mut self,
         links_up: Option<BTreeSet<GpuItem>>,

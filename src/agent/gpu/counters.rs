@@ -14,7 +14,7 @@ const COOLED_BY: u32 = 5;
 /// Degrees Celsius by which a hot GPU must heat up further before it is reported again.
 const HOTTER_BY: u32 = 3;
 /// Number of tracked GPUs above which the counters of removed GPUs are discarded.
-const MAX_REMEMBERED: usize = 256;
+const MAX_TRACKED_GPUS: usize = 256;
 
 /// Derives health events from ECC error counters and temperatures.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl Counters {
         if !std::mem::take(&mut self.changed) {
             return None;
         }
-        if self.known.len() > MAX_REMEMBERED {
+        if self.known.len() > MAX_TRACKED_GPUS {
             self.known.retain(|_, known| known.is_present);
         }
         let gpus = self.known.iter().map(|(uuid, known)| GpuCounters {
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn ecc_counters_of_removed_gpus_are_discarded_when_too_many_are_saved() {
-        let gone = (0..MAX_REMEMBERED).map(|number| GpuCounters {
+        let gone = (0..MAX_TRACKED_GPUS).map(|number| GpuCounters {
             uuid: format!("gone-{number}"),
             corrected: Some(1),
             uncorrected: None,

@@ -143,8 +143,8 @@ impl GpuSource for NvmlGpus {
             gpu.map_err(|error| library.failed(&format!("describe GPU {index}"), &error))
         });
         let (gpus, lost): (Vec<_>, Vec<_>) = described.partition(Result::is_ok);
-        // A lost GPU must not prevent the others from being registered. The group notices that the
-        // count is too low.
+        // A lost GPU must not prevent the other GPUs from being registered. The control plane
+        // detects the loss from the low GPU count.
         if let Some(Err(error)) = lost.first().filter(|_| !gpus.is_empty()) {
             tracing::warn!(%error, "skipping a GPU that cannot be queried");
         }
@@ -260,8 +260,8 @@ fn watch_gpus(nvml: &Arc<Nvml>, shared: &Weak<Watch>) {
     }
 }
 
-/// Subscribes to XID events, initially and after a lost GPU has broken the subscription. Returns
-/// `None` on failure.
+/// Subscribes to XID events. This is done at startup, and again if a lost GPU breaks the
+/// subscription. Returns `None` on failure.
 fn begin<'a>(nvml: &'a Nvml, shared: &Weak<Watch>) -> Option<EventSet<'a>> {
     match register(nvml) {
         Ok(set) => {

@@ -22,7 +22,7 @@ pub(crate) struct GpuProbe {
     /// Sends queries, one at a time, to the thread that calls a blocking source. `None` if the
     /// source never blocks.
     thread: Option<mpsc::Sender<GpuQuery>>,
-    /// When samples began to time out. `None` if the last one did not.
+    /// When GPU metric queries began to time out. `None` if the latest query did not time out.
     hung_since: Mutex<Option<Instant>>,
 }
 
@@ -64,7 +64,8 @@ impl GpuProbe {
         answer.unwrap_or_else(timed_out)
     }
 
-    /// Returns for how long every sample has timed out, or `None` if the last one did not.
+    /// Returns how long GPU metric queries have been timing out, or `None` if the latest query did
+    /// not time out.
     pub(crate) fn hung_for(&self) -> Option<Duration> {
         let hung_since = *self.hung_since.lock().unwrap_or_else(PoisonError::into_inner);
         hung_since.map(|since| self.clock.now().since(since))
@@ -106,7 +107,8 @@ impl GpuProbe {
         };
         let (sender, answer) = oneshot::channel();
         let boxed_query: GpuQuery = Box::new(move |source| {
-            // The caller may have timed out and dropped the receiver.
+            // A send error is ignored, because the caller may have timed out and dropped the
+            // receiver.
             let _ = sender.send(query(source));
         });
         let exchange = async {

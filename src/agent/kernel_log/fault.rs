@@ -10,11 +10,11 @@ use crate::gpu::PciAddress;
 
 /// Window in which repeated messages about a lost GPU count as one fault. The driver logs the loss
 /// in several forms, and again for each process that opens the GPU.
-const SAME_LOSS: Duration = Duration::from_secs(3_600);
+const LOSS_DEDUP_WINDOW: Duration = Duration::from_secs(3_600);
 /// Maximum number of GPU losses that are tracked for deduplication.
 const MAX_LOSSES: usize = 64;
 /// The XID for a GPU that has fallen off the bus.
-const FALLEN: u32 = 79;
+const XID_FELL_OFF_BUS: u32 = 79;
 
 /// A fault that the driver reported in the kernel log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +67,9 @@ impl Faults {
         let is_numbered = numbered.is_some();
         let fault = numbered.or_else(|| self.loss_of(&line.text))?;
         let is_known_loss = match &fault {
-            Fault::Xid(xid) if xid.code == FALLEN => self.record_loss(xid.address, true, now_ms),
+            Fault::Xid(xid) if xid.code == XID_FELL_OFF_BUS => {
+                self.record_loss(xid.address, true, now_ms)
+            }
             Fault::NotStarted { address, .. } => self.record_loss(*address, false, now_ms),
             Fault::Xid(_) | Fault::Switch { .. } => false,
         };
@@ -95,7 +97,7 @@ impl Faults {
         let (address, detail) = self.gpu_of(text.split_once(DRIVER)?.1)?;
         if detail.contains("fallen off the bus") {
             let detail = "GPU has fallen off the bus.".to_owned();
-            return Some(Fault::Xid(Xid { address, code: FALLEN, detail }));
+            return Some(Fault::Xid(Xid { address, code: XID_FELL_OFF_BUS, detail }));
         }
         let failed = detail.contains("RmInitAdapter failed");
         failed.then(|| Fault::NotStarted { address, detail: detail.to_owned() })
@@ -125,7 +127,7 @@ impl Faults {
     fn record_loss(&mut self, address: PciAddress, fell_off: bool, read_ms: u64) -> bool {
         let known = self.losses.iter().any(|loss| {
             let age = Duration::from_millis(read_ms.saturating_sub(loss.read_ms));
-            (loss.address, loss.fell_off) == (address, fell_off) && age <= SAME_LOSS
+            (loss.address, loss.fell_off) == (address, fell_off) && age <= LOSS_DEDUP_WINDOW
         });
         if !known {
             if self.losses.len() == MAX_LOSSES {

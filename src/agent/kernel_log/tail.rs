@@ -11,8 +11,8 @@ use crate::outbox::Position;
 /// The maximum number of polls per read, so that a flood of log lines does not delay other checks.
 const MAX_POLLS: usize = 256;
 
-/// A second reader of the kernel log, with its own position. It does not report an unreadable log,
-/// because the thread that watches for XIDs does.
+/// A kernel log reader for the machine checks, independent of the thread that watches for XIDs. It
+/// ignores read errors, because that thread already reports them.
 pub(crate) struct LogTail {
     path: PathBuf,
     proc_dir: PathBuf,
@@ -34,7 +34,7 @@ impl LogTail {
 
     /// Calls `take` with each line that the kernel has written since the last call.
     pub(crate) fn read(&mut self, mut take: impl FnMut(&str)) {
-        // Opening a pipe would block.
+        // Open only regular files and character devices, because opening a named pipe would block.
         let is_log = || {
             self.path.metadata().is_ok_and(|one| one.is_file() || one.file_type().is_char_device())
         };

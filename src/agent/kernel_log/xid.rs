@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn fuzz_kernel_log_lines_are_parsed_without_panic() {
-        const SIGNS: [&str; 10] = [
+        const DICTIONARY: [&str; 10] = [
             "NVRM: Xid (",
             "PCI:",
             "0000:65:00",
@@ -76,7 +76,7 @@ mod tests {
             "\u{e4}",
             ":",
         ];
-        let mut target = Target::text("kernel-log", &SIGNS);
+        let mut target = Target::text("kernel-log", &DICTIONARY);
         for line in RECORDED.lines().filter_map(|line| line.split_once(" | ")) {
             target =
                 target.seed(line.1).seed(format!("4,1339,5140900,-;{}\n SUBSYSTEM=pci", line.1));

@@ -16,7 +16,7 @@ use super::{
 /// all ports but the first represent short-lived virtual functions.
 const MAX_PORTS: usize = 4;
 /// Drivers that pass a device through to a virtual machine or a user-space program.
-const LENDING_DRIVERS: [&str; 3] = ["vfio-pci", "uio_pci_generic", "igb_uio"];
+const PASSTHROUGH_DRIVERS: [&str; 3] = ["vfio-pci", "uio_pci_generic", "igb_uio"];
 
 #[derive(Clone, Debug)]
 pub(super) struct Card {
@@ -50,12 +50,13 @@ pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str)
     let device = sys.join("bus/pci/devices").join(address);
     let Some(driver) = files.link_name(&device.join("driver")) else { return false };
     let is_empty = |path: &Path| Ok(fs::read_dir(path)?.next().is_none());
-    LENDING_DRIVERS.contains(&&*driver)
+    PASSTHROUGH_DRIVERS.contains(&&*driver)
         || (class == "infiniband" && files.access(&device.join(class), is_empty) == Ok(true))
 }
 
-/// Counts the physical devices for `/sys/class/CLASS` that [`is_lent`] applies to, except the
-/// `known` addresses. A device that was lent before the first scan can only be found this way.
+/// Counts the physical devices of a sysfs class that are assigned to a virtual machine, a program
+/// or another network namespace, excluding the `known` PCI addresses. It searches the PCI bus,
+/// because a device assigned before the first scan was never seen in `/sys/class`.
 pub(super) fn count_lent(files: &mut Files, sys: &Path, class: &str, known: &[&str]) -> u32 {
     // The PCI classes of NVMe, Ethernet and InfiniBand controllers (include/linux/pci_ids.h).
     let codes: &[&str] = if class == "nvme" { &["0x0108"] } else { &["0x0200", "0x0207"] };
@@ -98,7 +99,7 @@ pub(super) fn list(
         let address = address(scan.files, &path).unwrap_or_else(|| name.clone());
         // A known card is not classified again, because its type cannot change and reading its VPD
         // (vital product data) is slow.
-        if known.is_none_or(|card| card.address != address) && !is_of_fabric(scan.files, &path) {
+        if known.is_none_or(|card| card.address != address) && !is_fabric_card(scan.files, &path) {
             ignored.insert(name);
         } else {
             let mut ports = scan.files.names(&path.join("ports")).unwrap_or_default();
@@ -112,9 +113,10 @@ pub(super) fn list(
     Ok(cards)
 }
 
-/// Returns whether a device is a fabric card. A host's virtual functions and subfunctions are not,
-/// nor are the devices that manage NVSwitches (source: NVIDIA's Fabric Manager guide).
-fn is_of_fabric(files: &mut Files, path: &Path) -> bool {
+/// Returns whether a device is a network card of the GPU fabric. This excludes a host's virtual
+/// functions and subfunctions, and the devices that manage NVSwitches (source: NVIDIA's Fabric
+/// Manager guide).
+fn is_fabric_card(files: &mut Files, path: &Path) -> bool {
     !(files.exists(&path.join("device/physfn"))
         || files.exists(&path.join("device/sfnum"))
         || files.text(&path.join("device/vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG")))

@@ -40,13 +40,14 @@ pub(super) async fn run(
 }
 
 fn read(outcome: &Outcome, nonzero_fails: bool) -> (State, String) {
-    // The error of a program that ended is `exit status: N` or, from a socket, `exit status N`.
+    // The exit code is parsed from the error text, which starts with `exit status: N`, or with
+    // `exit status N` if the check ran through a Unix socket.
     let status =
         outcome.error.strip_prefix("exit status").map(|rest| rest.trim_start_matches([':', ' ']));
     let code: Option<u8> = status.and_then(|rest| rest.split(':').next()?.parse().ok());
     let state = match code {
         _ if outcome.succeeded => State::Good,
-        // These are the shell's codes for a program that it cannot run.
+        // A shell exits with 126 or 127 if it cannot run the program.
         Some(126 | 127) | None => State::Unknown,
         Some(_) if nonzero_fails => State::Bad,
         Some(1) => State::Warning,

@@ -16,7 +16,7 @@ use std::{
 
 use navarch_host::Spawner;
 
-/// How long one access may take.
+/// The timeout for one file access.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of hung threads. At this limit, nothing is read until one of them returns.
 const MAX_HUNG: usize = 16;
@@ -124,7 +124,7 @@ impl Files {
         self.ahead = paths.iter().map(|path| path.as_os_str().to_owned()).zip(texts).collect();
     }
 
-    /// Discards what was read ahead, and returns the files that the scan has requested.
+    /// Discards the prefetched file contents, and returns the paths that the scan requested.
     pub(super) fn end_scan(&mut self) -> Vec<PathBuf> {
         self.ahead.clear();
         std::mem::take(&mut self.requested)
@@ -140,12 +140,14 @@ impl Files {
             return Err(Unread::Hung);
         }
         if self.hung.len() >= MAX_HUNG {
-            return Err(Unread::Failed(format!("{MAX_HUNG} other files do not respond")));
+            return Err(Unread::Failed(format!(
+                "skipped because {MAX_HUNG} other file reads are hung"
+            )));
         }
         let ((sender, answer), marker, owned) = (channel(), Arc::new(()), path.to_owned());
         let is_running = Arc::downgrade(&marker);
         let job = move || {
-            // The caller may have given up.
+            // A send error is ignored, because the caller may have timed out.
             let _ = sender.send(access(&owned));
             drop(marker);
         };
@@ -182,7 +184,7 @@ impl Files {
         ahead.unwrap_or_else(|| self.access(path, read_text))
     }
 
-    /// Returns what `parse` finds in a file.
+    /// Reads a file and converts its text with `parse`.
     pub(super) fn parsed<T>(&mut self, path: &Path, parse: fn(&str) -> Option<T>) -> Reading<T> {
         let text = self.text(path)?;
         parse(&text).ok_or_else(|| {
@@ -212,7 +214,7 @@ impl Files {
         self.access(path, |path| fs::symlink_metadata(path)).is_ok()
     }
 
-    /// Returns the last part of a link's target.
+    /// Returns the last path component of a symlink's target.
     pub(super) fn link_name(&mut self, path: &Path) -> Option<String> {
         let target = self.access(path, |path| fs::read_link(path)).ok()?;
         Some(target.file_name()?.to_string_lossy().into_owned())

@@ -145,7 +145,7 @@ fn check_slowdown(scan: &mut Scan<'_>, gpu: &GpuLinks, (part, name): (Part<'_>, 
     let seconds = tally.within(rule.window_ms, now_ms);
     if rule.limit.is_some_and(|limit| seconds > limit.into()) {
         let (time, window) = (span(seconds * 1_000), span(rule.window_ms));
-        let message = format!("the hardware has slowed {name} for {time} of the last {window}");
+        let message = format!("{name} was hardware-throttled for {time} of the last {window}");
         scan.note("gpu-slowdown", part, State::Bad, message);
     }
 }

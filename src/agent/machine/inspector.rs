@@ -55,7 +55,8 @@ pub(super) struct Round {
     /// set.
     pub(super) gpus: Option<Result<Vec<GpuLinks>, GpuError>>,
     pub(super) custom: Vec<Sign>,
-    /// Whether the configured delays apply to problems. This is false for a one-time inspection.
+    /// Whether a problem must last for its check's configured delays before it takes effect. This
+    /// is false for a one-time inspection.
     pub(super) waits: bool,
 }
 
@@ -79,7 +80,7 @@ pub(super) struct Inspector {
 fn load(path: &Path) -> Option<Memory> {
     let bytes = fs::read(path).ok()?;
     let unusable = |error: &serde_json::Error| {
-        tracing::warn!(path = %path.display(), %error, "ignoring the saved state of the machine checks");
+        tracing::warn!(path = %path.display(), %error, "ignoring the invalid state file of the machine checks");
     };
     serde_json::from_slice(&bytes).inspect_err(unusable).ok()
 }
@@ -109,7 +110,7 @@ impl Inspector {
         }
     }
 
-    /// Returns the checks that have an open problem.
+    /// Returns the names of the checks that have an unresolved problem.
     pub(super) fn open_checks(&self) -> BTreeSet<String> {
         let open = self.memory.open.iter();
         let open = open.filter(|(_, parts)| parts.values().any(|one| one.cleared_ms.is_none()));

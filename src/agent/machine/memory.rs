@@ -13,11 +13,12 @@ pub(super) struct Memory {
     pub(super) boot_id: String,
     /// The fabric ports that have been active, by PCI address and port number.
     pub(super) ports: BTreeMap<String, KnownPort>,
-    /// The ports that were active and have been set down since, in this boot or an earlier one.
+    /// The ports that were active until an administrator disabled them, in this boot or an earlier
+    /// one.
     pub(super) turned_off: BTreeSet<String>,
     /// The MTU and the number of queues of each RoCE port's interface.
     pub(super) interface_settings: BTreeMap<String, (u64, usize)>,
-    /// The cards that have carried the default route.
+    /// The network cards that have carried the default route at any time since boot.
     pub(super) default_routes: BTreeSet<String>,
     /// The names of the local NVMe drives that have worked, by PCI address.
     pub(super) drives: BTreeMap<String, String>,
@@ -26,7 +27,7 @@ pub(super) struct Memory {
     /// The device counts of an earlier boot that ended with a device missing. They remain expected
     /// until they are reached again, so that a reboot alone does not count as a successful repair.
     pub(super) owed: BTreeMap<String, u32>,
-    /// The local file systems that have been writable.
+    /// The local file systems that have been writable at any time since boot.
     pub(super) writable: BTreeSet<String>,
     pub(super) tallies: BTreeMap<String, Tally>,
     /// Problems that stay active after the log message or counter increase that caused them, by
@@ -70,7 +71,7 @@ pub(super) struct Open {
 
 impl Memory {
     /// Returns the state to use in boot `boot_id`. After a reboot, only the expected device counts,
-    /// the ports that were set down, the log position and the settings are kept.
+    /// the administratively disabled ports, the kernel log position and the settings are kept.
     pub(super) fn in_boot(self, boot_id: String) -> Self {
         if boot_id == self.boot_id {
             return self;

@@ -2,15 +2,15 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `monitor` | The agent's loop, and the settings from the group |
-//! | [`check_once`] (`once`) | One inspection without a group |
-//! | `inspector` | Runs the scans, and saves what they learn |
-//! | `scan`, `files` | What a scan has at hand, and reads that cannot hang it |
-//! | `memory`, `tally` | What is known about this boot, and the increases of counters |
+//! | `monitor` | Runs the checks periodically, with settings from the control plane |
+//! | [`check_once`] (`once`) | Runs the checks once, without a control plane |
+//! | `inspector` | Runs the scans, and persists their state |
+//! | `scan`, `files` | A scan's inputs and observations, and file reads with a timeout |
+//! | `memory`, `tally` | State collected since boot, and recent increases of error counters |
 //! | `cards`, `ports`, `port_counters` | InfiniBand, RoCE and EFA |
 //! | `gpus`, `pci`, `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
-//! | `results` | Turns signs into results: delays, holds and their release |
-//! | `custom`, `escapes` | The operator's own checks, and the cleaning of their output |
+//! | `results` | Turns observations into check results, applying the configured delays |
+//! | `custom`, `escapes` | Runs custom checks, and strips terminal escapes from their output |
 
 mod cards;
 mod custom;
@@ -58,7 +58,7 @@ pub struct MachineOptions {
 }
 
 impl MachineOptions {
-    /// Returns options with these fields.
+    /// Creates options from the sysfs mount point and the custom checks.
     pub fn new(sys_dir: Option<PathBuf>, checks: BTreeMap<String, Diagnostic>) -> Self {
         Self { sys_dir, checks }
     }

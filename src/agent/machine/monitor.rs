@@ -35,7 +35,7 @@ pub(crate) struct Monitor {
     /// The wall-clock time and monotonic instant at startup. Times are derived from them, so that a
     /// clock jump cannot end a delay early.
     origin: (u64, Instant),
-    /// Locked during an inspection. Empty before the first one.
+    /// The scan state, which is locked during an inspection. `None` before the first inspection.
     inspector: tokio::sync::Mutex<Option<Inspector>>,
     latest: Mutex<Latest>,
 }
@@ -48,11 +48,11 @@ struct Latest {
     settings: Option<GetMachineChecksResponse>,
     results: Vec<HealthCheckResult>,
     facts: Facts,
-    /// The last result of each custom check, with the number of the latest repair at the time it
-    /// ran.
+    /// The last result of each custom check, with the sequence number of the repair that preceded
+    /// it.
     custom: BTreeMap<String, (u64, Sign)>,
-    /// The number of the latest repair at the last full inspection, and the time of that
-    /// inspection.
+    /// The sequence number of the repair that preceded the last full inspection, and the time of
+    /// that inspection.
     inspected: Option<(u64, u64)>,
 }
 
@@ -126,8 +126,8 @@ impl Monitor {
         (problems.cloned().chain([summary]).collect(), latest.facts.clone())
     }
 
-    /// Fetches outdated check settings from the group, and returns whether new ones arrived. After
-    /// a failure, the next report tries again.
+    /// Fetches the check settings from the control plane if the local copy is outdated, and returns
+    /// whether new settings arrived. After a failure, the next health report tries again.
     async fn fetch_settings(&self, shared: &Shared) -> bool {
         let is_current = |latest: &Latest| {
             latest.settings.as_ref().is_some_and(|one| one.digest == latest.digest)
@@ -247,7 +247,7 @@ impl Monitor {
                         uptime(&shared.config.proc_dir).is_some_and(|up| up < BOOT_GRACE);
                     let mut sign = custom::run((name, program), &settings, &shared.clock).await;
                     failures = if sign.state == State::Bad { failures + 1 } else { 0 };
-                    is_final = !soften(&mut sign, failures, is_booting);
+                    is_final = !downgrade_failure(&mut sign, failures, is_booting);
                     sign.at_ms = self.now_ms(shared);
                     self.latest().custom.insert(name.clone(), (repair, sign));
                 }
@@ -261,11 +261,11 @@ impl Monitor {
 #[derive(Clone, Copy)]
 struct CustomRun {
     at: Instant,
-    /// The number of the repair before it.
+    /// The sequence number of the node's latest repair at the time of this attempt.
     repair: u64,
-    /// How often the check has failed in a row.
+    /// The number of consecutive failures of the check.
     failures: u32,
-    /// Whether the check has a result that needs no early confirmation.
+    /// Whether the check has a confirmed result. If not, it reruns ahead of its normal interval.
     is_final: bool,
 }
 
@@ -276,12 +276,16 @@ impl CustomRun {
     }
 }
 
-/// Keeps a first failure, or one during the boot, from starting a repair. Returns whether it did.
-fn soften(sign: &mut Sign, failures: u32, is_booting: bool) -> bool {
+/// Downgrades a custom check's first failure, and any failure while the machine boots, so that no
+/// repair starts. Returns whether the result was downgraded.
+fn downgrade_failure(sign: &mut Sign, failures: u32, is_booting: bool) -> bool {
     match failures {
         1 => {
             sign.state = State::Unknown;
-            sign.message = format!("failed once, and runs again shortly: {}", sign.message);
+            sign.message = format!(
+                "the check failed once and will rerun shortly to confirm: {}",
+                sign.message
+            );
         }
         2.. if is_booting => sign.state = State::Starting,
         _ => return false,

@@ -1,4 +1,4 @@
-//! File systems that have become read-only, are missing, hang or are full.
+//! Detects file systems that are read-only, missing, hung or full.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -11,7 +11,7 @@ use super::{
 
 const LOCAL_TYPES: [&str; 8] = ["ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "tmpfs"];
 /// Directories whose mounts are not watched, because programs routinely remount them.
-const MANAGED: [&str; 11] = [
+const IGNORED_DIRS: [&str; 11] = [
     "/boot",
     "/dev",
     "/proc",
@@ -61,7 +61,7 @@ impl Mount {
     pub(super) fn is_watched(&self) -> bool {
         LOCAL_TYPES.contains(&&*self.kind)
             && !self.source.starts_with("/dev/loop")
-            && !MANAGED.iter().any(|folder| Path::new(&self.point).starts_with(folder))
+            && !IGNORED_DIRS.iter().any(|folder| Path::new(&self.point).starts_with(folder))
     }
 }
 
@@ -114,7 +114,7 @@ pub(super) fn check(scan: &mut Scan<'_>, watches_all: bool) -> Vec<Mount> {
     mounts
 }
 
-/// Checks the space of the expected mounts and, with `watches_root`, of `/`.
+/// Checks the free space of the mounts that the pool expects, and of `/` if `watches_root` is set.
 pub(super) fn check_space(scan: &mut Scan<'_>, mounts: &[Mount], watches_root: bool) {
     let points = expected(scan).iter().map(String::as_str).chain(watches_root.then_some("/"));
     for point in points.collect::<BTreeSet<_>>() {
@@ -124,7 +124,7 @@ pub(super) fn check_space(scan: &mut Scan<'_>, mounts: &[Mount], watches_root: b
         };
         let part = (point, point);
         match scan.files.access(Path::new(point), |path| Ok(statvfs(path)?)) {
-            // An image such as squashfs is always full.
+            // Skip read-only file systems, because an image such as squashfs is always full.
             Ok(_) if mount.is_read_only => {}
             Ok(usage) => note_usage(scan, point, &usage),
             Err(why) => {

@@ -18,7 +18,7 @@ const NETWORK_VOLUMES: [&str; 4] = [
     "nvme_card-pd",
     "MSFT NVMe Accelerator",
 ];
-/// The states other than `live`. Source: `nvme_sysfs_show_state` in the kernel.
+/// The NVMe controller states other than `live`. Source: `nvme_sysfs_show_state` in the kernel.
 const NOT_LIVE: [&str; 6] =
     ["new", "resetting", "connecting", "deleting", "deleting (no IO)", "dead"];
 
@@ -102,8 +102,9 @@ fn identify(files: &mut Files, path: &Path, name: &str) -> Option<String> {
     (!is_remote).then(|| address(files, path).unwrap_or_else(|| name.to_owned()))
 }
 
-/// Returns whether a device may be a network volume that is being attached or detached. The kernel
-/// learns the model only after it has connected, and prints `(efault)` for a string that it lacks.
+/// Returns whether a device may be a network volume that is being attached or detached. Volumes are
+/// recognized by their model name, which sysfs shows as empty or `(efault)` until the device has
+/// connected.
 fn may_be_volume(files: &mut Files, path: &Path, state: &Reading<&str>) -> bool {
     !matches!(state, Ok("live" | "dead"))
         && !files.text(&path.join("model")).is_ok_and(|model| !["", "(efault)"].contains(&&*model))

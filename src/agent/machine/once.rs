@@ -1,4 +1,4 @@
-//! One inspection of the machine, without a group.
+//! Runs the machine checks once, without a control plane.
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
@@ -20,14 +20,14 @@ use crate::{
 
 /// The state file's name. It differs from a running agent's, so that both can share a directory.
 const STATE_FILE: &str = "machine-check.json";
-/// A problem must show in this many readings, a second apart.
+/// The number of readings, a second apart, that are taken to confirm an unhealthy result.
 const READINGS: usize = 3;
 
-/// What one inspection found.
+/// The results of running the machine checks once.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MachineReport {
-    /// One result for each check and part of the machine.
+    /// One result per check and component, such as a port or a drive.
     pub results: Vec<HealthCheckResult>,
     /// The machine's software and firmware versions, and its counts of working devices.
     pub facts: BTreeMap<String, String>,
@@ -70,10 +70,10 @@ pub async fn check_once(
         let (results, facts);
         (inspector, (results, facts)) = done?.await.map_err(io::Error::other)?;
         readings += 1;
-        let is_doubtful = |one: &HealthCheckResult| {
+        let needs_recheck = |one: &HealthCheckResult| {
             one.status() == HealthStatus::Unhealthy && !options.checks.contains_key(&one.check_name)
         };
-        if readings == READINGS || !results.iter().any(is_doubtful) {
+        if readings == READINGS || !results.iter().any(needs_recheck) {
             let gpus = check_gpus(&probe, config.expected_gpus).await;
             return Ok(MachineReport { results: gpus.into_iter().chain(results).collect(), facts });
         }

@@ -1,5 +1,6 @@
-//! The PCIe links and errors of GPUs and fabric cards. Other devices have slow links by design.
-//! Source: the kernel's `Documentation/ABI/testing/sysfs-bus-pci` and `sysfs-bus-pci-devices-aer`.
+//! Checks the PCIe links and error counters of GPUs and fabric network cards. Other devices are
+//! skipped, because their links may be slow by design. Source: the kernel's
+//! `Documentation/ABI/testing/sysfs-bus-pci` and `sysfs-bus-pci-devices-aer`.
 
 use std::{
     collections::BTreeMap,
@@ -31,7 +32,7 @@ fn width(text: &str) -> Option<u32> {
     text.parse().ok().filter(|width| [1, 2, 4, 8, 12, 16, 32].contains(width))
 }
 
-/// Parses `8.0 GT/s PCIe`, to whole GT/s.
+/// Parses a link speed such as `8.0 GT/s PCIe` into a whole number of GT/s.
 fn speed(text: &str) -> Option<u32> {
     text.split_once(" GT/s")?.0.split('.').next()?.parse().ok()
 }

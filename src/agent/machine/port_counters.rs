@@ -19,7 +19,7 @@ const COUNTERS: [(&str, &str, u64); 5] = [
     ("link_error_recovery", "port-recoveries", 0xff),
     ("port_rcv_errors", "port-receive-errors", 0xffff),
 ];
-const LINK_DOWNED_STICKS_AT: u64 = 0xff;
+const LINK_DOWNED_MAX: u64 = 0xff;
 /// The error counters of AWS EFA devices. Source: aws/eks-node-monitoring-agent.
 const EFA_COUNTERS: [&str; 4] = [
     "rx_drops",
@@ -71,7 +71,7 @@ fn check_port(
             scan.count(check, part, name, value);
         }
     }
-    let downed = read(scan, &folder.join("counters/link_downed"), LINK_DOWNED_STICKS_AT);
+    let downed = read(scan, &folder.join("counters/link_downed"), LINK_DOWNED_MAX);
     let interface = card.interface(scan.files, number).map(|name| sys.join("class/net").join(name));
     let carrier =
         interface.as_ref().and_then(|path| read(scan, &path.join("carrier_down_count"), u64::MAX));

@@ -1,5 +1,6 @@
-//! Counts how often a fabric port went down. Two counters and polling of the port's state observe
-//! the same events. Each can miss some, so the highest count is used.
+//! Counts how often a fabric port went down. There are three sources: the card's `link_downed`
+//! counter, the interface's carrier counter, and polling of the port's state. Each can miss flaps,
+//! so the highest count is used.
 
 use std::path::Path;
 
@@ -46,8 +47,8 @@ pub(super) fn check(
     }
 }
 
-/// Returns whether the MTU or the number of queues differs from the last reading. Many drivers
-/// restart the link to apply those.
+/// Returns whether the interface's MTU or queue count has changed since the last reading. Many
+/// drivers restart the link to apply such a change, which must not count as a flap.
 fn settings_changed(scan: &mut Scan<'_>, part: Part<'_>, interface: &Path) -> bool {
     let mtu = scan.files.number(&interface.join("mtu"));
     let (Ok(mtu), Ok(queues)) = (mtu, scan.files.names(&interface.join("queues"))) else {
@@ -58,9 +59,9 @@ fn settings_changed(scan: &mut Scan<'_>, part: Part<'_>, interface: &Path) -> bo
     before.is_some_and(|before| before != settings)
 }
 
-/// Returns whether the driver is mlx5, which takes the carrier and the port down to apply even
-/// settings that sysfs does not show, such as ring sizes. Source: `mlx5e_switch_priv_channels` in
-/// the kernel's `en_main.c`.
+/// Returns whether the interface uses the mlx5 driver. That driver takes the carrier and the port
+/// down for configuration changes that are not visible in sysfs, such as ring sizes. Source:
+/// `mlx5e_switch_priv_channels` in the kernel's `en_main.c`.
 fn drops_carrier_for_settings(scan: &mut Scan<'_>, interface: &Path) -> bool {
     scan.files.link_name(&interface.join("device/driver")).is_some_and(|name| name == "mlx5_core")
 }

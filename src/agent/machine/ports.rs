@@ -18,7 +18,7 @@ struct Working {
     rates: Vec<Option<u32>>,
     /// The number of ports whose state is unknown or whose problem is reported separately.
     others: u32,
-    /// The ports that were set down in an earlier boot, and still are.
+    /// The number of ports that have been administratively disabled since an earlier boot.
     turned_off: u32,
 }
 
@@ -82,7 +82,7 @@ fn check_port(
         let was_up = std::mem::take(&mut known.is_up);
         if card.is_turned_off(scan.files, sys, number) {
             scan.memory.turned_off.insert(id.clone());
-            let message = format!("port {name} is {state}, because its interface was set down");
+            let message = format!("port {name} is {state}, because its interface was disabled");
             return scan.note("port-down", part, State::TurnedOff, message);
         }
         if was_up {
@@ -99,7 +99,7 @@ fn check_port(
     check_rate(scan, &folder, (part, &state, is_routed), working);
 }
 
-/// Checks a port that is up.
+/// Checks that an active port has not dropped below its earlier link rate.
 fn check_rate(
     scan: &mut Scan<'_>,
     folder: &Path,
@@ -121,7 +121,7 @@ fn check_rate(
     match rate {
         Ok(gbps) if gbps < least => {
             working.others += 1;
-            let message = format!("port {name} runs at {gbps} Gbit/s, and ran at {best} earlier");
+            let message = format!("port {name} runs at {gbps} Gbit/s, down from {best} Gbit/s");
             scan.note("port-rate", part, State::Bad, message);
         }
         Err(why) if best > 0 => {
@@ -136,7 +136,8 @@ fn check_rate(
 fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&str, &str)) {
     let address = address_of(id);
     let slot = |address: &str| address.split('.').next().map(str::to_owned);
-    // The functions of a card merge into one device when their interfaces are bonded.
+    // Bonding a card's interfaces merges its PCI functions into one device, so a port can disappear
+    // without a fault.
     let is_bond = |card: &Card| card.name.contains("bond") && slot(&card.address) == slot(address);
     let (state, what) = if cards.iter().any(is_bond) {
         (State::Good, "has joined a bond")
@@ -145,7 +146,7 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
     } else if is_lent(scan.files, sys, address, "infiniband") {
         (State::Unknown, "is in use by a virtual machine or a container")
     } else {
-        (State::Bad, "has disappeared with its card")
+        (State::Bad, "has disappeared along with its network card")
     };
     scan.note("port-missing", (id, name), state, format!("port {name} ({address}) {what}"));
 }
@@ -202,7 +203,8 @@ fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
     scan.note(check, MACHINE, state, message + cause);
 }
 
-/// Returns the state of a machine that lacks `missing` ports, and a harmless cause if there is one.
+/// Returns the check state for a machine with `missing` fewer ports than expected, and a message
+/// suffix that names any harmless cause, such as a disabled interface.
 fn explain_shortfall(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -210,7 +212,7 @@ fn explain_shortfall(
     turned_off: u32,
 ) -> (State, &'static str) {
     if missing <= turned_off {
-        return (State::TurnedOff, "; an interface was set down");
+        return (State::TurnedOff, "; a network interface was administratively disabled");
     }
     let known: Vec<_> = scan.memory.ports.keys().map(|id| address_of(id)).collect();
     if missing - turned_off <= count_lent(scan.files, sys, "infiniband", &known) {

@@ -45,7 +45,7 @@ pub(super) struct Sign {
 pub(super) type Part<'a> = (&'a str, &'a str);
 pub(super) const MACHINE: Part<'static> = ("", "");
 
-/// A count that a machine must reach, and the source of that expectation.
+/// An expected value, such as the number of ports, and where the expectation comes from.
 pub(super) struct Expected {
     pub(super) count: u32,
     pub(super) source: &'static str,
@@ -64,7 +64,7 @@ pub(super) fn rule(settings: &GetMachineChecksResponse, check: &str) -> Rule {
     Rule::of(check, settings.checks.as_ref().unwrap_or(&MachineChecks::default()))
 }
 
-/// Formats a time for a message, such as `5 minutes`.
+/// Formats a duration for a message, such as `5 minutes`.
 pub(super) fn span(ms: u64) -> String {
     let units = [(3_600_000, "hour"), (60_000, "minute")];
     let (size, unit) = units
@@ -155,13 +155,14 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Records a problem if `increase`, which has just grown, exceeds the check's limit.
+    /// Records a problem if a counter's `increase` within the check's window exceeds the check's
+    /// limit. Call this only when the counter has just risen.
     pub(super) fn limit(&mut self, check: &str, part: Part<'_>, increase: u64, what: &str) {
         let Rule { action, limit, window_ms, .. } = self.rule(check);
         let lasts_ms = match action {
             Action::Off | Action::Warn => window_ms.max(WARNING_LASTS_MS),
             Action::Hold => window_ms,
-            // The problem lasts until the repair, because a new boot clears it.
+            // A problem that needs a repair never expires. The next boot clears it.
             Action::ResetGpu | Action::Reboot | Action::Replace => u64::MAX,
         };
         if limit.is_some_and(|limit| increase > limit.into()) {

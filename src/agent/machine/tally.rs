@@ -15,7 +15,8 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    /// Records a reading. The first one is the baseline, and so is one after a reset.
+    /// Records a counter reading. The first reading, and the first after a counter reset, only set
+    /// the baseline.
     pub(super) fn read(&mut self, value: u64, now_ms: u64, keep_ms: u64) {
         if let Some((at_ms, before)) = self.last.replace((now_ms, value)) {
             self.add(value.saturating_sub(before), at_ms);
@@ -36,7 +37,8 @@ impl Tally {
         self.increases.retain(|(at_ms, _)| is_recent(*at_ms, keep_ms, now_ms));
     }
 
-    /// Returns the increase that certainly happened in the last `window_ms`.
+    /// Returns how much the counter rose in the last `window_ms`, excluding increases that may have
+    /// happened earlier.
     pub(super) fn within(&self, window_ms: u64, now_ms: u64) -> u64 {
         let recent =
             self.increases.iter().filter(|(at_ms, _)| is_recent(*at_ms, window_ms, now_ms));

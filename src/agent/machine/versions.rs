@@ -18,7 +18,8 @@ pub(super) type Facts = BTreeMap<String, String>;
 /// too large to send.
 const MAX_VERSION_BYTES: usize = 128;
 
-/// Updates the versions. One that cannot be read keeps its last value, and is not compared.
+/// Reads the software and firmware versions, and compares them with those that the pool expects. An
+/// unreadable version keeps its last value and is not compared.
 pub(super) fn check(
     scan: &mut Scan<'_>,
     sys: Option<&Path>,

@@ -24,7 +24,7 @@ const BEFORE_DCGM_MS: u64 = 3_600_000;
 const AFTER_DCGM_MS: u64 = 30_000;
 /// Maximum number of tracked occurrences. The oldest is evicted first, and its XID may then be
 /// reported twice.
-const MAX_REMEMBERED: usize = 1_024;
+const MAX_OCCURRENCES: usize = 1_024;
 /// Placeholder index for an unidentified GPU.
 const UNKNOWN_GPU: i32 = -1;
 
@@ -112,7 +112,7 @@ impl Occurrences {
             // code.
             return severity_detail(&event.message).map(|_| self.0[index].repeat(event));
         }
-        if self.0.len() == MAX_REMEMBERED {
+        if self.0.len() == MAX_OCCURRENCES {
             self.0.pop_front();
         }
         let (others, reported_ms) = (Vec::new(), report.at_ms);

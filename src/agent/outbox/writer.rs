@@ -26,7 +26,7 @@ use crate::{AgentError, state_dir::StateDir};
 /// Name of the queue file in the state directory.
 const FILE: &str = "events.queue";
 /// Size in bytes above which the file is compacted when the queue is empty.
-const EMPTY_ABOVE: u64 = 64 << 10;
+const COMPACT_ABOVE_BYTES: u64 = 64 << 10;
 /// Maximum length of an event's message in bytes. Longer messages are truncated.
 const MAX_MESSAGE: usize = 4 << 10;
 
@@ -222,7 +222,7 @@ impl OutboxWriter {
             self.append(&[record], false);
         }
         let (length, waiting) = (self.file.as_ref().map_or(0, QueueFile::length), &self.waiting);
-        let idle = waiting.lock().len() == 0 && length > EMPTY_ABOVE;
+        let idle = waiting.lock().len() == 0 && length > COMPACT_ABOVE_BYTES;
         if self.broken || idle || length > 2 * self.bounds.bytes as u64 {
             self.rewrite();
         }
@@ -240,7 +240,7 @@ impl OutboxWriter {
 
     fn append(&mut self, records: &[Record], sync: bool) {
         let Some(file) = &mut self.file else { return };
-        // Skip the append, because a broken file is later rewritten from the queue.
+        // Skip appends after a failed write, because the whole file will be rewritten from memory.
         if self.broken {
             return;
         }

@@ -24,7 +24,7 @@ pub fn configured(spec: &FleetSpec) -> FleetSpec {
     spec
 }
 
-/// Returns the file for a [`configured`] specification. It needs no other file.
+/// Converts a [`configured`] specification to a self-contained configuration file.
 pub fn export(spec: &FleetSpec) -> Yaml {
     let settings = spec.settings.as_ref();
     let issuers = settings.iter().flat_map(|one| &one.issuers).map(|one| (&one.name, issuer(one)));

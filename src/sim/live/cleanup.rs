@@ -32,7 +32,7 @@ pub(super) async fn clear(
     for pool in operator.pools().await?.into_iter().filter(|pool| !pool.retiring) {
         let request =
             ScalePoolRequest { name: pool.name, nodes: 0, hold_ms: None, ..Default::default() };
-        unless_gone(operator.call::<ScalePool>("scale a pool to zero", request).await)?;
+        ignore_not_found(operator.call::<ScalePool>("scale a pool to zero", request).await)?;
     }
     let clock = &options.client.clock;
     let until = clock.now() + LIMIT;
@@ -61,13 +61,13 @@ async fn forget(operator: &Operator) -> Result<(), SimError> {
         let request = ForgetNodeRequest { node_id: node.node_id };
         // The node may already be gone, because the group also removes terminated nodes
         // automatically.
-        unless_gone(operator.call::<ForgetNode>("forget a node", request).await)?;
+        ignore_not_found(operator.call::<ForgetNode>("forget a node", request).await)?;
     }
     Ok(())
 }
 
 /// Treats a "not found" error as success.
-fn unless_gone<T>(called: Result<T, SimError>) -> Result<(), SimError> {
+fn ignore_not_found<T>(called: Result<T, SimError>) -> Result<(), SimError> {
     match called {
         Ok(_) => Ok(()),
         Err(SimError::Call { source, .. }) if source.failure() == Failure::NotFound => Ok(()),

@@ -14,7 +14,7 @@ use crate::{configuration::Configuration, error::SimError, scenario::Scenario};
 const SHOWN: usize = 8;
 /// Key suffixes of interval and timeout settings and settings derived from them. A scenario may
 /// overwrite these without `--force`.
-const TIMES: [&str; 3] = ["_interval", "_timeout", ".window"];
+const TIMING_SUFFIXES: [&str; 3] = ["_interval", "_timeout", ".window"];
 
 /// The resources that a group has before a live run.
 #[derive(Debug, Default)]
@@ -126,7 +126,7 @@ impl ExistingResources {
             let (key, change) = line.split_once(": ")?;
             let setting =
                 ["server.", "instance_manager."].iter().any(|prefix| key.starts_with(prefix))
-                    && !TIMES.iter().any(|end| key.ends_with(end));
+                    && !TIMING_SUFFIXES.iter().any(|end| key.ends_with(end));
             let kept = key.starts_with("providers.") || setting;
             (kept && !change.starts_with("unset ->")).then(|| key.to_owned())
         });

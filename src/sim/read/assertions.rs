@@ -7,7 +7,7 @@ use crate::{
     training::losses::Cause,
 };
 
-const CLAIMS: [&str; 10] = [
+const CONDITIONS: [&str; 10] = [
     "pool",
     "lost_nodes",
     "replacements",
@@ -24,16 +24,16 @@ const KEYS: [&str; 14] = [
     "at",
     "within",
     "throughout",
-    CLAIMS[0],
-    CLAIMS[1],
-    CLAIMS[2],
-    CLAIMS[3],
-    CLAIMS[4],
-    CLAIMS[5],
-    CLAIMS[6],
-    CLAIMS[7],
-    CLAIMS[8],
-    CLAIMS[9],
+    CONDITIONS[0],
+    CONDITIONS[1],
+    CONDITIONS[2],
+    CONDITIONS[3],
+    CONDITIONS[4],
+    CONDITIONS[5],
+    CONDITIONS[6],
+    CONDITIONS[7],
+    CONDITIONS[8],
+    CONDITIONS[9],
 ];
 /// The largest number allowed in an assertion.
 const MAX_VALUE: f64 = 1e12;
@@ -58,7 +58,7 @@ pub(super) fn read(file: &Section<'_>, names: &Names, duration_ms: u64) -> Vec<A
 fn when(section: &Section<'_>, duration_ms: u64) -> Option<When> {
     let at_ms = match section.has("at") {
         true => time(section, "at", duration_ms)?,
-        false => return at_no_time(section, duration_ms),
+        false => return without_start_time(section, duration_ms),
     };
     let until = |key| {
         let ms = section.duration_ms(key, Zero::Refused)?;
@@ -88,7 +88,7 @@ fn when(section: &Section<'_>, duration_ms: u64) -> Option<When> {
     }
 }
 
-fn at_no_time(section: &Section<'_>, duration_ms: u64) -> Option<When> {
+fn without_start_time(section: &Section<'_>, duration_ms: u64) -> Option<When> {
     for key in ["within", "throughout"] {
         if section.has(key) {
             section.problem(
@@ -103,11 +103,11 @@ fn at_no_time(section: &Section<'_>, duration_ms: u64) -> Option<When> {
 }
 
 fn claim(section: &Section<'_>, names: &Names) -> Option<Condition> {
-    let claims: Vec<&str> = CLAIMS.into_iter().filter(|key| section.has(key)).collect();
+    let claims: Vec<&str> = CONDITIONS.into_iter().filter(|key| section.has(key)).collect();
     let &[key] = claims.as_slice() else {
         // An unknown key has already been reported, so a second error is not needed.
         if section.entries().all(|entry| KEYS.contains(&entry.key.as_str())) {
-            let expected = CLAIMS.join(", ");
+            let expected = CONDITIONS.join(", ");
             let message = format!(
                 "an assertion needs exactly one condition, found {}; valid conditions: {expected}",
                 claims.len()

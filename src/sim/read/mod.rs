@@ -29,9 +29,9 @@ use super::scenario::Scenario;
 /// Maximum size of a scenario file, in bytes.
 const MAX_FILE: usize = 1024 * 1024;
 /// Maximum duration of a scenario, in days.
-const LONGEST_DAYS: u64 = 31;
+const MAX_DAYS: u64 = 31;
 /// Maximum duration of a scenario with jobs, whose idle time is skipped.
-const LONGEST_DAYS_WITH_JOBS: u64 = 366;
+const MAX_DAYS_WITH_JOBS: u64 = 366;
 /// The default start time of a scenario, which is a Monday at midnight UTC.
 const DEFAULT_START: &str = "2026-03-02T00:00:00Z";
 
@@ -129,7 +129,7 @@ fn duration(file: &Section<'_>) -> Option<u64> {
         file.missing("duration", "10m");
     }
     let duration_ms = file.duration_ms("duration", Zero::Refused)?;
-    let days = if file.has("jobs") { LONGEST_DAYS_WITH_JOBS } else { LONGEST_DAYS };
+    let days = if file.has("jobs") { MAX_DAYS_WITH_JOBS } else { MAX_DAYS };
     if duration_ms > days * 24 * 3_600_000 {
         file.problem("duration", format!("the scenario is longer than the maximum of {days} days"));
         return None;

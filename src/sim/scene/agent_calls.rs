@@ -1,4 +1,4 @@
-//! Handles the calls of the simulated agents, as the API would.
+//! Handles calls from the simulated agents in place of the control plane's API server.
 
 use std::{sync::Arc, time::Duration};
 

@@ -29,7 +29,7 @@ pub(crate) struct Hardware {
     faults: BTreeMap<String, Fault>,
     /// Repairs in progress, with their end times. The time is `u64::MAX` during a wait for a host.
     repairs: BTreeMap<String, (RepairAction, u64)>,
-    /// The machines that have given up a broken host and wait for another, oldest first.
+    /// The machines that are waiting for a host to replace their broken one, longest wait first.
     moves: VecDeque<Move>,
     /// The times at which broken, unallocated hosts return to the reservation.
     hosts_back_ms: Vec<u64>,
@@ -119,7 +119,8 @@ impl Hardware {
         !needs_host
     }
 
-    /// Sends a machine's host to repair. The machine gets the next free host, which may be its own.
+    /// Sends a machine's host to repair. The machine gets the next free host, which may be the same
+    /// host once it is repaired.
     fn begin_move(&mut self, one: Move, now_ms: u64) {
         let fault = self.faults.get_mut(&one.machine);
         let takes_ms =
@@ -179,7 +180,7 @@ mod tests {
 
     const HOUR_MS: u64 = 3_600_000;
 
-    /// Returns a full reservation whose two machines were reported at time 0.
+    /// Returns a fully used reservation whose two machines were reported as faulty at time 0.
     fn reported(repair_hours: [u64; 2]) -> Hardware {
         let mut hardware = Hardware { reservation: Some(2), ..Hardware::default() };
         ["a", "b"].into_iter().for_each(|machine| hardware.allocate(machine, 0, 0));

@@ -1,4 +1,5 @@
-//! The format is that of `fault_trace.json` in <https://github.com/stepfun-ai/InfiniteHBD-Trace>.
+//! Reads recorded machine faults in the format of `fault_trace.json` in
+//! <https://github.com/stepfun-ai/InfiniteHBD-Trace>.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -17,8 +18,8 @@ use super::plan::{FailureKind, Symptom};
 const MAX_MIB: u64 = 16;
 /// Maximum time of an event, in days.
 const MAX_DAYS: f64 = 3_650.0;
-/// A trace does not record what fixed a fault. One that ended within this time is assumed to have
-/// needed no new hardware.
+/// A fault that ended within this time is assumed to have needed no new hardware. Traces do not
+/// record how a fault was fixed.
 const TRANSIENT_MS: u64 = 3_600_000;
 const DOUBLE_BIT_ERROR: Symptom = Symptom::Xid(48);
 const FELL_OFF_THE_BUS: Symptom = Symptom::Xid(79);
@@ -101,7 +102,9 @@ impl Trace {
         let bytes = File::open(path)
             .and_then(|file| navarch_host::read_at_most(file, MAX_MIB << 20))
             .map_err(|error| format!("cannot read {name}: {error}"))?
-            .ok_or_else(|| format!("{name} is larger than {MAX_MIB} MiB; keep a shorter period"))?;
+            .ok_or_else(|| {
+                format!("{name} is larger than {MAX_MIB} MiB; trim the trace to a shorter period")
+            })?;
         Self::parse(&bytes).map_err(|problem| format!("{name}: {problem}"))
     }
 

@@ -146,7 +146,8 @@ impl Workload {
             unnoticed && now_ms < self.failed_ms + 2 * fleet.settings().heartbeat_timeout_ms;
         let settles =
             self.event_index != fleet.last_event_index() || now_ms < self.changed_ms + SETTLE_MS;
-        // Verification needs health reports, and the agents send none during skipped time.
+        // Do not skip time while a repair is being verified. Verification needs health reports, and
+        // agents send none during skipped time.
         let verifies = fleet.operations().any(|(_, one)| one.step() == Some(Step::Verify));
         if !self.plan.skips_idle_time || settles || awaits_notice || verifies {
             return 0;

@@ -41,7 +41,7 @@ impl Machine {
             "NVLINK system": {"value": "Failure", "overflow": [links.join(", ")]},
         });
         let gpu = json!({"value": "Failure", "children": {"Errors": {"children": systems}}});
-        // An idle IMEX daemon is no fault.
+        // DCGM also reports an idle IMEX daemon, which the agent must not treat as a fault.
         let imex = json!({"NVLINK system": {"value": "Failure", "overflow": ["IMEX daemon status is -3"]}});
         let none = json!({"value": "Failure", "children": {"Errors": {"children": imex}}});
         let report =

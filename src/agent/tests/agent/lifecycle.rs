@@ -197,7 +197,7 @@ async fn agent_retries_a_rejected_registration_after_the_delay_that_the_server_s
     let details = ErrorDetails::with_retry_info(Some(Duration::ZERO));
     let refused = Status::with_error_details(Code::AlreadyExists, "unknown secret", details);
     script.lock().errors.push_back((mock.address.clone(), refused));
-    // The clock stands still, so a backoff would never end.
+    // The fake clock never advances, so the agent registers only if it retries without a backoff.
     let agent = start(&[&mock], AgentConfig::new("n1"), Clock::fake(FakeClock::new(0)));
     script.until("a registration", |state| !state.registrations.is_empty()).await;
     agent.end().await;
@@ -315,7 +315,7 @@ async fn agent_restarts_its_long_poll_when_a_heartbeat_response_shows_a_pending_
     let mock = MockReplica::start(&script);
     let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
     script.until("the second heartbeat", |state| state.heartbeats.len() >= 2).await;
-    // Adding the command this way does not wake the waiting poll.
+    // Queue the command without waking the pending long poll, so that only a heartbeat reveals it.
     script.lock().commands.push(command("c1", NodeCommandType::RunDiagnostic));
     script.until("the acknowledgment", |state| !state.acknowledged.is_empty()).await;
     assert!(script.lock().heartbeats.len() < 15, "the poll ran until its timeout");

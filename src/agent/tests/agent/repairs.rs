@@ -125,7 +125,8 @@ async fn agent_delays_a_repair_until_it_can_confirm_that_the_command_was_not_can
 
 #[test]
 fn repair_script_stops_the_fabric_manager_during_a_reset() {
-    // The shell functions replace the programs, and the empty PATH keeps the real ones out of reach.
+    // Shell functions mock `systemctl` and `nvidia-smi`. The invalid PATH ensures that the real
+    // programs cannot run.
     let stubs = "PATH=/nonexistent; systemctl() { [ $1 = --quiet ] || echo \"$@\"; }; \
                  nvidia-smi() { echo reset; }; . \"$0\"";
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/systemd/navarch-repair");
