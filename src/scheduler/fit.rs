@@ -87,7 +87,7 @@ impl PoolWork<'_> {
             (elsewhere @ Fit::Elsewhere(_), _) => elsewhere,
             (_, Some(why)) => Fit::No(why.clone()),
             (Fit::Yes(_) | Fit::Unknown, _) if self.unplaceable.contains_key(&work.id) => {
-                Fit::No("something that an idle node did not provide".to_owned())
+                Fit::No("an unknown requirement (it stayed pending despite idle nodes)".to_owned())
             }
             (fit, None) => fit,
         }

@@ -46,7 +46,7 @@ pub(super) fn address(files: &mut Files, entry: &Path) -> Option<String> {
 /// Returns whether a device that has left `/sys/class/CLASS` was assigned to a virtual machine, a
 /// program or another network namespace. In the last case, the device's `CLASS` directory appears
 /// empty.
-pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str) -> bool {
+pub(super) fn is_passed_through(files: &mut Files, sys: &Path, address: &str, class: &str) -> bool {
     let device = sys.join("bus/pci/devices").join(address);
     let Some(driver) = files.link_name(&device.join("driver")) else { return false };
     let is_empty = |path: &Path| Ok(fs::read_dir(path)?.next().is_none());
@@ -57,20 +57,25 @@ pub(super) fn is_lent(files: &mut Files, sys: &Path, address: &str, class: &str)
 /// Counts the physical devices of a sysfs class that are assigned to a virtual machine, a program
 /// or another network namespace, excluding the `known` PCI addresses. It searches the PCI bus,
 /// because a device assigned before the first scan was never seen in `/sys/class`.
-pub(super) fn count_lent(files: &mut Files, sys: &Path, class: &str, known: &[&str]) -> u32 {
+pub(super) fn count_passed_through(
+    files: &mut Files,
+    sys: &Path,
+    class: &str,
+    known: &[&str],
+) -> u32 {
     // The PCI classes of NVMe, Ethernet and InfiniBand controllers (include/linux/pci_ids.h).
     let codes: &[&str] = if class == "nvme" { &["0x0108"] } else { &["0x0200", "0x0207"] };
     let devices = sys.join("bus/pci/devices");
     let addresses = files.names(&devices).unwrap_or_default();
-    let lent = addresses.iter().filter(|address| {
+    let passed_through = addresses.iter().filter(|address| {
         let device = devices.join(address);
         let has_code = |text: String| codes.iter().any(|code| text.starts_with(code));
         !known.contains(&address.as_str())
             && files.text(&device.join("class")).is_ok_and(has_code)
             && !files.exists(&device.join("physfn"))
-            && is_lent(files, sys, address, class)
+            && is_passed_through(files, sys, address, class)
     });
-    u32::try_from(lent.count()).unwrap_or(u32::MAX)
+    u32::try_from(passed_through.count()).unwrap_or(u32::MAX)
 }
 
 /// Lists the fabric cards. `known` holds the cards from the last scan, and `ignored` the names of

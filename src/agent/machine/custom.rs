@@ -8,7 +8,7 @@ use navarch_proto::api::{GetMachineChecksResponse, MachineCheckSettings};
 
 use super::{
     escapes,
-    scan::{Sign, State},
+    scan::{Finding, State},
 };
 use crate::{Diagnostic, command_history::Outcome};
 
@@ -31,12 +31,12 @@ pub(super) async fn run(
     (name, program): (&str, &Diagnostic),
     settings: &MachineCheckSettings,
     clock: &Clock,
-) -> Sign {
+) -> Finding {
     let limit = settings.timeout_ms.map_or(TIMEOUT, Duration::from_millis);
     let outcome = program.run(name, clock, limit, "").await;
     let (state, message) = read(&outcome, settings.nonzero_fails);
     let (check, id, component) = (name.to_owned(), String::new(), String::new());
-    Sign { check, id, component, state, message, at_ms: 0 }
+    Finding { check, id, component, state, message, at_ms: 0 }
 }
 
 fn read(outcome: &Outcome, nonzero_fails: bool) -> (State, String) {
@@ -87,8 +87,8 @@ mod tests {
                 arguments: vec!["-c".into(), script.into()],
             };
             let settings = MachineCheckSettings { nonzero_fails, ..Default::default() };
-            let sign = run(("mine", &program), &settings, &Clock::system()).await;
-            assert_eq!((sign.state, &*sign.message), (state, message), "{script}");
+            let finding = run(("mine", &program), &settings, &Clock::system()).await;
+            assert_eq!((finding.state, &*finding.message), (state, message), "{script}");
         }
     }
 
@@ -99,9 +99,9 @@ mod tests {
             nonzero_fails: true,
             ..Default::default()
         };
-        let sign =
+        let finding =
             run(("mine", &"/bin/sleep 60".parse().unwrap()), &settings, &Clock::system()).await;
-        assert_eq!(sign.state, State::Unknown);
+        assert_eq!(finding.state, State::Unknown);
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(super) fn check(scan: &mut Scan<'_>, gpus: &[GpuLinks]) {
     let Some(total) = total.filter(|_| !gpus.is_empty()) else { return };
     scan.memory.best("nvlinks", total);
     let is_explained =
-        scan.signs.iter().any(|one| one.check == "nvlink-down" && one.state != State::Good);
+        scan.findings.iter().any(|one| one.check == "nvlink-down" && one.state != State::Good);
     let expected = scan.expected("nvlinks", |one| one.nvlinks, total);
     if let Some(expected) = expected.filter(|one| total < one.count && !is_explained) {
         let (state, wanted, source) = (scan.absent(), expected.count, expected.source);

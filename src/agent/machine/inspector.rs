@@ -18,7 +18,7 @@ use super::{
     memory::Memory,
     mounts::{self, Mount},
     nvme, pci, port_counters, ports, ram, results,
-    scan::{Scan, Sign},
+    scan::{Finding, Scan},
     versions::{self, Facts},
 };
 use crate::{
@@ -54,7 +54,7 @@ pub(super) struct Round {
     /// The GPU states from the driver. Error counters are read only in a round in which this is
     /// set.
     pub(super) gpus: Option<Result<Vec<GpuLinks>, GpuError>>,
-    pub(super) custom: Vec<Sign>,
+    pub(super) custom: Vec<Finding>,
     /// Whether a problem must last for its check's configured delays before it takes effect. This
     /// is false for a one-time inspection.
     pub(super) waits: bool,
@@ -72,7 +72,7 @@ pub(super) struct Inspector {
     drives: nvme::Drives,
     /// The files that the last fast scan and the last slow scan have read.
     last_read: [Vec<PathBuf>; 2],
-    slow_signs: Vec<Sign>,
+    slow_findings: Vec<Finding>,
     facts: Facts,
 }
 
@@ -105,7 +105,7 @@ impl Inspector {
             pci: pci::Devices::default(),
             drives: nvme::Drives::new(),
             last_read: Default::default(),
-            slow_signs: Vec::new(),
+            slow_findings: Vec::new(),
             facts: Facts::new(),
         }
     }
@@ -123,11 +123,15 @@ impl Inspector {
             (self.memory.open.clone(), self.memory.lasting.clone(), self.memory.ports.len());
         let kind = usize::from(round.gpus.is_some());
         self.files.begin_scan(std::mem::take(&mut self.last_read[kind]));
-        let signs = self.scan(round);
+        let findings = self.scan(round);
         self.last_read[kind] = self.files.end_scan();
-        let signs = signs.iter().chain(&self.slow_signs).chain(&round.custom);
-        let results =
-            results::conclude(&mut self.memory, &self.settings, signs, (round.now_ms, round.waits));
+        let findings = findings.iter().chain(&self.slow_findings).chain(&round.custom);
+        let results = results::conclude(
+            &mut self.memory,
+            &self.settings,
+            findings,
+            (round.now_ms, round.waits),
+        );
         for name in ["ports", "gbps", "nvme", "nvlinks"] {
             self.facts.extend(
                 self.memory.best.get(name).map(|count| (name.to_owned(), count.to_string())),
@@ -141,11 +145,11 @@ impl Inspector {
         (results, self.facts.clone())
     }
 
-    fn scan(&mut self, round: &Round) -> Vec<Sign> {
+    fn scan(&mut self, round: &Round) -> Vec<Finding> {
         let Self { paths, files, memory, settings, cards, .. } = self;
         let (sys, proc_dir) = (paths.sys_dir.as_deref(), &*paths.proc_dir);
         let mut scan =
-            Scan { files, memory, settings, proc_dir, now_ms: round.now_ms, signs: Vec::new() };
+            Scan { files, memory, settings, proc_dir, now_ms: round.now_ms, findings: Vec::new() };
         let (mut drives, mounts): (_, Vec<Mount>) =
             (Vec::new(), mounts::check(&mut scan, sys.is_some()));
         // If a container loses its sysfs mount, every device would appear to be missing.
@@ -181,8 +185,8 @@ impl Inspector {
             log.read(|line| log_messages::read(&mut scan, sys, &mounts, line));
             scan.memory.log_position = log.position();
         }
-        let signs = std::mem::take(&mut scan.signs);
-        let Some(links) = &round.gpus else { return signs };
+        let findings = std::mem::take(&mut scan.findings);
+        let Some(links) = &round.gpus else { return findings };
         match links {
             Ok(links) => gpus::check(&mut scan, links),
             // A driver failure is already reported by the GPU health checks.
@@ -199,8 +203,8 @@ impl Inspector {
         }
         mounts::check_space(&mut scan, &mounts, watches_root);
         versions::check(&mut scan, sys, (cards, &drives, links), &mut self.facts);
-        self.slow_signs = scan.signs;
-        signs
+        self.slow_findings = scan.findings;
+        findings
     }
 
     /// Saves the state. A failure is only logged, because the disk may be the fault being reported.

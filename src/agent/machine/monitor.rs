@@ -16,7 +16,7 @@ use navarch_reports::machine_checks::{Action, COMPONENT, HOLD, result};
 use super::{
     MachineOptions, custom,
     inspector::{Inspector, Paths, Round, SCAN_MS, SLOW_SCAN_MS},
-    scan::{BOOT_GRACE, Sign, State, rule},
+    scan::{BOOT_GRACE, Finding, State, rule},
     versions::Facts,
 };
 use crate::{
@@ -50,7 +50,7 @@ struct Latest {
     facts: Facts,
     /// The last result of each custom check, with the sequence number of the repair that preceded
     /// it.
-    custom: BTreeMap<String, (u64, Sign)>,
+    custom: BTreeMap<String, (u64, Finding)>,
     /// The sequence number of the repair that preceded the last full inspection, and the time of
     /// that inspection.
     inspected: Option<(u64, u64)>,
@@ -183,8 +183,8 @@ impl Monitor {
             let latest = self.latest();
             // A failure from before a repair says nothing about whether the repair helped.
             let current = latest.custom.iter().filter(|(_, (after, _))| *after == repair);
-            let signs = current.map(|(name, (_, sign))| (name.clone(), sign.clone()));
-            (latest.settings.clone(), signs.collect())
+            let findings = current.map(|(name, (_, finding))| (name.clone(), finding.clone()));
+            (latest.settings.clone(), findings.collect())
         };
         let (inspector, paths, spawner) =
             (slot.take(), self.paths(&shared.config), Arc::clone(&self.spawner));
@@ -245,11 +245,11 @@ impl Monitor {
                 if !settings.idle_only || shared.probe.processes().await == Ok(0) {
                     let is_booting =
                         uptime(&shared.config.proc_dir).is_some_and(|up| up < BOOT_GRACE);
-                    let mut sign = custom::run((name, program), &settings, &shared.clock).await;
-                    failures = if sign.state == State::Bad { failures + 1 } else { 0 };
-                    is_final = !downgrade_failure(&mut sign, failures, is_booting);
-                    sign.at_ms = self.now_ms(shared);
-                    self.latest().custom.insert(name.clone(), (repair, sign));
+                    let mut finding = custom::run((name, program), &settings, &shared.clock).await;
+                    failures = if finding.state == State::Bad { failures + 1 } else { 0 };
+                    is_final = !downgrade_failure(&mut finding, failures, is_booting);
+                    finding.at_ms = self.now_ms(shared);
+                    self.latest().custom.insert(name.clone(), (repair, finding));
                 }
                 runs.insert(name, CustomRun { at: shared.clock.now(), repair, failures, is_final });
             }
@@ -278,16 +278,16 @@ impl CustomRun {
 
 /// Downgrades a custom check's first failure, and any failure while the machine boots, so that no
 /// repair starts. Returns whether the result was downgraded.
-fn downgrade_failure(sign: &mut Sign, failures: u32, is_booting: bool) -> bool {
+fn downgrade_failure(finding: &mut Finding, failures: u32, is_booting: bool) -> bool {
     match failures {
         1 => {
-            sign.state = State::Unknown;
-            sign.message = format!(
+            finding.state = State::Unknown;
+            finding.message = format!(
                 "the check failed once and will rerun shortly to confirm: {}",
-                sign.message
+                finding.message
             );
         }
-        2.. if is_booting => sign.state = State::Starting,
+        2.. if is_booting => finding.state = State::Starting,
         _ => return false,
     }
     true
@@ -296,15 +296,22 @@ fn downgrade_failure(sign: &mut Sign, failures: u32, is_booting: bool) -> bool {
 /// Adds an `Unknown` result for each custom check that failed before a repair or an agent restart
 /// and has not run since.
 fn with_pending(
-    mut signs: BTreeMap<String, Sign>,
+    mut findings: BTreeMap<String, Finding>,
     names: &[String],
     inspector: &Inspector,
     at_ms: u64,
-) -> Vec<Sign> {
+) -> Vec<Finding> {
     for check in inspector.open_checks().into_iter().filter(|check| names.contains(check)) {
         let message = "the check failed earlier, and has not run again yet".to_owned();
         let (id, component, state) = (String::new(), String::new(), State::Unknown);
-        signs.entry(check.clone()).or_insert(Sign { check, id, component, state, message, at_ms });
+        findings.entry(check.clone()).or_insert(Finding {
+            check,
+            id,
+            component,
+            state,
+            message,
+            at_ms,
+        });
     }
-    signs.into_values().collect()
+    findings.into_values().collect()
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    cards::{address, count_lent, is_lent},
+    cards::{address, count_passed_through, is_passed_through},
     files::{Files, Reading},
     scan::{Expected, MACHINE, Scan, State},
 };
@@ -66,7 +66,7 @@ pub(super) fn check(
     scan.memory.best("nvme", count);
     for (id, name) in scan.memory.drives.clone().iter().filter(|(id, _)| !present.contains(id)) {
         count += 1;
-        let (state, what) = match is_lent(scan.files, sys, id, "nvme") {
+        let (state, what) = match is_passed_through(scan.files, sys, id, "nvme") {
             true => (State::Good, "is in use by a virtual machine or a program"),
             false => (State::Bad, "has disappeared"),
         };
@@ -82,7 +82,9 @@ pub(super) fn check(
 fn note_shortfall(scan: &mut Scan<'_>, sys: &Path, count: u32, expected: &Expected) {
     let (wanted, source) = (expected.count, expected.source);
     let known: Vec<_> = scan.memory.drives.keys().map(String::as_str).collect();
-    let (state, cause) = match wanted - count <= count_lent(scan.files, sys, "nvme", &known) {
+    let (state, cause) = match wanted - count
+        <= count_passed_through(scan.files, sys, "nvme", &known)
+    {
         true => {
             (State::Warning, "; a drive that a virtual machine or a program uses may be the cause")
         }

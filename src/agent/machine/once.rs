@@ -11,7 +11,7 @@ use navarch_reports::machine_checks::{Action, problem, result};
 use super::{
     MachineOptions, custom,
     inspector::{Inspector, Paths, Round},
-    scan::{Sign, rule},
+    scan::{Finding, rule},
 };
 use crate::{
     AgentConfig,
@@ -45,7 +45,7 @@ pub async fn check_once(
 ) -> io::Result<MachineReport> {
     let settings = GetMachineChecksResponse { checks: Some(checks), ..Default::default() };
     let probe = GpuProbe::start(Arc::clone(&config.gpus), clock.clone(), &**spawner)?;
-    let mut custom: Vec<Sign> = Vec::new();
+    let mut custom: Vec<Finding> = Vec::new();
     for (name, program) in
         options.checks.iter().filter(|(name, _)| rule(&settings, name).action != Action::Off)
     {

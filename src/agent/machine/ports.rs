@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use super::{
-    cards::{Card, count_lent, is_lent},
+    cards::{Card, count_passed_through, is_passed_through},
     memory::KnownPort,
     scan::{MACHINE, Part, Scan, State},
 };
@@ -143,7 +143,7 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
         (State::Good, "has joined a bond")
     } else if cards.iter().any(|card| card.address == address) {
         (State::Unknown, "is missing, but its network card is still present")
-    } else if is_lent(scan.files, sys, address, "infiniband") {
+    } else if is_passed_through(scan.files, sys, address, "infiniband") {
         (State::Unknown, "is in use by a virtual machine or a container")
     } else {
         (State::Bad, "has disappeared along with its network card")
@@ -215,7 +215,7 @@ fn explain_shortfall(
         return (State::TurnedOff, "; a network interface was administratively disabled");
     }
     let known: Vec<_> = scan.memory.ports.keys().map(|id| address_of(id)).collect();
-    if missing - turned_off <= count_lent(scan.files, sys, "infiniband", &known) {
+    if missing - turned_off <= count_passed_through(scan.files, sys, "infiniband", &known) {
         return (
             State::Warning,
             "; a card that a virtual machine or a container uses may be the cause",

@@ -30,7 +30,7 @@ pub(super) enum State {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Sign {
+pub(super) struct Finding {
     pub(super) check: String,
     /// Identifies the checked component, such as a port or a drive, within this boot.
     pub(super) id: String,
@@ -57,7 +57,7 @@ pub(super) struct Scan<'a> {
     pub(super) settings: &'a GetMachineChecksResponse,
     pub(super) proc_dir: &'a Path,
     pub(super) now_ms: u64,
-    pub(super) signs: Vec<Sign>,
+    pub(super) findings: Vec<Finding>,
 }
 
 pub(super) fn rule(settings: &GetMachineChecksResponse, check: &str) -> Rule {
@@ -86,7 +86,7 @@ impl<'a> Scan<'a> {
 
     pub(super) fn note(&mut self, check: &str, part: Part<'_>, state: State, message: String) {
         let (check, id, component) = (check.to_owned(), part.0.to_owned(), part.1.to_owned());
-        self.signs.push(Sign { check, id, component, state, message, at_ms: self.now_ms });
+        self.findings.push(Finding { check, id, component, state, message, at_ms: self.now_ms });
     }
 
     /// Records an unknown result for checks that could not run, so that their open problems do not

@@ -238,7 +238,7 @@ async fn job_that_does_not_start_on_an_idle_node_causes_no_scale_up_until_an_ope
     world.run(80).await;
     assert_eq!(world.pool().target, 1);
     world.run(40).await;
-    let expected = "job 9 is waiting for something that an idle node did not provide; the scheduler's reason: Resources";
+    let expected = "job 9 is waiting for an unknown requirement (it stayed pending despite idle nodes); the scheduler's reason: Resources";
     assert_eq!(world.pool().target, 0);
     assert_eq!(world.pool().demand.as_ref().unwrap().not_counted, [expected]);
     world.fleet.accept(Kind::RetryPool(RetryPool { pool: "a".to_owned(), ..RetryPool::default() }));
