@@ -95,6 +95,11 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
             keys.0, keys.1
         ));
     }
+    // Adopting a machine whose launch was given up would terminate it. The orphans controller drains
+    // such a machine first.
+    if fleet.has_operations() && fleet.instance(&instance_id).is_some_and(|one| one.is_finished()) {
+        return Step::Nothing;
+    }
     if let Some(known) = fleet.instance(&instance_id)
         && let Some(its) = &known.provider_ref
         && known.may_have_machine()

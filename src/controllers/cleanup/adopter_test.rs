@@ -155,3 +155,20 @@ async fn machine_listed_by_two_providers_is_imported_under_the_provider_that_lau
     assert_eq!(world.reconcile(&mut adopter).steps, 1);
     assert_eq!(world.instance("i9").provider.as_str(), "other");
 }
+
+#[tokio::test]
+async fn restore_does_not_terminate_a_machine_that_appeared_after_its_launch_timed_out() {
+    use navarch_proto::fleet::{FailInstance, FailureKind};
+
+    let world = TestFleet::new(vec![pool("a", 0, 4)]);
+    world.raise_level_to(2);
+    world.order("i1", "a");
+    let (instance_id, kind) = ("i1".to_owned(), FailureKind::LaunchTimeout.into());
+    world.accept(Kind::FailInstance(FailInstance { instance_id, kind, ..Default::default() }));
+    world.register("m-i1", "z1", Some("a"));
+    world.accept(begin());
+    world.clouds["other"].list_from_now(Vec::new());
+    world.cloud().list_from_now(vec![machine("m-i1", "i1", "running")]);
+    world.reconcile(&mut Adopter::new(Arc::clone(&world.providers)));
+    assert_eq!(world.instance("i1").state, InstanceState::Failed);
+}
