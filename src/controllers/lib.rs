@@ -105,7 +105,10 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         .scheduler_work()
         .set(Arc::new(move |fleet, node, now| polled.is_busy(fleet, node, now)));
     let bootstrapper = providers.ssh().map(|ssh| -> Box<dyn Controller> {
-        Box::new(Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone()))
+        Box::new(
+            Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone())
+                .with_schedulers(schedulers.clone()),
+        )
     });
     let mut all: Vec<Box<dyn Controller>> = vec![
         Box::new(

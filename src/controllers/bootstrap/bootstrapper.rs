@@ -10,7 +10,9 @@ use futures::{
     future::{BoxFuture, FutureExt as _},
     stream::FuturesUnordered,
 };
-use navarch_fleet::{EventKind, FleetState, Instance, InstanceId, InstanceState, ProviderName};
+use navarch_fleet::{
+    EventKind, FleetState, Instance, InstanceId, InstanceState, LogTime, ProviderName,
+};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::{Machine, ProviderError, set_up::set_up_of};
@@ -25,6 +27,7 @@ use super::{
 use crate::{
     Providers,
     periods::{BUSY_PERIOD, IDLE_PERIOD},
+    scheduling::schedulers::Schedulers,
 };
 
 const NAME: &str = "bootstrapper";
@@ -40,6 +43,7 @@ pub(crate) struct Bootstrapper {
     providers: Arc<Providers>,
     access: Arc<SshAccess>,
     set_ups: SetUps,
+    schedulers: Schedulers,
     machines: BTreeMap<InstanceId, SetUp>,
     /// Setup failures that have not been committed to the log yet.
     failed: BTreeMap<InstanceId, String>,
@@ -68,11 +72,17 @@ impl Bootstrapper {
             providers,
             access,
             set_ups,
+            schedulers: Schedulers::default(),
             machines: BTreeMap::new(),
             failed: BTreeMap::new(),
             calls: FuturesUnordered::new(),
             busy: BTreeMap::new(),
         }
+    }
+
+    /// Makes the controller keep a machine on which a scheduler has already started work.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
+        Self { schedulers, ..self }
     }
 
     /// Starts tracking new machines and drops those that are gone. A machine whose agent has
@@ -224,7 +234,14 @@ impl Bootstrapper {
         for (id, reason) in &self.failed {
             match fleet.instance(id.as_str()) {
                 Some(one) if one.state == InstanceState::PendingRegistration => {
-                    steps.push(fail(one, reason));
+                    let now_ms = leader.now_ms();
+                    let denial =
+                        fleet.gate(LogTime::from_ms(now_ms)).check_instance(one, false).err();
+                    let work = || self.schedulers.work_without_agent(&fleet, one, now_ms);
+                    match denial.map(|denial| denial.reason).or_else(work) {
+                        Some(why) => report.fail(format!("{id}: {reason}; not terminated: {why}")),
+                        None => steps.push(fail(one, reason)),
+                    }
                 }
                 Some(_) | None => served.push((id.clone(), reason.clone())),
             }

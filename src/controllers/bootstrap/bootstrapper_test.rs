@@ -352,3 +352,20 @@ async fn setup_timeouts_do_not_run_while_machine_boots() {
         );
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn failed_setup_keeps_a_machine_whose_jobs_are_unknown() {
+    use navarch_proto::fleet::{NotifierSpec, SlurmSpec};
+
+    let slurm = Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
+    let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() };
+    for notifier in [Some(notifier), None] {
+        let is_kept = notifier.is_some();
+        let pool = PoolSpec { notifier, ..with_commands("a", &["one"]) };
+        let mut fixture = Fixture::of(fleet_at("http", pool));
+        fixture.world.launched("i1", "a");
+        fixture.machines.answer((0..3).map(|_| ended(1, "")));
+        fixture.run(60).await;
+        assert_eq!(fixture.world.instance("i1").is_live(), is_kept);
+    }
+}

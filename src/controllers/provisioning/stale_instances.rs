@@ -128,8 +128,7 @@ impl StaleInstances {
                  explain node {node}` to see why it is not linked to the instance"
             ));
         }
-        let names = [instance.id.as_str(), machine];
-        self.schedulers.work_without_node(fleet, instance.pool.as_str(), &names, now_ms)
+        self.schedulers.work_without_agent(fleet, instance, now_ms)
     }
 
     fn plan(&self, fleet: &FleetState, now_ms: u64, report: &mut Report) -> Vec<Kind> {

@@ -131,3 +131,21 @@ async fn states_of_many_booting_machines_are_polled_with_one_list_call_to_the_pr
     assert_eq!(world.cloud().take_calls(), Vec::<Call>::new(), "no machine may be read by ID");
     assert_eq!(world.events("instance-booted").len(), 10);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn paused_pool_keeps_a_machine_whose_agent_has_not_registered() {
+    use navarch_proto::fleet::{PausePool, RecordBoot};
+
+    let world = launched(pool("a", 0, 5), 2);
+    world.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
+    for paused in [true, false] {
+        world.accept(Kind::PausePool(PausePool {
+            pool: "a".to_owned(),
+            paused,
+            ..Default::default()
+        }));
+        world.advance(700).await;
+        world.reconcile(&mut controller(&world));
+        assert_eq!(world.instance("i1").is_live(), paused);
+    }
+}

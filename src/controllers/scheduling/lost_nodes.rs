@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
-use navarch_fleet::{FleetState, Liveness, Node, PoolName};
+use navarch_fleet::{FleetState, Instance, Liveness, Node, PoolName};
 
 use super::{
     occupation::describe_work,
@@ -176,6 +176,23 @@ impl Schedulers {
         };
         let work = describe_work(&view.unmatched_busy_named(names)?.work);
         Some(Protection::Busy { scheduler: view.name, work }.to_string())
+    }
+
+    /// Returns evidence that an instance whose agent has not registered may be running work.
+    pub(crate) fn work_without_agent(
+        &self,
+        fleet: &FleetState,
+        instance: &Instance,
+        now_ms: u64,
+    ) -> Option<String> {
+        let names = [instance.id.as_str(), instance.provider_ref.as_ref()?.as_str()];
+        self.work_without_node(fleet, instance.pool.as_str(), &names, now_ms).or_else(|| {
+            let SchedulerAnswer::Fresh(view) = self.of(fleet, &instance.pool, now_ms) else {
+                return None;
+            };
+            let name = view.busy_alias(fleet, instance)?.name.clone();
+            Some(Protection::Unidentified { scheduler: view.name, name }.to_string())
+        })
     }
 }
 

@@ -168,3 +168,18 @@ async fn protected_node_that_is_not_ready_still_counts_toward_demand() {
     world.poll().await;
     assert_eq!(world.fleet.fleet().pool("a").unwrap().demand.as_ref().unwrap().nodes, Some(2));
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_keeps_an_unregistered_machine_that_may_be_an_unidentified_busy_node() {
+    let mut world = joined(1).await;
+    world.scale(2);
+    world.fleet.launched("i2", "a");
+    world.slurm.join("unnamed", "");
+    world.scale(0);
+    for jobs in [&["job 17"][..], &[]] {
+        world.slurm.run("unnamed", jobs);
+        world.poll().await;
+        world.scale_down();
+        assert_eq!(world.fleet.instance("i2").is_live(), !jobs.is_empty());
+    }
+}

@@ -60,9 +60,32 @@ impl SchedulerView {
             let (name, work) = (&seen.name, describe_work(&seen.work));
             return Some(format!("{} node {name} has no agent, and runs {work}", self.name));
         }
-        let seen = self.node(fleet.node_of_instance(instance.id.as_str())?.id.as_str())?;
+        let Some(node) = fleet.node_of_instance(instance.id.as_str()) else {
+            let name = &self.busy_alias(fleet, instance)?.name;
+            return Some(format!(
+                "the busy {} node {name} may be instance {}, whose agent has not registered",
+                self.name, instance.id
+            ));
+        };
+        let seen = self.node(node.id.as_str())?;
         let why = seen.protection.as_ref()?;
         Some(format!("{} node {} is protected, because {why}", self.name, seen.name))
+    }
+
+    /// Returns an unidentified busy scheduler node in the instance's pool that may be its machine.
+    pub(super) fn busy_alias(
+        &self,
+        fleet: &FleetState,
+        instance: &Instance,
+    ) -> Option<&SchedulerNode> {
+        let is_other = |id: &String| {
+            fleet.find_instance(id).is_some_and(|one| one.id != instance.id && one.is_live())
+        };
+        self.busy_since(fleet, Some(instance)).find(|seen| {
+            seen.is_responding
+                && is_of_pool(fleet, instance.pool.as_str(), seen)
+                && !seen.machine_ids.iter().any(is_other)
+        })
     }
 
     /// Returns the busy scheduler node of a machine whose agent has not registered.

@@ -171,6 +171,8 @@ impl Gate<'_> {
             return Ok(Permit(()));
         }
         rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
+        let pool = self.fleet.pool(instance.pool.as_str()).filter(|_| !by_operator);
+        pool.and_then(|pool| rules::paused(pool)).map_or(Ok(()), Err)?;
         let node = self.fleet.node_of_instance(instance.id.as_str());
         let denial = node.filter(|node| !by_operator && !node.is_gone()).and_then(|node| {
             let reason = format!("node {} runs on the machine, and may have work", node.id);

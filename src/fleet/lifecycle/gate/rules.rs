@@ -5,7 +5,7 @@ use navarch_proto::fleet::Witness;
 use super::{Denial, GateRule, Request};
 use crate::{
     lifecycle::{Cause, Condition, Step},
-    model::{BreakerKey, SchedulingState},
+    model::{BreakerKey, Pool, SchedulingState},
     state::FleetState,
     time::LogTime,
 };
@@ -45,6 +45,11 @@ pub(super) fn observed(fleet: &FleetState, provider: &str) -> Option<Denial> {
          nothing"
     );
     GateRule::Observe.deny(reason, None)
+}
+
+pub(super) fn paused(pool: &Pool) -> Option<Denial> {
+    let reason = pool.paused.then(|| format!("pool {} is paused", pool.name))?;
+    GateRule::Pause.deny(reason, pool.paused_until)
 }
 
 fn objection(applies: bool, reason: &str) -> Option<Objection> {
@@ -87,10 +92,10 @@ impl Request<'_> {
     }
 
     fn pause(&self) -> Option<Objection> {
-        let pool = self.fleet.pool(self.node.pool.as_ref()?.as_str()).filter(|pool| pool.paused)?;
+        let denial = paused(self.fleet.pool(self.node.pool.as_ref()?.as_str())?)?;
         let is_exempt = self.step == Step::Preflight
             || (self.is_near() && self.step != Step::LaunchReplacement);
-        (!is_exempt).then(|| (format!("pool {} is paused", pool.name), pool.paused_until))
+        (!is_exempt).then_some((denial.reason, denial.until))
     }
 
     fn maintenance(&self) -> Option<Objection> {
