@@ -3,7 +3,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState, LogTime, Node};
 use navarch_proto::{
-    api::{CheckVerdict, Sweep, SweepState},
+    api::{ActiveCheck, CheckVerdict, Sweep, SweepState},
     fleet::{AdvanceSweep, proposal::Kind},
 };
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -78,11 +78,14 @@ impl Checks {
         let Some((pool, spec)) = fleet.pool(&sweep.pool).zip(spec) else {
             return Some("the pool is being removed");
         };
-        let is_configured = |name| spec.active_checks.iter().any(|one| one.name == name);
+        let started = sweep.check.clone().unwrap_or_default();
+        let Some(check) = spec.active_checks.iter().find(|one| one.name == started.name) else {
+            return Some("the check was removed from the configuration");
+        };
         if pool.paused {
             Some("the pool was paused")
-        } else if !sweep.check.as_ref().is_some_and(|check| is_configured(check.name.as_str())) {
-            Some("the check was removed from the configuration")
+        } else if *check != (ActiveCheck { when: check.when.clone(), ..started }) {
+            Some("the check's settings were changed")
         } else {
             (routine::gives_way(sweep.trigger()) && self.0.has_waiting_jobs(fleet, &pool.name, now))
                 .then_some("jobs may be waiting for the nodes")

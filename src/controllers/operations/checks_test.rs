@@ -211,3 +211,14 @@ async fn opening_a_circuit_breaker_stops_active_checks_without_passing_or_failin
     assert!(fleet.sweep().runs[0].message.ends_with("is affected by an open circuit breaker"));
     assert_eq!(fleet.sweep().message, "0 passed, 0 faulty, 5 without a verdict");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn running_check_blames_no_node_after_its_minimum_bandwidth_is_lowered() {
+    let (mut fleet, _) = checked(&[]).await;
+    fleet.utilization = 0.0;
+    fleet.start_sweep().await;
+    fleet.configure(|spec| spec.pools[0].active_checks[0].min_bytes_per_second = 1);
+    fleet.run(2).await;
+    fleet.measure(NODE).await;
+    assert_eq!((fleet.sweep().state(), &*fleet.progress(NODE)), (SweepState::Canceled, "none"));
+}
