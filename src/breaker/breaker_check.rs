@@ -19,7 +19,7 @@ pub struct BreakerCheck<'a> {
 }
 
 impl<'a> BreakerCheck<'a> {
-    /// Creates a check of the given fleet state.
+    /// Prepares to evaluate the circuit breakers against the given fleet state.
     pub fn new(
         fleet: &'a FleetState,
         liveness: &'a Liveness,

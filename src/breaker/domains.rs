@@ -57,8 +57,8 @@ impl<'a> FailureRatios<'a> {
         let is_affected =
             |one: &&DomainGroup<'_>| one.group.is_tripped || self.judge(&one.group).mass;
         let mut affected: Vec<_> = self.domains.values().filter(is_affected).collect();
-        // If two domains have the same nodes, the one with the longer, more specific path is
-        // preferred.
+        // If two failure domains have the same nodes, the breaker opens for the one with the
+        // longer, more specific topology path.
         affected.sort_by_key(|DomainGroup { group, .. }| {
             (!group.is_tripped, Reverse((group.counts().size, group.key.name.matches('/').count())))
         });

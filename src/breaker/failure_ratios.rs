@@ -22,7 +22,7 @@ pub struct FailureRatios<'a> {
     whole: Group,
     pools: HashMap<&'a str, Group>,
     zones: HashMap<ZoneName<'a>, Group>,
-    /// The counts for each failure domain. Empty below feature level 2.
+    /// The node counts for each failure domain. Empty below feature level 2.
     pub(crate) domains: Domains<'a>,
     /// Whether any node is sending heartbeats.
     any_heartbeat: bool,
@@ -33,9 +33,9 @@ pub struct Group {
     /// The breaker that these nodes belong to.
     pub key: BreakerKey,
     share: Share,
-    /// Only unhealthy verdicts after this time count toward the breaker threshold. The time is one
-    /// breaker window before now or, if the breaker is open, one window before it opened. An
-    /// operator must therefore clear the verdicts that opened the breaker.
+    /// Only nodes marked unhealthy after this time count toward the breaker threshold. It is the
+    /// start of the breaker's sliding time window, which stops moving while the breaker is open.
+    /// The nodes that opened the breaker therefore count until an operator clears their status.
     unhealthy_from_ms: u64,
     /// Whether an operator has forced the breaker closed.
     pub(crate) forced_closed: bool,
@@ -70,7 +70,8 @@ pub struct BreakerAssessment {
     /// Whether so many nodes are failing that Navarch must stop declaring nodes lost and replacing
     /// them.
     pub mass: bool,
-    /// Whether so few nodes are failing that the breaker can close if this lasts for a full window.
+    /// Whether so few nodes are failing that the breaker can close if this lasts for the breaker's
+    /// whole time window.
     pub calm: bool,
     /// The node counts that the assessment is based on.
     pub counts: BreakerCounts,
@@ -152,8 +153,8 @@ impl<'a> FailureRatios<'a> {
             any_heartbeat: false,
         };
         for one in nodes {
-            // A node lost before the current window is ignored, because it does not indicate a
-            // current outage and would keep the breaker open forever.
+            // A node lost before the breaker's sliding time window is ignored, because it does not
+            // indicate a current outage and would keep the breaker open forever.
             let long_lost = match &one.node.liveness {
                 Heartbeat::Lost(loss) => loss.at.plus_ms(window_ms).as_ms() <= now_ms,
                 Heartbeat::Beating => false,
@@ -223,8 +224,8 @@ impl<'a> FailureRatios<'a> {
         [&self.whole].into_iter().chain(self.pools.values()).chain(self.zones.values())
     }
 
-    /// Assesses one breaker scope. The fleet breaker opens when every zone exceeds the threshold or
-    /// no node sends heartbeats.
+    /// Decides whether the breaker of a group of nodes should open or may close. The fleet-wide
+    /// breaker opens when every zone exceeds the failure threshold or no node sends heartbeats.
     pub fn judge(&self, group: &Group) -> BreakerAssessment {
         let is_mostly = |one: &Group| one.share.is_above(self.settings.breaker_open_percent);
         let (mass, calm) = if group.key == self.whole.key {

@@ -76,7 +76,7 @@ impl<'a> HeartbeatSnapshot<'a> {
         }
     }
 
-    /// Returns whether the leader session has lasted long enough for any node to count as silent.
+    /// Returns whether this replica has been the leader long enough to detect missed heartbeats.
     pub fn can_judge(&self) -> bool {
         let silence_ms = silence_ms(self.usual_interval_ms);
         self.opened_ms.saturating_add(silence_ms) < self.now_ms

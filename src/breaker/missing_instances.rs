@@ -3,9 +3,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The IDs of instances that were absent from each provider's last complete listing. The orphan
-/// sweep writes them, and the breaker counts them as silent. Discarded when the leader session
-/// closes.
+/// The IDs of instances that were absent from each provider's last complete listing. The orphans
+/// controller writes them, and the breaker counts them as missing heartbeats. Discarded when the
+/// leader session closes.
 #[derive(Clone, Default)]
 pub struct MissingInstances(Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>);
 

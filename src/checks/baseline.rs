@@ -1,5 +1,5 @@
-//! Compares a measurement with those of the pool's other nodes, because a fixed threshold fits only
-//! one type of machine.
+//! Compares a node's measured bandwidth with that of the pool's other nodes, because a fixed
+//! threshold fits only one type of machine.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,15 @@ use navarch_proto::api::{CheckRun, CheckRunState, Measurement, Sweep};
 /// The minimum number of nodes with a measurement before any node can count as slower than its
 /// peers.
 const MIN_NODES: usize = 8;
-/// A run is slow if it is below the median by more than this percentage, and by more than
-/// `DEVIATIONS_BELOW` median absolute deviations.
+/// A check run is slow if its bandwidth is below the median by more than this percentage, and by
+/// more than `DEVIATIONS_BELOW` median absolute deviations.
 const PERCENT_BELOW: u128 = 10;
 const DEVIATIONS_BELOW: u64 = 5;
 
 /// Maps a node ID to its kind of machine: provider, instance type, GPU count and settings.
 type KindOf<'a> = &'a dyn Fn(&str) -> Option<&'a str>;
 
-/// The latest measurement of each node.
+/// The latest bandwidth measurement of each node.
 pub(crate) struct Baseline<'a> {
     latest: BTreeMap<&'a str, Measurement>,
     kind_of: KindOf<'a>,
@@ -54,8 +54,8 @@ pub(crate) fn bandwidth(bytes_per_second: u64) -> String {
 }
 
 impl<'a> Baseline<'a> {
-    /// Combines the nodes' earlier measurements with those of the current sweep. After the first
-    /// round of tests, only passed runs count, because later rounds mostly retest suspect nodes.
+    /// Combines the nodes' earlier bandwidth measurements with those of the check in progress.
+    /// Retests are included only if they passed, because they mostly involve suspect nodes.
     pub(crate) fn new(
         earlier: impl Iterator<Item = (&'a str, Measurement)>,
         sweep: &'a Sweep,
@@ -97,8 +97,8 @@ impl<'a> Baseline<'a> {
         })
     }
 
-    /// Classifies measured runs as passed, slow or inconclusive. `was_slow` returns whether a run
-    /// retests a node that was slow before.
+    /// Classifies check runs as passed, slow or inconclusive by their bandwidth. `was_slow` returns
+    /// whether a run retests a node that was slow before.
     pub(crate) fn judge(
         &self,
         runs: &[&CheckRun],

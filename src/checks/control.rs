@@ -13,26 +13,27 @@ use crate::{
 const CONTROL_ROUND: u32 = ROUNDS + 1;
 
 impl Search<'_> {
-    /// Returns whether all machines of a run are of the same kind as node `id`.
+    /// Returns whether all machines in a check run have the same hardware and settings as node
+    /// `id`.
     fn is_alike(&self, run: &CheckRun, id: &str) -> bool {
         let kind_of = |id: &str| self.node(id).map(|node| &node.kind);
         run.node_ids.iter().all(|other| kind_of(other) == kind_of(id))
     }
 
-    /// Returns the check runs of the sweep's current pass that used only the same kind of machine
-    /// as node `id`.
+    /// Returns the runs of the check's current iteration in which all machines have the same
+    /// hardware and settings as node `id`.
     fn runs_like(&self, id: &str) -> impl Iterator<Item = &CheckRun> {
         current_runs(self.sweep).filter(move |run| self.is_alike(run, id))
     }
 
-    /// Returns whether the check has succeeded on the same kind of machine as node `id` during the
-    /// sweep's current pass.
+    /// Returns whether the check's current iteration has succeeded on machines with the same
+    /// hardware and settings as node `id`.
     fn can_pass(&self, id: &str) -> bool {
         self.runs_like(id).any(|run| run.state() == CheckRunState::Passed)
     }
 
-    /// Returns whether a node has failed every round, always with partners of its own kind.
-    /// Machines of different kinds may be unable to run together.
+    /// Returns whether a node has failed the check and every retest, always paired with the same
+    /// kind of machine. Machines of different kinds may be unable to run the check together.
     fn is_suspect(&self, id: &str) -> bool {
         let standing = self.standings.get(id);
         standing.is_faulty() && standing.failed.iter().all(|run| self.is_alike(run, id))
@@ -85,7 +86,9 @@ impl Search<'_> {
                  probably at fault: {}",
                 run.message
             ),
-            Some(run) => format!("a control run without the node had no result: {}", run.message),
+            Some(run) => {
+                format!("a control run of the check on other nodes had no result: {}", run.message)
+            }
             None => {
                 "too few machines of its kind were idle for a control run, which would show that \
                  the check can pass"

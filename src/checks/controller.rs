@@ -16,11 +16,12 @@ use crate::{
 
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const IDLE_PERIOD: Duration = Duration::from_secs(30);
-/// The maximum number of consecutive steps of one sweep per reconciliation: record results,
-/// evaluate them, set verdicts, begin the next pass, create runs and start them.
+/// How many times one reconciliation may advance a sweep (one check applied to a set of nodes). The
+/// steps are: record results, evaluate them, mark nodes as passed or faulty, begin the next
+/// iteration, create runs and start them.
 const MAX_STEPS: usize = 6;
 
-/// The controller that starts and advances the sweeps of active checks.
+/// The controller that runs active checks, such as bandwidth tests, across a pool's idle nodes.
 pub struct Checks(Box<dyn Workload>);
 
 fn running(fleet: &FleetState) -> impl Iterator<Item = &Sweep> {
@@ -59,15 +60,15 @@ impl Checks {
             let due = spec.active_checks.iter().filter_map(|check| {
                 Some((check.nodes, routine::due(fleet, pool, check, &*self.0, now)?))
             });
-            // For the same trigger, single-node checks run before checks that pair a node with
-            // another.
+            // Among checks that are due for the same reason, single-node checks run before pairwise
+            // checks.
             let first = due.min_by_key(|(nodes, sweep)| (sweep.trigger, *nodes));
             steps.extend(first.map(|(_, sweep)| Kind::StartSweep(sweep)));
         }
         steps
     }
 
-    /// Returns the reason to cancel a sweep of active checks, or `None` if the sweep may continue.
+    /// Returns the reason to cancel an active check in progress, or `None` if it may continue.
     fn cancellation(
         &self,
         fleet: &FleetState,

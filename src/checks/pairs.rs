@@ -1,4 +1,4 @@
-//! Chooses the nodes that run together in a sweep's next round.
+//! Chooses which nodes are paired in the next round of a two-node check, such as a bandwidth test.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ fn run(nodes: &[&Candidate<'_>], failures: usize) -> CheckRun {
 }
 
 /// Pairs nodes by round-robin scheduling (the circle method), which gives each node a different
-/// partner in each pass. Returns the node that is left over, if any.
+/// partner in each iteration of the check. Returns the node that is left over, if any.
 fn circle<'a, 'b>(
     mut nodes: Vec<&'a Candidate<'b>>,
     pass: u32,
@@ -38,7 +38,7 @@ impl Search<'_> {
         self.standings.get(node.id)
     }
 
-    /// Returns the idle nodes that the sweep still has to test.
+    /// Returns the idle nodes that still have to be tested.
     fn waiting(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.open_members().filter(|node| node.is_available())
     }
@@ -76,7 +76,8 @@ impl Search<'_> {
         if runs.is_empty() { self.without_trusted_partners() } else { runs }
     }
 
-    /// Pairs the nodes that have not failed with any idle node. Used while no node has passed yet.
+    /// Pairs up the nodes that have no failed check run, for use while no known-good partner
+    /// exists. A leftover node is paired with an idle node that is not under test.
     fn without_trusted_partners(&self) -> Vec<CheckRun> {
         let fresh: Vec<_> =
             self.waiting().filter(|node| self.standing(node).failed.is_empty()).collect();
@@ -93,16 +94,16 @@ impl Search<'_> {
         runs
     }
 
-    /// Returns whether a node is a known-good partner. A node outside the sweep qualifies if its
-    /// last check passed.
+    /// Returns whether a node is a known-good partner. A node that is not under test qualifies if
+    /// its last check passed.
     fn is_trusted(&self, node: &Candidate<'_>) -> bool {
         let standing = self.standing(node);
         let is_outside = || self.member(node.id).is_none() && standing.failed.is_empty();
         standing.passed.is_some() || (node.has_passed && is_outside())
     }
 
-    /// Removes and returns the nearest partner with which the node has not failed, preferring one of
-    /// the same kind.
+    /// Removes and returns the nearest partner with which the node has not yet failed the check,
+    /// preferring the same kind of machine.
     fn take_partner<'a, 'b>(
         &self,
         node: &Candidate<'_>,

@@ -11,12 +11,12 @@ use navarch_proto::{
 use crate::Workload;
 
 const HOUR_MS: u64 = 3_600_000;
-/// The delay before a check that gave no verdict is retried.
+/// The delay before an inconclusive check of a node is retried.
 const RETRY_MS: u64 = 6 * HOUR_MS;
 /// The minimum interval between checks of a node that is suspected to be faulty.
 const SUSPECT_MS: u64 = 24 * HOUR_MS;
 const WEEK_MS: u64 = 7 * 24 * HOUR_MS;
-/// The percentage of a pool's nodes that a low-priority sweep, which yields to jobs, uses at a
+/// The percentage of a pool's nodes that a low-priority check, which yields to jobs, occupies at a
 /// time.
 const AT_ONCE_PERCENT: usize = 5;
 
@@ -42,7 +42,7 @@ fn trigger(
         let mut conditions = node.conditions().iter().filter(|one| !one.is_unknown);
         conditions.any(|one| one.class == ConditionClass::Advisory && one.rule.starts_with("port-"))
     };
-    // Only the check that found a fault can show that the repair has helped.
+    // After a repair, rerun the check that found the fault, because no other can verify the fix.
     let is_unproven = is_retry && node.repaired_at().is_some() && check.when().next().is_some();
     if (verdict == CheckVerdict::Faulty && is_repaired) || is_unproven {
         return Some(SweepTrigger::Repair);
@@ -57,7 +57,8 @@ fn trigger(
     check.when().filter(is_due).min()
 }
 
-/// Returns the sweep of `check` that is due in a pool, if any. The pool must have no running sweep.
+/// Returns a proposal to run `check` on the pool's nodes that are due for it, if any. The pool must
+/// have no active check in progress.
 pub(crate) fn due(
     fleet: &FleetState,
     pool: &Pool,

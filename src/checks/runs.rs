@@ -15,7 +15,7 @@ use crate::Workload;
 /// How long a scheduler may take to confirm a cordon.
 const CONFIRM_WITHIN_MS: u64 = 120_000;
 
-/// A run's new state, message and measurement.
+/// A check run's new state, message and measurement.
 type Outcome = (CheckRunState, String, Option<Measurement>);
 
 fn no_result(message: String) -> Outcome {
@@ -26,7 +26,7 @@ pub(crate) fn is_open(run: &CheckRun) -> bool {
     matches!(run.state(), CheckRunState::Preparing | CheckRunState::Running)
 }
 
-/// Returns the state changes of the sweep's unfinished runs, if there are any.
+/// Returns the state changes of the unfinished check runs in `sweep`, if there are any.
 pub(crate) fn advance(
     fleet: &FleetState,
     sweep: &Sweep,
@@ -78,8 +78,8 @@ fn participant<'a>(
     Err(no_result(format!("node {id} {why}")))
 }
 
-/// Starts a run once all its cordoned nodes are confirmed idle. If a job started just before the
-/// cordon, the job keeps running and the run has no result.
+/// Starts a check run once all its cordoned nodes are confirmed idle. If a job started just before
+/// the cordon, the job keeps running and the run has no result.
 fn preparation(
     fleet: &FleetState,
     run: &CheckRun,
@@ -160,7 +160,8 @@ fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> Ou
             (CheckRunState::Passed, "the program succeeded".to_owned(), None)
         }
         (None, None) => no_result(
-            "the program printed neither an nccl-tests result table nor a JSON line with `busbw`"
+            "the check's program printed neither an nccl-tests result table nor a JSON line with \
+             `busbw`"
                 .to_owned(),
         ),
     }

@@ -1,5 +1,5 @@
-//! Decides a sweep's next step when none of its runs is in progress. A failed pair does not show
-//! which of its nodes is faulty, so each is tested again with nodes that have passed.
+//! Decides what an active check does next once its current runs have finished. A failed pair does
+//! not show which of its nodes is faulty, so each is tested again with nodes that have passed.
 
 use navarch_fleet::{Domain, LogTime, limits::MAX_SWEEP_RUNS};
 use navarch_proto::{
@@ -13,9 +13,10 @@ use crate::{
     standing::{ROUNDS, Standings, current_runs, has_failed},
 };
 
-/// How long a sweep waits for busy nodes after its last run. A node looks busy from the check's own
-/// GPU load until its next heartbeat, and a new leader must first query the scheduler.
-const PATIENCE_MS: u64 = 120_000;
+/// How long an active check waits for busy nodes to become idle after its last run. A node looks
+/// busy from the check's own GPU load until its next heartbeat, and a new leader must first query
+/// the scheduler.
+const IDLE_WAIT_MS: u64 = 120_000;
 const NOT_IDLE: &str =
     "the node is not known to be idle; run the check again when it has no jobs and no GPU load";
 
@@ -42,7 +43,7 @@ impl Candidate<'_> {
 
 pub(crate) struct Search<'a> {
     pub(crate) sweep: &'a Sweep,
-    /// The nodes of the sweep's pool, sorted by ID.
+    /// The nodes of the pool that is being checked, sorted by ID.
     pub(crate) nodes: &'a [Candidate<'a>],
     pub(crate) distance: &'a dyn Fn(&str, &str) -> u32,
     pub(crate) standings: Standings<'a>,
@@ -62,7 +63,7 @@ impl Search<'_> {
         self.nodes.get(self.nodes.binary_search_by(|one| one.id.cmp(id)).ok()?)
     }
 
-    /// Returns the nodes that the sweep still has to test or retest.
+    /// Returns the nodes that still have to be tested or retested.
     pub(crate) fn open_members(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.nodes.iter().filter(|node| {
             self.member(node.id).is_some_and(|member| member.verdict() != CheckVerdict::Faulty)
@@ -70,11 +71,12 @@ impl Search<'_> {
         })
     }
 
-    /// Returns the sweep's next change, or `None` while it waits for busy nodes.
+    /// Returns the proposal that advances the active check, or `None` while it waits for busy
+    /// nodes.
     pub(crate) fn next(&self, now: LogTime) -> Option<AdvanceSweep> {
         let nothing = AdvanceSweep::default();
-        // Finish the first round before evaluating any run, because that round provides the
-        // baseline.
+        // Finish the first round of tests before evaluating any result, because that round provides
+        // the baseline bandwidth that nodes are compared with.
         let prepare = self.first_round();
         if !prepare.is_empty() {
             return Some(AdvanceSweep { prepare, ..nothing });
@@ -85,7 +87,7 @@ impl Search<'_> {
         }
         if let Some(message) = self.mass_failure() {
             let verdicts = self.undecided(|_| {
-                "too many runs failed, so no single node can be identified as faulty".to_owned()
+                "too many check runs failed, so no single node can be marked as faulty".to_owned()
             });
             return Some(AdvanceSweep {
                 verdicts,
@@ -128,7 +130,7 @@ impl Search<'_> {
         Baseline::new(earlier, self.sweep, &kind_of).judge(&runs, minimum, was_slow)
     }
 
-    /// Returns a message if most runs of the first round failed. At least two must have failed.
+    /// Returns a message if most of the initial check runs, and at least two, have failed.
     fn mass_failure(&self) -> Option<String> {
         let first = || current_runs(self.sweep).filter(|run| run.round == 1);
         let failed: Vec<_> = first().filter(|run| has_failed(run)).collect();
@@ -171,7 +173,7 @@ impl Search<'_> {
     fn may_continue_later(&self, now: LogTime) -> bool {
         let times = self.sweep.runs.iter().filter_map(|run| run.finished_at.as_ref());
         let last_ms = times.chain(&self.sweep.created_at).map(to_unix_ms).max().unwrap_or(0);
-        now.as_ms() < last_ms.saturating_add(PATIENCE_MS)
+        now.as_ms() < last_ms.saturating_add(IDLE_WAIT_MS)
             && (self.in_need_of_control().next().is_some()
                 || self.open_members().any(|node| node.obstacle.is_none()))
             && self.nodes.iter().any(|node| node.obstacle.is_none() && !node.is_idle)
@@ -185,8 +187,8 @@ impl Search<'_> {
             && current_runs(self.sweep).any(|run| run.state() == CheckRunState::Passed)
     }
 
-    /// Returns an `Unknown` verdict for each node of the sweep that has no verdict, or that has
-    /// failed since it passed.
+    /// Returns an `Unknown` verdict for each node under test that has neither passed nor been found
+    /// faulty, or that has failed since it passed.
     fn undecided(&self, reason: impl Fn(&str) -> String) -> Vec<SweepNode> {
         let members = self.sweep.nodes.iter().filter(|member| {
             let standing = self.standings.get(&member.node_id);

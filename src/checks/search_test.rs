@@ -1,4 +1,4 @@
-//! Runs whole sweeps against a model of the nodes.
+//! Runs active checks from start to finish against simulated nodes.
 
 use navarch_fleet::{Domain, LogTime};
 use navarch_host::SharedRng;
@@ -31,15 +31,15 @@ fn sweep(count: usize, nodes: u32) -> Sweep {
     }
 }
 
-/// Simulates a sweep to its end. Nodes whose IDs differ only in the last digit share a rack. Each
-/// round takes a second.
+/// Simulates an active check to its end. Nodes whose IDs differ only in the last digit share a
+/// rack. Each round of tests takes a second.
 fn play(sweep: Sweep, measure: impl FnMut(&[usize]) -> Outcome) -> (Sweep, u64) {
     let kinds = "a".repeat(sweep.nodes.len());
     play_in_pool(sweep, &kinds, measure)
 }
 
-/// Like `play`, in a pool that has one node for each letter of `kinds`. The nodes after the sweep's
-/// members have passed earlier.
+/// Simulates an active check in a pool with one node per letter of `kinds`, where the letter is the
+/// machine type. Nodes that are not part of `sweep` count as having passed earlier.
 fn play_in_pool(
     mut sweep: Sweep,
     kinds: &str,
@@ -108,7 +108,7 @@ fn pairwise_bandwidth_test_finds_one_slow_node_among_128_in_three_rounds() {
 }
 
 #[test]
-fn healthy_node_is_marked_faulty_in_under_1_percent_of_sweeps_with_2_percent_flaky_runs() {
+fn under_1_percent_of_pool_checks_blame_a_healthy_node_when_2_percent_of_test_runs_are_flaky() {
     const SWEEPS: usize = 1_000;
     let (dice, mut unjust) = (SharedRng::seeded(1), 0);
     for _ in 0..SWEEPS {
@@ -165,7 +165,7 @@ fn two_nodes_that_fail_a_pairwise_check_get_no_verdict_if_no_third_node_is_avail
 }
 
 #[test]
-fn suspect_nodes_that_can_only_be_retested_across_a_slow_uplink_get_no_verdict() {
+fn bandwidth_check_is_inconclusive_for_nodes_that_can_only_be_retested_across_a_slow_uplink() {
     // The last rack has two nodes. Their run together was slow by chance, and all other partners
     // are in other racks.
     let rate = |nodes: &[usize]| Ok(if nodes.iter().any(|one| *one >= 20) { 150 } else { 300 });
@@ -185,7 +185,7 @@ fn single_node_check_marks_a_node_faulty_only_after_three_consecutive_failures()
 }
 
 #[test]
-fn burn_in_test_pairs_each_node_with_a_different_node_in_every_pass() {
+fn burn_in_test_pairs_each_node_with_a_different_node_in_every_iteration() {
     let burn_in = Sweep { until: Some(from_unix_ms(9_000)), ..sweep(10, 2) };
     let (sweep, _) = play(burn_in, |_| Ok(300));
     let mut pairs: Vec<_> = sweep.runs.iter().map(|run| run.node_ids.clone()).collect();

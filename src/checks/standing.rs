@@ -1,20 +1,20 @@
-//! Groups the runs of a sweep's current pass by node and outcome.
+//! Groups the runs of an active check's current iteration by node and outcome.
 
 use std::collections::BTreeMap;
 
 use navarch_proto::api::{CheckRun, CheckRunState, Sweep};
 
-/// The number of failed runs, each with a different partner, that marks a node as faulty. If 2% of
-/// good runs fail, a threshold of two would blame a good node in one of eight sweeps of 128 nodes.
+/// The number of failed check runs, each with a different partner, that marks a node as faulty. If
+/// 2% of good runs fail, a threshold of two would blame a good node in one of eight checks of 128
+/// nodes.
 pub(crate) const ROUNDS: u32 = 3;
-/// The number of runs without a result after which a node is no longer retested.
+/// The number of inconclusive check runs after which a node is no longer retested.
 const ATTEMPTS: usize = 3;
 
 /// One node's check runs, grouped by outcome.
 #[derive(Default)]
 pub(crate) struct Standing<'a> {
-    /// The node's first successful check run. One success clears the node for the sweep's current
-    /// pass.
+    /// The node's first successful run. One success is enough to pass this iteration of the check.
     pub(crate) passed: Option<&'a CheckRun>,
     pub(crate) failed: Vec<&'a CheckRun>,
     pub(crate) without_result: Vec<&'a CheckRun>,
@@ -25,7 +25,7 @@ impl Standing<'_> {
         self.passed.is_none() && self.failed.len() >= ROUNDS as usize
     }
 
-    /// Returns whether the node has no verdict yet and should be tested again.
+    /// Returns whether the node has neither passed nor been found faulty, and should be retested.
     pub(crate) fn is_open(&self) -> bool {
         self.passed.is_none() && !self.is_faulty() && self.without_result.len() < ATTEMPTS
     }
@@ -35,13 +35,13 @@ impl Standing<'_> {
     }
 }
 
-/// The run outcomes of every node that has run in the current pass.
+/// The results of every node that has been tested in the check's current iteration.
 pub(crate) struct Standings<'a> {
     known: BTreeMap<&'a str, Standing<'a>>,
     none: Standing<'a>,
 }
 
-/// Returns the check runs of the sweep's current pass over its nodes.
+/// Returns the runs of the check's current iteration over its nodes.
 pub(crate) fn current_runs(sweep: &Sweep) -> impl Iterator<Item = &CheckRun> {
     sweep.runs.iter().filter(|run| run.pass == sweep.pass)
 }
@@ -51,8 +51,8 @@ pub(crate) fn has_failed(run: &CheckRun) -> bool {
 }
 
 impl<'a> Standings<'a> {
-    /// Groups the current pass's runs by node. A run that is not evaluated yet counts as having no
-    /// result.
+    /// Groups the runs of the check's current iteration by node. A run that is not evaluated yet
+    /// counts as having no result.
     pub(crate) fn of(sweep: &'a Sweep) -> Self {
         let mut known = BTreeMap::<_, Standing<'_>>::new();
         for run in current_runs(sweep) {

@@ -42,7 +42,7 @@ fn report(world: &TestFleet, queue_depth: u32, ttl_ms: u64) {
     }));
 }
 
-/// Runs one autoscaler pass and returns the pool's target and the reason for it.
+/// Runs the autoscaler once and returns the pool's target size and the reason for it.
 fn pass(world: &TestFleet) -> (u32, String) {
     world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
     let fleet = world.fleet();
@@ -140,8 +140,8 @@ async fn each_utilization_sample_is_the_mean_over_the_nodes_of_the_pool_at_one_t
     );
 }
 
-/// Without this history, a predictive pool would use its fallback strategy for minutes after each
-/// failover.
+/// Without utilization history on followers, a predictive pool would use its fallback strategy for
+/// minutes after each failover.
 #[tokio::test(flavor = "current_thread")]
 async fn follower_builds_utilization_history_from_replicated_heartbeat_batches() {
     let world = running(predictive(3), 1);

@@ -9,8 +9,7 @@ use crate::{
     testing::{TestFleet, pool},
 };
 
-/// Returns the allocation count of one pass of each controller over a fleet with `pools` idle
-/// pools.
+/// Returns the allocation count of one run of each controller over a fleet with `pools` idle pools.
 fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
     let idle = |number: u32| PoolSpec { min_nodes: 0, ..pool(&format!("p{number:04}"), 0, 5) };
     let world = TestFleet::new((0..pools).map(idle).collect());
@@ -23,7 +22,7 @@ fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
         observers: Observers::default(),
     };
     let mut controllers = all(&parts);
-    // Warm-up passes make the one-time decisions for new pools.
+    // Warm-up runs keep the one-time work for new pools out of the allocation count.
     for controller in &mut controllers {
         for _ in 0..3 {
             world.reconcile(&mut **controller);
@@ -42,6 +41,6 @@ fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
 
 #[tokio::test(flavor = "current_thread")]
 async fn memory_allocations_of_controllers_do_not_grow_with_the_number_of_idle_pools() {
-    // Both sizes exceed 64 pools, above which iterating over a map makes one extra allocation.
+    // Both fleets exceed 64 pools, above which iterating over a map makes one extra allocation.
     assert_eq!(allocations(100), allocations(900));
 }

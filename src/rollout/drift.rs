@@ -1,4 +1,5 @@
-//! Starts and cancels the rollouts of pools that replace their drifted machines automatically.
+//! Starts and cancels the automatic rollouts that replace machines whose settings have drifted from
+//! their pool's configuration.
 
 use std::sync::Arc;
 
@@ -88,7 +89,7 @@ fn start(
     Some(StartRollout { spec: Some(rollout.spec), node_ids })
 }
 
-/// Returns a digest of everything that decides which of a pool's machines have drifted, and how they
+/// Returns a hash of everything that decides which of a pool's machines have drifted, and how they
 /// are replaced.
 fn digest(spec: &FleetSpec, pool: &PoolSpec) -> Vec<u8> {
     let relevant = PoolSpec {
@@ -121,7 +122,7 @@ fn digest(spec: &FleetSpec, pool: &PoolSpec) -> Vec<u8> {
     hasher.finalize().as_bytes()[..16].to_vec()
 }
 
-/// Returns the pools that have drifted machines once `wanted` is applied.
+/// Returns the pools that have drifted machines once the configuration `wanted` is applied.
 pub fn drift_changes(fleet: &FleetState, wanted: &FleetSpec) -> Vec<PoolDrift> {
     let change = |pool: &PoolSpec| {
         let after = Drift::new(fleet, wanted, &pool.name)?;
@@ -144,7 +145,7 @@ fn drift_obstacle(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> Op
     let observes =
         |name: &str| wanted.providers.iter().any(|one| one.name == name && one.observes());
     if fleet.adoption().is_some() || fleet.superseded().is_some() {
-        Some("the group is suspended after a snapshot restore")
+        Some("the control plane is suspended after a snapshot restore")
     } else if fleet.pool(&pool.name)?.paused {
         Some("the pool is paused")
     } else {

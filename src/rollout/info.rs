@@ -51,7 +51,7 @@ fn message(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> String {
     }
     match next(fleet, rollout, now, &|_| None) {
         Err(wait) if !wait.is_empty() => format!("the next node waits: {wait}"),
-        Ok(advance) if !advance.start.is_empty() => "the next node is about to start".to_owned(),
+        Ok(advance) if !advance.start.is_empty() => "about to update the next node".to_owned(),
         _ => format!("{} in progress", nodes(in_progress)),
     }
 }

@@ -40,7 +40,7 @@ pub fn plan(fleet: &FleetState, now: LogTime, is_busy: IsBusy<'_>) -> Vec<Kind> 
     of_drift.into_iter().chain(steps.map(Kind::AdvanceRollout)).collect()
 }
 
-/// Converts a count for an API message.
+/// Converts a count to the `u32` that API messages use.
 fn count(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }

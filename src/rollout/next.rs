@@ -14,7 +14,7 @@ use crate::{IsBusy, windows::window_wait};
 /// A rollout's pending nodes, grouped by whether the rollout can start on them.
 #[derive(Default)]
 pub(crate) struct Queue<'a> {
-    /// The nodes that can start now, in the order in which to start them.
+    /// The nodes that can be updated now, in the order in which to update them.
     pub(crate) ready: Vec<&'a Node>,
     pub(crate) occupied: Vec<(&'a NodeId, String)>,
     pub(crate) held: Vec<(&'a NodeId, String)>,
@@ -112,7 +112,7 @@ pub(crate) fn next(
     }
 }
 
-/// Returns the nodes that can start now, or else why the first one has to wait.
+/// Returns the nodes that the rollout can start updating now, or why the first one has to wait.
 fn turns(
     fleet: &FleetState,
     rollout: &Rollout,

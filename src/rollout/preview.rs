@@ -33,7 +33,7 @@ pub(crate) fn preview(
         .filter_map(|node| Some(fleet.stopped_by(node, now)?.0.to_string()))
         .collect();
     notes.extend(stopped.iter().map(|key| {
-        format!("the circuit breaker of {key} is open, and its nodes wait until it closes")
+        format!("the circuit breaker of {key} is open; its nodes are not updated until it closes")
     }));
     notes.extend(job_notes(fleet, rollout, &expected, is_busy));
     if !queue.held.is_empty() {
@@ -83,7 +83,7 @@ fn concurrency(
     let (mut free, mut notes) = (limit.saturating_sub(load.total()), Vec::new());
     if free == 0 {
         notes.push(format!(
-            "no node can start yet, because --max-unavailable is {limit}, with {}",
+            "no node can be updated yet, because --max-unavailable is {limit}, with {}",
             load.describe()
         ));
     } else if free < limit {
@@ -118,7 +118,7 @@ fn job_notes(
     let how_many = |test: &dyn Fn(&Node) -> bool| expected.iter().filter(|node| test(node)).count();
     let mut notes = Vec::new();
     // Even older agents wait for idle GPUs before a reset or reboot, so only host repairs and
-    // terminations can miss running jobs.
+    // terminations can kill jobs that Navarch does not know about.
     let is_blind = |node: &Node| {
         rollout.goal() >= Step::RepairHost
             && !fleet.has_workload_system(node)
@@ -186,8 +186,8 @@ fn node_time(fleet: &FleetState, rollout: &Rollout) -> (u64, String) {
     (times.into_iter().sum(), bases.join("; "))
 }
 
-/// Returns how long a step has taken in the rollout's pools. For a replacement, that is the time
-/// from a launch to the registration.
+/// Returns past durations of `step` in the rollout's pools, in milliseconds. For a replacement,
+/// that is the time from a machine's launch until its agent registered.
 fn samples(fleet: &FleetState, rollout: &Rollout, step: Step) -> Vec<u64> {
     let between = |from: LogTime, to: LogTime| to.as_ms().saturating_sub(from.as_ms());
     if step == Step::Terminate {

@@ -19,7 +19,7 @@ use crate::{IsBusy, nodes, preview::preview, windows};
 const DEFAULT_MAX_UNAVAILABLE: Amount = Amount::Percent(10);
 const DEFAULT_MAX_FAILURES: u32 = 2;
 
-/// Why a request is refused. The text names the cause and the remedy.
+/// Why a rollout request is refused. The text names the cause and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
     /// The request has invalid or conflicting options.
@@ -88,7 +88,7 @@ pub fn prepare(
     Ok(Prepared { proposal: StartRollout { spec: Some(rollout.spec), node_ids }, plan })
 }
 
-/// Returns the settings of a request, except those that depend on its nodes.
+/// Builds a rollout's settings from the request, except those that depend on the selected nodes.
 pub(crate) fn spec(request: &StartRolloutRequest) -> Result<RolloutSpec, RequestError> {
     let (action, program) = action(request)?;
     if request.windows.len() > MAX_WINDOWS {
@@ -127,7 +127,7 @@ fn short(text: &str) -> &str {
     &text[..text.floor_char_boundary(MAX_REASON_BYTES)]
 }
 
-/// Returns the name of the action, and the name of its program if it has one.
+/// Parses `--action` into the action's name and, for `run:NAME`, the program's name.
 fn action(request: &StartRolloutRequest) -> Result<(&str, &str), RequestError> {
     let given = short(&request.action);
     match given.strip_prefix("run:") {
@@ -136,8 +136,8 @@ fn action(request: &StartRolloutRequest) -> Result<(&str, &str), RequestError> {
         }
         Some(name) if ["", AWAIT_IDLE].contains(&name) || name.len() > MAX_ID_BYTES => {
             Err(Invalid(format!(
-                "{given:?} names no program; use run:NAME, with the NAME of the agents' \
-                 --diagnostic NAME=/PROGRAM"
+                "--action {given:?} has no valid program name; use run:NAME, where the agents \
+                 were started with --diagnostic NAME=/PROGRAM"
             )))
         }
         Some(name) => Ok((Step::Run.name(), name)),
@@ -151,7 +151,7 @@ fn action(request: &StartRolloutRequest) -> Result<(&str, &str), RequestError> {
     }
 }
 
-/// Describes the selectors, such as `pool training, rack=7`.
+/// Describes the request's node selectors, such as `pool training, rack=7`.
 fn selection(request: &StartRolloutRequest) -> String {
     let named = |word: &str, name: &str| (!name.is_empty()).then(|| format!("{word} {name}"));
     let mut parts = Vec::from_iter(named("pool", &request.pool));

@@ -2,10 +2,11 @@ use navarch_config::LocalHour;
 use navarch_fleet::{FleetState, LogTime, PoolName, Rollout};
 use navarch_proto::fleet::MaintenanceWindow;
 
-/// Windows open at full local hours, and all time zones are offset by a multiple of 15 minutes.
+/// The step size of the search for the next maintenance window. Windows open at full local hours,
+/// and all time zones are offset by a multiple of 15 minutes.
 const STEP_MS: u64 = 900_000;
-/// How far ahead to search for a window. Windows repeat weekly, but daylight saving time can skip
-/// one, so the search covers a second week.
+/// How far ahead to search for a maintenance window. Windows repeat weekly, but daylight saving
+/// time can skip one, so the search covers a second week.
 const HORIZON_MS: u64 = 15 * 86_400_000;
 
 /// Returns the earliest time from `now` on that is inside a maintenance window of both lists. An

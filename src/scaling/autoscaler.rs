@@ -5,12 +5,12 @@ use super::{Decision, Needs, PoolView, decide};
 /// Computes a pool's target size as a pure function of a [`PoolView`].
 ///
 /// Both the built-in strategies and custom autoscalers implement this trait. The leader calls it on
-/// every pass, and again to explain a pool's size. It must therefore be deterministic and return
-/// immediately, without clocks, randomness, internal state or blocking. External metrics reach the
-/// view through a metrics source.
+/// every autoscaling cycle, and again to explain a pool's size. It must therefore be deterministic
+/// and return immediately, without clocks, randomness, internal state or blocking. External metrics
+/// reach the view through a metrics source.
 ///
-/// No decision overrides the pool's limits, an operator's hold or a pause. During a cooldown, only
-/// repairs are applied.
+/// No decision overrides the pool's limits, a manually set target that is still in force, or a
+/// pause. During a cooldown, only scale-ups that compensate for unhealthy nodes are applied.
 pub trait Autoscaler: Send + Sync {
     /// Returns the name that appears in decision reasons. A custom autoscaler's name starts with
     /// `x-`.

@@ -45,8 +45,8 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
     decision
 }
 
-/// Returns the cause of a target change that no member strategy attributes to demand. The cause is
-/// a repair if any member strategy recommends a repair, and otherwise the pool's limits.
+/// Returns the cause to report for a size change that is not driven by load: `Repair` if any of the
+/// combined strategies compensates for unhealthy nodes, and otherwise `Limits`.
 fn strongest(votes: &[Decision]) -> Cause {
     match votes.iter().any(|vote| vote.cause == Cause::Repair) {
         true => Cause::Repair,
@@ -127,7 +127,7 @@ mod tests {
         assert_eq!((decision.target, decision.limits.max), (20, 20));
     }
 
-    /// The cause must be preserved, because only repairs bypass a cooldown.
+    /// The reported cause matters, because a scale-up for unhealthy nodes bypasses the cooldown.
     #[test]
     fn composite_autoscaler_reports_unhealthy_node_replacement_as_the_cause_of_a_scale_up() {
         let composite = Composite { mode: "max".to_owned(), autoscalers: vec![reactive()] };

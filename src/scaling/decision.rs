@@ -13,7 +13,8 @@ pub struct Decision {
     pub reason: String,
 }
 
-/// The separator between the missing metrics and the kept target in a no-data reason.
+/// In the reason text of a "no data" decision, separates the description of the missing metrics
+/// from the target size that is kept.
 const HOLDING: &str = ": holding ";
 
 /// The cause of a scaling decision.
@@ -116,7 +117,7 @@ impl Decision {
     }
 
     /// Clamps a custom autoscaler's decision to the pool's limits and recomputes its cause, so that
-    /// a false cause cannot bypass a cooldown or a hold.
+    /// a false cause cannot bypass a cooldown or override a manually set target.
     pub(super) fn bounded(self, view: &PoolView) -> Self {
         let target = view.limits.clamp(self.target);
         let unchanged = target == view.target;
@@ -141,7 +142,7 @@ impl Decision {
             Cause::Demand
         };
         let reason = match self.reason.is_empty() {
-            true => format!("the custom autoscaler chose {target} and gave no reason"),
+            true => format!("the custom autoscaler chose target size {target} and gave no reason"),
             false => self.reason,
         };
         Self { target, limits: view.limits, cause, reason }

@@ -5,7 +5,7 @@ use super::{
     view::{Limits, Origins, PoolView, Sample},
 };
 
-/// Converts the inputs of a decision to the message that is stored in the log.
+/// Converts the inputs of an autoscaler decision to the message that is stored in the Raft log.
 pub fn to_inputs(view: &PoolView, holds: ScalingHolds) -> DecisionInputs {
     let sample = |sample: &Sample| {
         let Sample { at_ms, utilization } = *sample;
@@ -38,7 +38,7 @@ pub fn to_inputs(view: &PoolView, holds: ScalingHolds) -> DecisionInputs {
     }
 }
 
-/// Reconstructs the inputs of a logged decision, so that it can be replayed.
+/// Reconstructs the inputs of a logged autoscaler decision, so that it can be replayed.
 pub fn from_inputs(inputs: &DecisionInputs) -> (PoolView, ScalingHolds) {
     let sample = |sample: &UtilizationSample| {
         let UtilizationSample { at_ms, utilization } = *sample;

@@ -1,4 +1,4 @@
-//! The reasons for holding a pool's launches, their text, and their metric label.
+//! The reasons why a pool cannot launch machines, their text, and their metric label.
 //!
 //! The fleet state stores only the text, so the label has to be derived from it. Change the wording
 //! and [`hold_label`] together.
@@ -43,7 +43,7 @@ pub enum LaunchHold {
     NoLocation(Vec<LaunchHold>),
     /// A provider rejected a recent launch request, so launches of this type are backing off.
     ProviderBackoff {
-        /// The offering that was refused.
+        /// The instance type, location and purchase option that the provider refused.
         offering: Box<Offering>,
         /// The provider's last error, if it is still recorded.
         error: Option<String>,
@@ -156,7 +156,8 @@ impl fmt::Display for LaunchHold {
     }
 }
 
-/// Returns the `kind` metric label for a stored hold reason, which any release may have written.
+/// Returns the `kind` metric label for the stored text that explains why a pool's launches are
+/// blocked. Any release may have written the text.
 pub fn hold_label(reason: &str) -> &'static str {
     // The first three phrases are the prefixes of `ProviderError` messages, which are quoted in the
     // reason why launches are on hold.
@@ -167,7 +168,7 @@ pub fn hold_label(reason: &str) -> &'static str {
     } else if reason.contains("refused:") {
         "unauthorized"
     } else if reason.starts_with(COST_BUDGET) || reason.contains("its budget") {
-        // "its budget" is the wording of release 0.2.0.
+        // Release 0.2.0 described an exhausted cost budget with the words "its budget".
         "budget"
     } else {
         "other"

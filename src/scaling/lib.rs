@@ -69,8 +69,8 @@ pub use spare_choice::{nearest_spares, spread_spares};
 pub use surplus::{removal_order, surplus};
 pub use view::{Limits, Origins, PoolView, Sample};
 
-/// Returns a strategy's recommendation for a pool, ignoring cooldowns and holds; [`plan_target`]
-/// applies those. If no strategy is set, the target is only clamped to the limits.
+/// Returns a strategy's recommendation for a pool, ignoring cooldowns and manual scaling overrides;
+/// [`plan_target`] applies those. If no strategy is set, the target is only clamped to the limits.
 pub fn decide(strategy: &Autoscaling, view: &PoolView) -> Decision {
     match &strategy.strategy {
         None => Decision::within_limits(view),

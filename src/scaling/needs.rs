@@ -22,7 +22,7 @@ impl Needs {
         };
         match strategy {
             Strategy::Reactive(_) => Self { utilization: true, ..Self::default() },
-            // Demand needs no metrics, because the leader always polls the scheduler.
+            // The demand strategy needs no metrics, because the leader always polls the scheduler.
             Strategy::Demand(_) => Self::default(),
             Strategy::Queue(_) => Self { pending_jobs: true, queue_depth: true, ..Self::default() },
             Strategy::Scheduled(scheduled) => Self::of(scheduled.fallback.as_deref()),

@@ -6,15 +6,15 @@ use super::{
     view::PoolView,
 };
 
-/// A pool's scaling cooldowns, and the hold that an operator's manual scaling starts. Each field is
-/// an end time in milliseconds on the replicated clock, or 0 if unset.
+/// A pool's scaling cooldowns, and the suspension of autoscaling that follows manual scaling. Each
+/// field is an end time in milliseconds on the replicated clock, or 0 if unset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScalingHolds {
     /// The end of the cooldown for scaling up.
     pub scale_up_after_ms: u64,
     /// The end of the cooldown for scaling down.
     pub scale_down_after_ms: u64,
-    /// The end of the hold that suspends the autoscaler after an operator set the target.
+    /// When autoscaling resumes after an operator has set the target size manually.
     pub hold_until_ms: u64,
 }
 
@@ -22,10 +22,10 @@ pub struct ScalingHolds {
 #[deprecated(since = "0.3.0", note = "renamed to `ScalingHolds`")]
 pub type Gates = ScalingHolds;
 
-/// Returns the autoscaler's decision after applying cooldowns and the hold that follows manual
-/// scaling. A cooldown blocks load-driven changes in its direction, but not scale-ups that
-/// compensate for unhealthy nodes. The hold blocks both. A target outside the pool's limits is
-/// always corrected.
+/// Returns the autoscaler's decision after applying cooldowns and the suspension that follows
+/// manual scaling. A cooldown blocks load-driven changes in its direction, but not scale-ups that
+/// compensate for unhealthy nodes. The suspension blocks both. A target outside the pool's limits
+/// is always corrected.
 pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, holds: ScalingHolds) -> Decision {
     let decision = autoscaler.decide(view);
     if view.now_ms < holds.hold_until_ms {

@@ -10,10 +10,10 @@ const SCALE_UP_PERCENT: f64 = 80.0;
 /// The utilization that a scale-up aims for, in percent, as in the Go implementation.
 const TARGET_PERCENT: f64 = 70.0;
 
-/// Extrapolates a linear fit of recent samples to the time when a machine launched now would be
-/// ready, with the slope scaled by the growth factor. A high forecast adds nodes immediately.
-/// Otherwise, or with fewer samples than the window, the fallback decides. Without a fallback the
-/// target is kept.
+/// Extrapolates a linear fit of recent utilization samples to the time when a machine launched now
+/// would be ready, with the slope scaled by the growth factor. A high forecast adds nodes
+/// immediately. Otherwise, or with fewer samples than a forecast needs, the fallback strategy
+/// decides. Without a fallback the target is kept.
 pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     let window = usize::try_from(predictive.lookback_window).unwrap_or(usize::MAX).max(1);
     let count = view.history.len();
@@ -43,8 +43,8 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     fall_back(predictive, view, Some(()), &metrics)
 }
 
-/// Returns the fallback's decision. Without a fallback, keeps the target and reports no data only
-/// if there was no forecast.
+/// Returns the fallback strategy's decision. Without a fallback, keeps the target and reports no
+/// data only if there was no forecast.
 fn fall_back(
     predictive: &Predictive,
     view: &PoolView,
@@ -152,9 +152,9 @@ mod tests {
             (&[50.0, 54.0, 58.0, 62.0], 0.5, 10, Cause::Steady),
             // With a growth factor of 1.5, the forecast utilization is 92%, which needs 13.1 nodes.
             (&[50.0, 54.0, 58.0, 62.0], 1.5, 14, Cause::Demand),
-            // Only the last four samples are used.
+            // The forecast uses only the last four utilization samples.
             (&[99.0, 0.0, 50.0, 54.0, 58.0, 62.0], 1.0, 12, Cause::Demand),
-            // A steep rise is clamped to the pool's maximum.
+            // With steeply rising utilization, the target size is clamped to the pool's maximum.
             (&[0.0, 30.0, 60.0, 90.0], 10.0, 20, Cause::Demand),
             // With falling or flat load, nodes are added only if the forecast utilization is above
             // 80%.
@@ -162,7 +162,7 @@ mod tests {
             (&[70.0, 70.0, 70.0, 70.0], 1.0, 10, Cause::Steady),
             (&[90.0, 90.0, 90.0, 90.0], 1.0, 13, Cause::Demand),
             (&[80.0, 80.0, 80.0, 80.0], 1.0, 10, Cause::Steady),
-            // Fewer samples than the window count as no data.
+            // With too few samples for a forecast, the decision is "no data".
             (&[90.0, 90.0, 90.0], 1.0, 10, Cause::NoData),
             (&[], 1.0, 10, Cause::NoData),
         ] {

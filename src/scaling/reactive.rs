@@ -45,8 +45,8 @@ pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
     Decision::demand(view, view.target, &metrics)
 }
 
-/// Keeps the target while the previous step is in progress, because a second step on the same
-/// metrics would overshoot.
+/// Keeps the target size while the previous resize is in progress, because resizing again on the
+/// same metrics would overshoot.
 fn waiting(view: &PoolView, metrics: &str) -> Decision {
     let metrics =
         format!("{metrics}, but the pool is still scaling from {} to {}", view.size, view.target);

@@ -34,8 +34,8 @@ impl<'a> ScaleDownPlan<'a> {
         Self::new(fleet, liveness, pool.name.as_str(), pool.target, is_protected)
     }
 
-    /// Plans the scale-down to an operator's new `target`. Maintenance protects no node if that is
-    /// lower than the current target.
+    /// Plans the scale-down to a `target` size that an operator requests. If the request lowers the
+    /// pool's target, even nodes in maintenance may be removed.
     pub fn requested(fleet: &'a FleetState, liveness: &Liveness, pool: &str, target: u32) -> Self {
         let is_lower = fleet.pool(pool).is_some_and(|pool| target < pool.target);
         let is_protected =

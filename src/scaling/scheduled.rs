@@ -6,9 +6,9 @@ use super::{
     view::{Limits, PoolView},
 };
 
-/// Applies the limits of the first window that matches the current day and hour, then runs the
-/// fallback. Without a fallback the target is the minimum, so that an earlier window's machines are
-/// terminated.
+/// Applies the size limits of the first schedule window that matches the current day and hour, then
+/// runs the fallback strategy. Without a fallback, the target is the minimum size, so that an
+/// earlier window's machines are terminated.
 pub(super) fn decide(scheduled: &Scheduled, view: &PoolView) -> Decision {
     let Some(now) = LocalHour::at(view.now_ms, &scheduled.time_zone) else {
         let missing = format!("time zone `{}` is not known to this replica", scheduled.time_zone);

@@ -19,8 +19,9 @@ pub fn spread_spares(fleet: &FleetState, pool: &str, machines: &mut [&Arc<Instan
     }
 }
 
-/// Returns the ready spares of the pool `owner` that are best located to fill a vacancy in `pool`.
-/// Spares with an overdue heartbeat come last, because they may have failed with a nearby node.
+/// Returns the ready spares of the pool `owner` that are best located to replace a missing node in
+/// `pool`. Spares with an overdue heartbeat come last, because they may have failed with a nearby
+/// node.
 pub fn nearest_spares<'a>(
     fleet: &'a FleetState,
     owner: &'a Pool,

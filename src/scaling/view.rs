@@ -1,7 +1,8 @@
-/// The complete input of a strategy. The autoscaler controller collects it and omits stale metrics.
+/// The complete input of an autoscaling strategy. The autoscaler controller collects it and omits
+/// stale metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PoolView {
-    /// The pool's current target.
+    /// The pool's current target size.
     pub target: u32,
     /// The number of running, pending and provisioning instances.
     pub size: u32,

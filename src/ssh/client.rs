@@ -113,7 +113,7 @@ impl Ssh {
             "UpdateHostKeys=no",
             "ControlPath=none",
             "LogLevel=ERROR",
-            // With these settings, a dead machine is detected after one minute.
+            // With these keepalive settings, a dead machine is detected after one minute.
             "ServerAliveInterval=15",
             "ServerAliveCountMax=4",
         ] {
@@ -138,8 +138,8 @@ impl Ssh {
     async fn prepare(&self, target: &Target) -> io::Result<()> {
         fs::create_dir_all(&self.folder).await?;
         if !target.is_known {
-            // The stored key is discarded because a booting machine may regenerate its host keys
-            // after the first connection.
+            // The stored host key is discarded because a booting machine may regenerate its host
+            // keys after the first connection.
             self.forget(&target.id).await;
         }
         Ok(())
@@ -193,7 +193,7 @@ impl Remote for Ssh {
     }
 
     async fn forget(&self, id: &str) {
-        // The error is ignored because the file usually does not exist.
+        // A failed removal is ignored because the known-hosts file usually does not exist.
         let _ = fs::remove_file(self.folder.join(file_name(id))).await;
     }
 }

@@ -23,7 +23,7 @@ const KILLED: i32 = 137;
 pub struct Command {
     /// The ID of the machine's instance.
     pub order: String,
-    /// The name of the command's marker file.
+    /// The name of the marker file that records on the machine that the command has succeeded.
     pub marker: String,
     /// The command's position in `setup_commands`, starting at 1.
     pub number: usize,
@@ -54,9 +54,9 @@ pub enum CommandResult {
     NotRun(String),
 }
 
-/// Returns the marker name for `commands[index]`: a hash of the unrendered template and the number
-/// of identical earlier commands. The template is used because variables can differ between
-/// leaders.
+/// Returns the name of the file that marks `commands[index]` as done: a hash of the unrendered
+/// template and the number of identical earlier commands. The template is used because variables
+/// can differ between leaders.
 pub fn marker(commands: &[String], index: usize) -> String {
     let before = commands[..index].iter().filter(|one| **one == commands[index]).count();
     let hash = blake3::hash(commands[index].as_bytes()).to_hex();

@@ -26,12 +26,13 @@ pub struct Author {
 }
 
 impl Author {
-    /// Returns the author for an API call, which is not fenced by a session.
+    /// Returns the author for an API call, whose proposals are not tied to a leader session.
     pub fn caller(actor: impl Into<String>) -> Self {
         Self { actor: actor.into(), session: 0, request: None }
     }
 
-    /// Returns the author for the named controller, fenced by `session`.
+    /// Returns the author for the named controller. Its proposals are rejected once a newer leader
+    /// session has replaced `session`.
     pub fn controller(name: &str, session: u64) -> Self {
         let session = if planted::is(Bug::DropFence) { 0 } else { session };
         Self { actor: format!("controller:{name}"), session, request: None }

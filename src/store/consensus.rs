@@ -12,8 +12,8 @@ use tokio::sync::watch;
 /// The consensus operations that the store and the leader need. Implemented by a Raft replica, and
 /// by [`LocalGroup`](super::LocalGroup) for tests, simulations and embedding applications.
 ///
-/// [`Consensus::propose`] provides read-your-writes consistency: the new view is published before
-/// the call returns.
+/// [`Consensus::propose`] provides read-your-writes consistency: the updated fleet state is
+/// published before the call returns.
 #[async_trait]
 pub trait Consensus: Send + Sync + 'static {
     /// Replicates and applies `payload`. Succeeds only on the leader.

@@ -1,5 +1,5 @@
 //! Orphaned machines that are not terminated automatically because there are too many. The orphans
-//! controller records them, and an operator releases them for termination through the API.
+//! controller records them, and an operator approves their termination through the API.
 
 use std::{
     collections::BTreeMap,

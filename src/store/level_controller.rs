@@ -10,7 +10,8 @@ use crate::{
 };
 
 const NAME: &str = "level";
-/// The poll interval for a new group, whose first configuration may need a higher feature level.
+/// How often the controller runs in a new replica group, whose first configuration may need a
+/// higher feature level.
 const NEW_GROUP_PERIOD: Duration = Duration::from_secs(1);
 /// How often the replicas' builds are polled while the group is below this build's highest feature
 /// level.

@@ -181,12 +181,12 @@ impl FleetStore {
         Ok(self.view())
     }
 
-    /// Returns a receiver that is notified of every published view.
+    /// Returns a receiver that is notified of every new version of the fleet state.
     pub fn views(&self) -> watch::Receiver<View> {
         self.views.clone()
     }
 
-    /// Returns a stream of views that are at least `interval` apart.
+    /// Returns a stream of fleet state updates that are at least `interval` apart.
     pub fn paced_views(&self, interval: Duration) -> ThrottledViews {
         ThrottledViews::new(self.views.clone(), self.clock.clone(), interval)
     }

@@ -1,6 +1,6 @@
 //! Tracks each node's last heartbeat. Heartbeats are kept in the leader's memory and not written to
-//! the log individually. A compact digest is logged every few seconds, so that the next leader
-//! starts with recent history.
+//! the log individually. A compact batch of them (a digest) is replicated every few seconds, so
+//! that the next leader starts with recent history.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +19,7 @@ use crate::{
     refused_connections::RefusedConnections, scheduler_work::SchedulerWork,
 };
 
-/// Maximum number of nodes per digest entry, which amounts to about 200 KiB.
+/// Maximum number of heartbeats batched into one Raft log entry, which amounts to about 200 KiB.
 const DIGEST_CHUNK: usize = 20_000;
 /// Maximum number of unregistered or duplicate node IDs to track.
 const MAX_UNKNOWN: usize = 10_000;
@@ -48,7 +48,7 @@ struct Memory {
     /// The last heartbeat by node number. The map is persistent so that controllers can iterate
     /// over a cheap copy without blocking heartbeats.
     heartbeats: OrdMap<u32, LastHeartbeat>,
-    /// Heartbeats not yet included in a digest.
+    /// Heartbeats that await the next batched write to the Raft log.
     fresh: BTreeMap<u32, DigestLine>,
     /// IDs of unregistered nodes that sent heartbeats. Tracked only for a restored fleet.
     unknown: BTreeSet<String>,
@@ -82,10 +82,10 @@ impl LastHeartbeat {
     }
 }
 
-/// One node's entry in a heartbeat digest.
+/// One node's entry in a digest: a batch of heartbeats that is written to the Raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DigestLine {
-    /// The node's number.
+    /// The node's compact numeric ID.
     pub number: u32,
     /// Time of the last heartbeat, in milliseconds on the replicated clock.
     pub seen_ms: u64,
@@ -94,7 +94,7 @@ pub struct DigestLine {
 }
 
 impl Liveness {
-    /// Discards the heartbeats of the previous session. Heartbeat timeouts are measured from
+    /// Discards the heartbeats of the previous leader session. Heartbeat timeouts are measured from
     /// `opened_ms` at the earliest.
     pub fn open_session(&self, opened_ms: u64) {
         let old = {
@@ -246,12 +246,12 @@ impl Liveness {
         memory.unknown.iter().filter(|id| fleet.node(id).is_none()).cloned().collect()
     }
 
-    /// Returns the node's last heartbeat in this session.
+    /// Returns the node's last heartbeat in this leader session.
     pub fn of(&self, number: NodeNumber) -> LastHeartbeat {
         self.lock().heartbeats.get(&number.0).copied().unwrap_or_default()
     }
 
-    /// Returns whether the node sent a heartbeat in this session and has not timed out since.
+    /// Returns whether the node sent a heartbeat to this leader and has not timed out since.
     #[doc(hidden)]
     pub fn is_live(&self, settings: &Settings, number: NodeNumber, now_ms: u64) -> bool {
         let heartbeat = self.of(number);
@@ -259,7 +259,7 @@ impl Liveness {
         heartbeat.seen_ms != 0 && heartbeat.seen_ms.saturating_add(silent_after_ms) > now_ms
     }
 
-    /// Returns the last heartbeat of every node in this session, keyed by node number.
+    /// Returns the last heartbeat of every node in this leader session, keyed by node number.
     #[doc(hidden)]
     pub fn by_number(&self) -> OrdMap<u32, LastHeartbeat> {
         self.lock().heartbeats.clone()
@@ -323,7 +323,8 @@ impl Liveness {
         lines.chunks(DIGEST_CHUNK).map(<[DigestLine]>::to_vec).collect()
     }
 
-    /// Requeues heartbeats for the next digest, except those superseded by newer heartbeats.
+    /// Requeues heartbeats for the next Raft log write, except those superseded by newer
+    /// heartbeats.
     pub fn put_back(&self, lines: &[DigestLine]) {
         let mut memory = self.lock();
         for line in lines {

@@ -17,7 +17,7 @@ fn heartbeat_interval_grows_with_fleet_to_limit_total_rate() {
 }
 
 #[test]
-fn heartbeat_timeout_scales_with_assigned_interval() {
+fn heartbeat_timeout_scales_with_the_nodes_heartbeat_interval() {
     assert_eq!(timeout_ms(&settings(), 0), 30_000);
     assert_eq!(timeout_ms(&settings(), 20_000), 60_000);
 }

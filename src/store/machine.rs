@@ -15,8 +15,8 @@ pub struct View {
     pub fleet: Arc<FleetState>,
 }
 
-/// Maximum size of an entry that is applied in place. In-place updates block readers, so larger
-/// entries such as heartbeat digests are applied to a copy.
+/// Maximum size of a Raft log entry that is applied in place. In-place updates block readers, so
+/// larger entries such as heartbeat batches are applied to a copy of the fleet state.
 const IN_PLACE_BYTES: usize = 4_096;
 
 /// Adapts the fleet state to `cluster`'s state machine trait.
@@ -25,14 +25,14 @@ const IN_PLACE_BYTES: usize = 4_096;
 /// To avoid that cost, the published view holds the only reference and is updated in place unless a
 /// reader holds it.
 pub struct FleetMachine {
-    /// A working copy for the rest of a batch that cannot be applied in place. `None` while the
-    /// published view is the current state.
+    /// A working copy of the fleet state, for the rest of a batch of log entries that cannot be
+    /// applied in place. `None` while the published view is the current state.
     copy: Option<FleetState>,
     views: watch::Sender<View>,
 }
 
 impl FleetMachine {
-    /// Returns a state machine with an empty fleet, and a receiver for its views.
+    /// Returns a state machine with an empty fleet, and a receiver for its state updates.
     pub fn new() -> (Self, watch::Receiver<View>) {
         let (views, receiver) = watch::channel(View::default());
         (Self { copy: None, views }, receiver)

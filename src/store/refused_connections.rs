@@ -25,7 +25,8 @@ struct Reading {
 }
 
 impl RefusedConnections {
-    /// Sets the function that returns the total number of refusals. Only the first call has an effect.
+    /// Sets the function that returns the total number of refused connections. Only the first call
+    /// has an effect.
     pub fn count_with(
         &self,
         counter: impl Fn() -> u64 + Send + Sync + RefUnwindSafe + UnwindSafe + 'static,

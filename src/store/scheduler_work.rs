@@ -14,7 +14,7 @@ pub type WorkQuery = Arc<dyn Fn(&FleetState, &Node, u64) -> Option<bool> + Send 
 pub struct SchedulerWork(Mutex<Option<WorkQuery>>);
 
 impl SchedulerWork {
-    /// Sets the function that answers queries during the current leader session.
+    /// Sets the function that reports whether a node runs jobs, for the current leader session.
     pub fn set(&self, query: WorkQuery) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(query);
     }

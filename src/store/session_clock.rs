@@ -26,7 +26,8 @@ pub struct SessionClock {
 struct Reading {
     log_time: Duration,
     at: Instant,
-    /// How far the clock is still ahead of the wall clock. It runs at half speed until this is 0.
+    /// How far the replicated clock is still ahead of the wall clock. It runs at half speed until
+    /// this is 0.
     lead: Duration,
 }
 

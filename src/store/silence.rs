@@ -1,5 +1,6 @@
-//! Decides whether a node is shown as silent. The replicated state marks a node as lost only later,
-//! and an open breaker can delay that indefinitely.
+//! Decides whether a node is shown as silent, meaning that its heartbeats are overdue. The
+//! replicated state marks a node as lost only later, and an open breaker can delay that
+//! indefinitely.
 
 use navarch_fleet::{FleetState, LogTime, Node};
 

@@ -16,7 +16,7 @@ pub enum SnapshotFileError {
     /// The snapshot does not contain a fleet state that this binary can decode.
     #[error(transparent)]
     State(#[from] SnapshotError),
-    /// The state machine rejected the entry that starts adopt mode.
+    /// The state machine rejected the log entry that pauses the restored fleet (adopt mode).
     #[error("the fleet state in the snapshot cannot be restored: {0}")]
     Refused(String),
 }
@@ -34,11 +34,11 @@ pub fn read_saved(path: &Path) -> Result<(SavedSnapshot, FleetState), SnapshotFi
     Ok((saved, state))
 }
 
-/// A fleet state restored for a new group. The fleet stays in adopt mode until an operator releases
-/// it.
+/// A fleet state restored for a new replica group. The fleet stays paused in adopt mode, importing
+/// existing machines, until an operator runs `navarch snapshot end-adoption`.
 pub struct RestoredFleet {
     state: FleetState,
-    /// The log index of the entry that started adopt mode, which directly follows the snapshot.
+    /// The index of the log entry that paused the restored fleet. It directly follows the snapshot.
     pub index: u64,
 }
 

@@ -5,8 +5,8 @@ use tokio::sync::watch;
 
 use super::View;
 
-/// A rate-limited stream of published views. Under load, thousands of views are published per
-/// second, and a task that waits for a rare change does not need to wake for each.
+/// A rate-limited stream of views (versions of the fleet state). Under load, thousands of views are
+/// published per second, and a task that waits for a rare change does not need to wake for each.
 pub struct ThrottledViews {
     views: watch::Receiver<View>,
     clock: Clock,
@@ -21,12 +21,12 @@ impl ThrottledViews {
         Self { views, clock, interval, not_before }
     }
 
-    /// Sets the minimum interval between subsequent views.
+    /// Sets the minimum interval between subsequent fleet state updates.
     pub fn set_rest(&mut self, interval: Duration) {
         self.interval = interval;
     }
 
-    /// Returns the latest view without waiting.
+    /// Returns the latest fleet state without waiting.
     pub fn newest(&mut self) -> View {
         self.views.borrow_and_update().clone()
     }

@@ -121,7 +121,7 @@ impl ControlPlane {
         self.require("apply the configuration", Kind::ApplyFleetSpec(apply)).map(drop)
     }
 
-    /// Replaces the state with an earlier one, through a snapshot, and enters adopt mode.
+    /// Restores the fleet state from a snapshot of `backup`, which pauses the fleet in adopt mode.
     pub(crate) fn restore(&mut self, backup: &View) -> Result<(), SwarmError> {
         let failed = |reason| SwarmError::Rejected { step: "restore a snapshot", reason };
         let (mut bytes, index) = (Vec::new(), self.store.view().index);
@@ -138,7 +138,7 @@ impl ControlPlane {
         self.open_session()
     }
 
-    /// Runs one pass of every controller that is due.
+    /// Runs every controller that is due, once.
     pub(crate) fn reconcile(&mut self) {
         let now = self.now();
         let is_adopting = self.fleet().adoption().is_some();
@@ -147,7 +147,7 @@ impl ControlPlane {
                 continue;
             }
             finish(&self.time, controller.reconcile(session));
-            // Events do not trigger controllers here, so the period is capped at one minute.
+            // The simulation has no event triggers, so each controller runs at least once a minute.
             let period = controller.period(&session.view().fleet, now).as_millis();
             *due = now + u64::try_from(period).unwrap_or(MINUTE).min(MINUTE);
         }
@@ -178,7 +178,7 @@ impl ControlPlane {
         self.finish(self.store.propose(kind, author, deadline))
     }
 
-    /// Submits an operator's proposal without which the run cannot continue.
+    /// Submits an operator's proposal without which the simulation cannot continue.
     pub(crate) fn require(&self, step: &'static str, kind: Kind) -> Result<Committed, SwarmError> {
         let proposed = self.propose("operator", kind);
         proposed.map_err(|error| SwarmError::Rejected { step, reason: error.to_string() })

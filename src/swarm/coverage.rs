@@ -13,7 +13,8 @@ use navarch_proto::fleet::Witness;
 
 use crate::world::World;
 
-/// Each gate decision with the operation causes that it applies to, as in docs/repairs.md.
+/// Each outcome of the safety checks, with the causes of node operations (such as a fault or a
+/// scale-down) that it applies to, as in docs/repairs.md.
 const TABLE: &[(Decision, &[Cause])] = &[
     (Decision::Denied(GateRule::Suspended), &[Fault, Unreachable, Interruption]),
     (Decision::Denied(GateRule::Observe), &[Fault, Unreachable, Interruption, Operator, Planned]),
@@ -52,23 +53,23 @@ const TABLE: &[(Decision, &[Cause])] = &[
 enum Decision {
     Denied(GateRule),
     Allowed,
-    /// A step started because its operation's cause is exempt from this rule.
+    /// A step started because its operation's cause is exempt from this safety rule.
     Exempt(GateRule),
 }
 
-/// How many runs reached each combination of gate decision and operation cause.
+/// How many simulation runs reached each combination of safety check outcome and operation cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage(BTreeMap<(Decision, Cause), u64>);
 
 impl Coverage {
-    /// Adds the counts of other runs.
+    /// Adds the coverage counts of other simulation runs.
     pub fn add(&mut self, other: &Self) {
         for (cell, runs) in &other.0 {
             *self.0.entry(*cell).or_default() += runs;
         }
     }
 
-    /// Returns the name and run count of every combination, such as `fault denied by pause`.
+    /// Returns each coverage case, such as `fault denied by pause`, and how many runs reached it.
     pub fn cells(&self) -> impl Iterator<Item = (String, u64)> {
         let cells = TABLE
             .iter()
@@ -83,7 +84,7 @@ impl Coverage {
         })
     }
 
-    /// Records the gate's decisions on the current operations of one run.
+    /// Records what the safety checks decide about the node operations that are now in progress.
     pub(crate) fn observe(&mut self, world: &World, fleet: &FleetState) {
         let now = LogTime::from_ms(world.now);
         let mut gate = fleet.gate(now);

@@ -1,13 +1,13 @@
 /// The reason that a scenario cannot run.
 #[derive(Debug, thiserror::Error)]
 pub enum SwarmError {
-    /// The text is not a scenario of the swarm test.
+    /// The text cannot be parsed as a simulation scenario.
     #[error("not a swarm scenario: {0}")]
     File(String),
     /// The scenario's `setup` results in an invalid configuration.
     #[error("the scenario's setup is invalid: {0}")]
     Setup(#[from] navarch_config::ConfigError),
-    /// The control plane rejected a step that every run needs.
+    /// The control plane rejected a step without which the simulation cannot continue.
     #[error("cannot {step}: {reason}")]
     Rejected {
         /// The simulation step that was rejected.

@@ -103,7 +103,7 @@ impl Machine {
             Fault::Xid { code, fixed_by } => {
                 self.faults.push(gpu_fault(Some(code), fixed_by, NEVER));
             }
-            // A check that is already failing cannot report a further fault.
+            // A health check that is already failing cannot report a further fault.
             Fault::FailingCheck { lasts, fixed_by } if !self.fails_check(now) => {
                 self.faults.push(gpu_fault(None, fixed_by, end(now, lasts)));
             }

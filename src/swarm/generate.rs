@@ -16,13 +16,13 @@ const MINUTE: u32 = 60;
 const HOUR: u32 = 60 * MINUTE;
 /// The delay before a scenario's first event, which lets the pools reach their target size.
 const WARM_UP: u32 = 10 * MINUTE;
-/// One in this many seeds runs for days, with the default timeouts.
+/// One in this many random scenarios simulates several days, with the default timeouts.
 const LONG_RUN_EVERY: u64 = 100;
-/// Of the seeds with a scheduler, one in this many has pools that scale by the job queue.
+/// Of the scenarios with a scheduler, one in this many has pools that scale by the job queue.
 const QUEUE_EVERY: u64 = 7;
-/// One seed in this many has a cloud with zones and slow boots.
+/// One in this many random scenarios has a cloud with zones and slow boots.
 const SITE_EVERY: u64 = 4;
-/// One seed in this many has racks.
+/// One in this many random scenarios groups its machines into racks.
 const RACKS_EVERY: u64 = 3;
 
 const FAULTS: &[fn(&Dice) -> Fault] = &[

@@ -12,7 +12,7 @@ use crate::{
     world::{AgentLink, SharedWorld},
 };
 
-/// The time step while there is activity. It doubles after each step without activity.
+/// The simulation's time step while there is activity. It doubles after each step without activity.
 const SHORTEST_STEP: u64 = 5 * SECOND;
 const LONGEST_STEP: u64 = MINUTE;
 
@@ -22,14 +22,14 @@ pub struct Swarm {
     evaluator: HealthEvaluator,
 }
 
-/// The result of one run.
+/// The result of one simulation run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// The violation at which the run stopped.
+    /// The invariant violation at which the simulation stopped.
     pub violation: Option<Violation>,
     /// The scenario's events and the fleet's event log, one line each, in order.
     pub log: Vec<String>,
-    /// The combinations of gate decision and operation cause that the run reached.
+    /// The combinations of safety check outcome and operation cause that the run reached.
     pub coverage: Coverage,
 }
 

@@ -2,13 +2,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{SwarmError, setup::Setup};
 
-/// The complete input of one run. All durations are in seconds.
+/// The complete input of one simulation run. All durations are in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// Determines the jobs, the agents' versions and the instance IDs.
+    /// The random seed, which determines the jobs, the agents' versions and the instance IDs.
     pub(crate) seed: u64,
-    /// The feature level at the start.
+    /// The replica group's feature level at the start of the simulation.
     pub(crate) level: u32,
     pub(crate) duration: u32,
     pub(crate) setup: Setup,
@@ -17,7 +17,7 @@ pub struct Scenario {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Event {
-    /// The time since the start of the run.
+    /// When the event happens, in seconds since the start of the simulation.
     pub(crate) at: u32,
     /// The index of the affected machine or pool, modulo the number of candidates.
     pub(crate) target: usize,
@@ -156,7 +156,8 @@ pub(crate) enum Command {
         lasts: u32,
     },
     RetryOperation,
-    /// Starts a rollout in a pool that has none. The operator resumes it after failures.
+    /// Starts a rollout in a pool with no rollout in progress. The operator resumes it after
+    /// failures.
     Rollout(RolloutOrder),
     PauseRollout {
         lasts: u32,
@@ -226,9 +227,9 @@ pub(crate) enum Defect {
     FailsPreflight,
     /// The agent restarts during its first preflight check.
     InterruptsPreflight,
-    /// In a pool with a queue, the machine does not appear in the scheduler.
+    /// In a pool that scales by its job queue, the machine never appears in the scheduler.
     NeverJoins,
-    /// In a pool with a queue, the scheduler drains the node as it joins.
+    /// In a pool that scales by its job queue, the scheduler drains the node as it joins.
     IsRejected,
 }
 

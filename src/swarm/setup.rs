@@ -69,7 +69,7 @@ pub(crate) struct PoolSetup {
     /// Whether the pool's machines fill a capacity reservation, which leaves no room for more.
     pub(crate) reserved: bool,
     pub(crate) autoscaling: Option<Autoscaling>,
-    /// The disruption budget.
+    /// The disruption budget: the percentage of the pool that may be out of service at once.
     pub(crate) at_once_percent: u32,
     pub(crate) per_hour_percent: u32,
     pub(crate) has_cost_budget: bool,
@@ -81,7 +81,7 @@ pub(crate) struct PoolSetup {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Preflight {
     BurnIn,
-    /// The pool names a diagnostic that no agent defines.
+    /// The pool's preflight check names a diagnostic that no agent defines.
     Misspelled,
 }
 

@@ -12,8 +12,8 @@ impl Swarm {
             let mut end = scenario.events.len();
             while end > 0 {
                 let (start, mut smaller) = (end.saturating_sub(size), scenario.clone());
-                // `RaiseLevel` events are kept, because the feature level selects the planner under
-                // test.
+                // `RaiseLevel` events are kept, because the feature level determines which repair
+                // implementation is tested.
                 let kept = scenario.events[start..end]
                     .iter()
                     .filter(|event| event.action == Action::Command(Command::RaiseLevel));

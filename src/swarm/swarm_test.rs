@@ -5,7 +5,8 @@ use crate::{
     scenario::{Action, Fault},
 };
 
-/// Seeds that once failed at the highest feature level, because of a bug in Navarch or in the oracle.
+/// Seeds that once failed at the highest feature level, because of a bug in Navarch or in the
+/// invariant checker.
 const REGRESSIONS: &[u64] = &[
     8, 41, 57, 64, 119, 253, 492, 565, 765, 1147, 1327, 1338, 1356, 1397, 1564, 1576, 1658, 1927,
     1964, 2012, 2038, 2106, 2121, 2273, 2387, 2663, 3025, 3453, 3492, 3515, 3519, 3921, 3930, 4067,
@@ -22,7 +23,7 @@ const REGRESSIONS_WITH_SITE: &[u64] = &[
 /// build.
 const FIRST_SEEDS: u64 = 160;
 
-/// Seeds that find a known bug of the planner of release 0.2.0, which runs at feature level 1.
+/// Seeds that reproduce known bugs in the repair logic of release 0.2.0, used at feature level 1.
 const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[
     (1, Invariant::QuarantineNeedsFault, "a requested replacement quarantines the GPUs"),
     (3, Invariant::MaintenanceProtects, "a cordoned machine is restarted during its maintenance"),
@@ -96,7 +97,7 @@ fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation()
 }
 
 #[test]
-fn invariant_checker_detects_the_known_bugs_of_feature_level_1() {
+fn invariant_checker_detects_the_known_bugs_in_the_repair_logic_of_release_0_2_0() {
     let swarm = Swarm::default();
     for (seed, invariant, bug) in RELEASED_BUGS {
         let violation = swarm.run(&Scenario::generate(*seed, 1)).unwrap().violation;

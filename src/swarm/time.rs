@@ -3,9 +3,9 @@
 pub(crate) const SECOND: u64 = 1_000;
 pub(crate) const MINUTE: u64 = 60 * SECOND;
 pub(crate) const HOUR: u64 = 60 * MINUTE;
-/// The start of every run: Monday, 5 January 2026, 08:00 UTC.
+/// The start of every simulation run: Monday, 5 January 2026, 08:00 UTC.
 pub(crate) const START: u64 = 1_767_600_000_000;
-/// A time that no run reaches.
+/// A time so far in the future that no simulation reaches it.
 pub(crate) const NEVER: u64 = u64::MAX / 2;
 
 /// Formats a time as the hours, minutes and seconds since the start of the run.

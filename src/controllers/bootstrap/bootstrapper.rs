@@ -47,7 +47,7 @@ pub(crate) struct Bootstrapper {
     machines: BTreeMap<InstanceId, SetUp>,
     /// Setup failures that have not been committed to the log yet.
     failed: BTreeMap<InstanceId, String>,
-    /// In-flight calls, at most one per machine. They are cancelled when the session closes.
+    /// In-flight SSH and provider calls, one per machine at most. Canceled when leadership ends.
     calls: FuturesUnordered<BoxFuture<'static, (InstanceId, Answer)>>,
     busy: BTreeMap<InstanceId, Lane>,
 }
@@ -135,7 +135,7 @@ impl Bootstrapper {
         }
     }
 
-    /// Starts the calls that are due, longest-waiting first.
+    /// Starts the SSH and provider calls that are due, longest-waiting first.
     fn begin(&mut self, leader: &LeaderSession, fleet: &FleetState, now: Instant) {
         let waits = |id: &InstanceId| !self.busy.contains_key(id) && !self.failed.contains_key(id);
         let all = self.machines.iter();
@@ -184,7 +184,7 @@ impl Bootstrapper {
         }
     }
 
-    /// Processes the result of a call and updates the machine's setup progress.
+    /// Processes the result of an SSH or provider call and updates the machine's setup progress.
     async fn conclude(
         &mut self,
         leader: &LeaderSession,
@@ -200,7 +200,10 @@ impl Bootstrapper {
             Answer::Ran(session) => set_up.answered(session, now),
             Answer::Skipped => {
                 set_up.not_before = now + BUSY_PERIOD;
-                Outcome::InProgress("this replica may no longer be the leader".to_owned())
+                Outcome::InProgress(
+                    "setup is postponed, because this replica may no longer be the leader"
+                        .to_owned(),
+                )
             }
         };
         match outcome {

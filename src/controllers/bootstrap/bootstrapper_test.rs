@@ -118,7 +118,7 @@ impl Fixture {
         self.world.reconcile(&mut self.bootstrapper)
     }
 
-    /// Runs one pass per second for `seconds`.
+    /// Runs the bootstrapper once per second for `seconds`.
     async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.pass();
@@ -215,7 +215,7 @@ async fn instance_fails_if_a_setup_command_ssh_connection_or_wait_for_an_ip_addr
     }
 }
 
-/// The limit stops a command that reboots its machine from being retried forever.
+/// The retry limit stops a command that reboots its machine from being retried forever.
 #[tokio::test(flavor = "current_thread")]
 async fn setup_command_is_retried_up_to_ten_times_after_lost_ssh_connection() {
     let mut fixture = Fixture::new(&["one"]);
@@ -278,7 +278,7 @@ async fn missing_ssh_key_blocks_setup_and_is_reported() {
     let fault = access.fault(&fleet, fleet.pool_spec("a").unwrap()).unwrap();
     assert_eq!(fault, "new machines could not be set up: ssh_private_key_path: key is not there");
 
-    // An instance launched by a previous leader fails at the registration timeout, with the key
+    // An instance launched by a previous leader fails at the registration timeout, with the SSH key
     // error as its reason.
     fixture.world.launched("i1", "a");
     assert_eq!(fixture.pass().failed, 1);
@@ -354,7 +354,7 @@ async fn setup_timeouts_do_not_run_while_machine_boots() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_setup_keeps_a_machine_whose_jobs_are_unknown() {
+async fn machine_whose_setup_failed_is_not_terminated_while_it_may_be_running_jobs() {
     use navarch_proto::fleet::{NotifierSpec, SlurmSpec};
 
     let slurm = Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });

@@ -12,7 +12,7 @@ pub(crate) struct SetUps(Arc<Mutex<BTreeMap<InstanceId, Progress>>>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// Setup is running. Its timeouts apply instead of the registration timeout.
+    /// Setup is running, so the setup timeouts apply instead of the agent registration timeout.
     UnderWay,
     /// All setup commands have succeeded. The final command finished at `at_ms` on the replicated
     /// clock.

@@ -50,7 +50,7 @@ impl Breaker {
             assessments.push((group.key.clone(), failure_ratios.judge(group)));
             unreachable.insert(group.key.clone(), nodes);
         }
-        // A scope without nodes is assessed as healthy, so that its breaker can close.
+        // A pool or zone without nodes is assessed as healthy, so that its breaker can close.
         for (key, _) in fleet.breakers() {
             if !assessments.iter().any(|(known, _)| known == key) {
                 assessments.push((key.clone(), EMPTY_GROUP));

@@ -41,8 +41,9 @@ impl Leader {
         }
     }
 
-    /// Runs one pass per second, with heartbeats every ten seconds from all but the first `silent`
-    /// nodes. The lost-node controller runs before the breaker, which is the riskier order.
+    /// Runs both controllers once per second, with heartbeats every ten seconds from all but the
+    /// first `silent` nodes. The lost-node controller runs before the breaker, which is the riskier
+    /// order.
     async fn live(&mut self, world: &TestFleet, seconds: u64, silent: usize) {
         for second in 0..seconds {
             if second % 10 == 0 {
@@ -135,7 +136,7 @@ async fn circuit_breaker_opens_when_many_nodes_miss_heartbeats_and_closes_after_
     assert_eq!(kinds, [opened, opened, closed, closed]);
 }
 
-/// A new leader has not observed any silence yet, and must not mistake that for recovery.
+/// A new leader has not observed any missed heartbeats yet, and must not mistake that for recovery.
 #[tokio::test(flavor = "current_thread")]
 async fn leader_change_neither_closes_circuit_breaker_nor_restarts_its_recovery_window() {
     let mut world = nodes(10, one_zone);

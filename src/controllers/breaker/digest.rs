@@ -9,11 +9,11 @@ use navarch_store::{
 };
 
 const NAME: &str = "digest";
-/// How often the leader writes a heartbeat digest to the log.
+/// How often the leader writes a batch of recent heartbeats (a digest) to the Raft log.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// The controller that writes heartbeat digests to the log, so that every replica knows when each
-/// node was last seen and a new leader starts with that history.
+/// The controller that writes batches of heartbeats (digests) to the Raft log, so that every
+/// replica knows when each node was last seen and a new leader starts with that history.
 pub(crate) struct Digest {
     liveness: Arc<Liveness>,
 }
@@ -24,8 +24,8 @@ impl Digest {
     }
 }
 
-/// Encodes a digest. Heartbeats are stored as ages instead of timestamps, because small numbers
-/// encode more compactly.
+/// Encodes a batch of heartbeats. Their times are stored as ages instead of timestamps, because
+/// small numbers encode more compactly.
 fn encode(lines: &[DigestLine], now_ms: u64) -> RecordDigest {
     let age =
         |line: &DigestLine| u32::try_from(now_ms.saturating_sub(line.seen_ms)).unwrap_or(u32::MAX);
@@ -58,12 +58,12 @@ impl Controller for Digest {
             let digest = encode(&lines, leader.now_ms());
             let proposed = leader.propose(Kind::RecordDigest(digest)).await;
             if proposed.is_err() {
-                // The heartbeats are requeued even if the outcome is unknown, because a duplicate
-                // is harmless but a gap is not.
+                // The heartbeats are requeued even if the Raft write may have succeeded, because a
+                // duplicate is harmless but a gap is not.
                 self.liveness.put_back(&lines);
             }
-            // An error does not stop the loop, because the remaining chunks have already been
-            // dequeued.
+            // An error does not stop the loop, because the remaining chunks of heartbeats have
+            // already been dequeued.
             let _ = report.proposed(proposed);
         }
         report

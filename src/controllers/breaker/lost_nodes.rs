@@ -26,10 +26,10 @@ const TINY_FLEET_TIMEOUTS: u64 = 10;
 pub(crate) struct LostNodes {
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
-    /// The times of the last minute's losses per pool, oldest first. `None` until first needed in a
-    /// session, when it is loaded from the fleet state.
+    /// When each pool's nodes were declared lost in the last minute, oldest first. `None` until
+    /// this leader first needs the times and loads them from the fleet state.
     declared_ms: Option<BTreeMap<Option<PoolName>, VecDeque<u64>>>,
-    /// When all nodes must next be scanned.
+    /// When all nodes must next be scanned for heartbeat timeouts.
     next_check: NextLossCheck,
 }
 
@@ -43,8 +43,8 @@ struct NextLossCheck {
 }
 
 impl NextLossCheck {
-    /// Computes the next check from a scan at `now_ms`. A node that sends a heartbeat later cannot
-    /// expire within one full timeout.
+    /// Computes when to scan for heartbeat timeouts next, given a scan at `now_ms`. A node that
+    /// sends a heartbeat after this scan cannot be lost until a full timeout has passed.
     fn after(heartbeats: &HeartbeatSnapshot<'_>, fleet: &FleetState, now_ms: u64) -> Self {
         let upper_bound_ms = now_ms.saturating_add(fleet.settings().heartbeat_timeout_ms);
         let known = heartbeats.nodes().filter(|one| !one.node.is_lost()).map(|one| one.due_ms(1));
@@ -148,8 +148,8 @@ impl LostNodes {
     }
 }
 
-/// Returns the loss times recorded in the fleet state, so that a leader change does not reset the
-/// rate limit.
+/// Returns when nodes were declared lost according to the fleet state, so that a leader change does
+/// not reset the limit on nodes declared lost per minute.
 fn logged_losses(fleet: &FleetState) -> BTreeMap<Option<PoolName>, VecDeque<u64>> {
     let mut losses: BTreeMap<Option<PoolName>, VecDeque<u64>> = BTreeMap::new();
     for node in fleet.inactive_nodes() {

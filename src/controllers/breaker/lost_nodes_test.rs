@@ -22,8 +22,8 @@ fn one_zone(_: usize) -> String {
     "z1".to_owned()
 }
 
-/// Runs one pass per second, with heartbeats every ten seconds from the nodes that `is_alive`
-/// selects. Returns each lost node and the second at which it was first seen as lost.
+/// Runs the controller once per second, with heartbeats every ten seconds from the nodes that
+/// `is_alive` selects. Returns each lost node and the second at which it was first seen as lost.
 async fn live(
     world: &TestFleet,
     controller: &mut LostNodes,
@@ -102,10 +102,10 @@ async fn new_leader_waits_a_full_heartbeat_timeout_before_declaring_a_node_lost(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn old_and_new_leaders_derive_the_heartbeat_timeout_from_the_assigned_interval() {
+async fn heartbeat_timeout_scales_with_the_heartbeat_interval_before_and_after_a_failover() {
     let mut whole = spec(vec![pool("a", 0, 9)]);
-    // With 40 nodes and one heartbeat per second in total, the interval is 40 s and the timeout 120
-    // s.
+    // With 40 nodes and a fleet-wide limit of one heartbeat per second, the heartbeat interval is
+    // 40 s and the timeout 120 s.
     let few = Settings { max_heartbeats_per_second: 1, ..settings() };
     whole.settings = Some(few);
     let mut world = TestFleet::with_spec(whole);
@@ -169,7 +169,7 @@ async fn replacement_nodes_do_not_raise_the_limit_on_nodes_declared_lost_per_min
         world.running(&format!("i{number}"), "a");
     }
     let mut controller = controller(&world);
-    // Five of ten nodes is below the breaker threshold, and four may be lost per minute.
+    // Five silent nodes of ten do not open the breaker, and four may be declared lost per minute.
     let is_alive = |id: &str| !["m-i0", "m-i1", "m-i2", "m-i3", "m-i4"].contains(&id);
     assert_eq!(live(&world, &mut controller, 32, is_alive).await.len(), 4);
     for number in 0..4 {
@@ -224,7 +224,7 @@ async fn heartbeat_that_arrives_just_before_a_node_is_declared_lost_cancels_the_
     assert!(controller.still_silent(&world.fleet(), &plan[0], world.now_ms()));
     world.heartbeat("n1", 50.0);
     assert!(!controller.still_silent(&world.fleet(), &plan[0], world.now_ms()));
-    // Once the heartbeat is in a digest, the state machine rejects the stale declaration.
+    // Once the heartbeat is replicated, the stale proposal to declare the node lost is rejected.
     world.reconcile(&mut Digest::new(Arc::clone(&world.liveness)));
     let stale = world.reject(Kind::DeclareLost(plan[0].clone()));
     assert_eq!(stale, navarch_proto::fleet::RejectionCode::Stale);
@@ -255,7 +255,7 @@ async fn nodes_lost_long_ago_stop_counting_toward_the_circuit_breaker_threshold(
     let is_alive = |id: &str| id[1..].parse::<usize>().unwrap() >= 4;
     assert_eq!(live(&world, &mut controller, 300, is_alive).await.len(), 4);
     // Two more nodes go silent. That makes 6 of 9 failing, until the four earlier losses leave the
-    // window.
+    // breaker's time window.
     let is_alive = |id: &str| id[1..].parse::<usize>().unwrap() >= 6;
     let lost = live(&world, &mut controller, 900, is_alive).await;
     assert_eq!(lost.len(), 6);

@@ -12,7 +12,7 @@ use crate::Providers;
 
 /// `EndAdoption` looks up this controller's report by name.
 const NAME: &str = "adopter";
-/// Interval between provider listings in adopt mode.
+/// Interval between listings of the providers' machines after a snapshot restore (adopt mode).
 const PERIOD: Duration = Duration::from_secs(10);
 /// How often the controller runs outside adopt mode. The interval can be long because adopt mode
 /// never starts in the middle of a leader session.
@@ -95,8 +95,8 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
             keys.0, keys.1
         ));
     }
-    // Adopting a machine whose launch was given up would terminate it. The orphans controller drains
-    // such a machine first.
+    // A machine whose instance record is already closed is skipped, because importing it would
+    // terminate it without a drain. The orphans controller drains and terminates it later.
     if fleet.has_operations() && fleet.instance(&instance_id).is_some_and(|one| one.is_finished()) {
         return Step::Nothing;
     }

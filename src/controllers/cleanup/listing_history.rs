@@ -12,12 +12,13 @@ use navarch_provider::{LISTING_LAG, Machine, MachineState, labels};
 use super::ownership::is_recorded_elsewhere;
 use crate::provisioning::unresolved_launches::UnresolvedLaunches;
 
-/// Minimum time between two listings for the second to confirm the first.
+/// Minimum time between two listings of a provider's machines for the second to confirm that a
+/// machine is missing or orphaned.
 const MIN_LISTING_GAP: Duration = LISTING_LAG;
 /// This many missing machines or fewer never count as a provider outage.
 const FEW: usize = 2;
-/// Maximum percentage of a pool that one listing can mark as gone. At least one machine is always
-/// allowed.
+/// Maximum percentage of a pool's machines that may be marked as gone after one listing of the
+/// provider's machines. At least one machine is always allowed.
 const GONE_PERCENT: usize = 10;
 
 /// Tracks mismatches between one provider's complete listings and the instance records.
@@ -27,7 +28,7 @@ pub(crate) struct ListingHistory {
     unexplained: BTreeMap<String, Instant>,
     /// Instances whose machine is not listed, with the time each was first missing.
     absent: BTreeMap<String, Instant>,
-    /// Overdue launch requests, with the time a listing first lacked each one's instance label.
+    /// Overdue launch requests, with the time each one's machine was first missing from a listing.
     unanswered: BTreeMap<String, Instant>,
 }
 
@@ -59,8 +60,8 @@ pub(crate) struct Findings {
 #[derive(Debug, PartialEq)]
 pub(crate) struct Absence {
     pub(crate) instance: Arc<Instance>,
-    /// Whether the machine has been missing for a full breaker window, after which breakers no
-    /// longer delay failing it.
+    /// Whether the machine has been missing for the circuit breaker's whole time window, after
+    /// which an open breaker no longer delays marking its instance as failed.
     pub(crate) lasting: bool,
 }
 
@@ -78,7 +79,7 @@ enum ListingMatch {
 }
 
 impl ListingHistory {
-    /// Returns whether any mismatch still needs to be confirmed by another listing.
+    /// Returns whether a missing or unexpected machine awaits confirmation by another listing.
     pub(crate) fn suspects(&self) -> bool {
         !(self.unexplained.is_empty() && self.absent.is_empty() && self.unanswered.is_empty())
     }

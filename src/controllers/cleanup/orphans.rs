@@ -30,7 +30,7 @@ use crate::{
 };
 
 const NAME: &str = "orphans";
-/// How often the controller checks whether a listing is due.
+/// How often the controller checks whether a provider's machines are due to be listed.
 const PERIOD: Duration = Duration::from_secs(5);
 /// How long one run of the controller waits for provider listings. The next run handles listings
 /// that finish later.
@@ -54,7 +54,7 @@ pub(crate) struct Orphans {
     /// In-flight provider listings, which may outlive the controller run that started them.
     under_way: FuturesUnordered<BoxFuture<'static, Listed>>,
     listing_providers: BTreeSet<String>,
-    /// The sweep state of each provider in this session.
+    /// The state of this leader's search for orphaned machines, by provider.
     pub(super) known: BTreeMap<String, SweepState>,
 }
 
@@ -122,7 +122,7 @@ impl Orphans {
         }
     }
 
-    /// Starts the listings that are due.
+    /// Starts listing the machines of each provider that is due.
     fn begin(&mut self, fleet: &FleetState, now: Instant, report: &mut Report) {
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.providers);
         self.known.retain(|name, _| specs.iter().any(|spec| spec.name == *name));
@@ -170,8 +170,8 @@ impl Orphans {
         let machines = match listed {
             Ok(machines) => machines,
             Err(error) => {
-                // Machines missing from an earlier listing may have reappeared, so they must not
-                // keep a breaker open.
+                // Machines missing from the provider's previous listing may have reappeared, so
+                // they must not keep a breaker open.
                 self.missing_instances.listed(&name, std::iter::empty());
                 known.next = Some(now + interval(&fleet));
                 report.fail(format!("cannot list the machines of provider {name}: {error}"));
@@ -237,8 +237,8 @@ fn interval(fleet: &FleetState) -> Duration {
     Duration::from_millis(fleet.settings().orphan_sweep_interval_ms)
 }
 
-/// Returns a `StandDown` proposal if a listed machine was launched by a group restored more
-/// recently than this one.
+/// Returns a proposal that stops this replica group from managing machines (`StandDown`), if a
+/// listed machine was launched by a group that was restored from a snapshot more recently.
 fn newer_group(fleet: &FleetState, machines: &[Machine]) -> Option<Kind> {
     let restored_ms = |machine: &Machine| label(machine, labels::RESTORED)?.parse::<u64>().ok();
     let restored_machines = machines.iter().filter_map(|one| Some((restored_ms(one)?, one)));

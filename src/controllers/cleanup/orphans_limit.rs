@@ -13,8 +13,8 @@ use crate::notify::alert_rules::{AlertSource, Condition};
 const FEW: usize = 3;
 /// Termination is blocked only if orphans exceed this percentage of a provider's listed machines.
 const HELD_ABOVE_PERCENT: usize = 10;
-/// Orphans without heartbeats that may be terminated per provider and hour, even if there are too
-/// many.
+/// How many orphaned machines without heartbeats may still be terminated per provider and hour
+/// while the rest await an operator's approval.
 const PER_HOUR: usize = 3;
 const HOUR_MS: u64 = 3_600_000;
 

@@ -12,7 +12,7 @@ use crate::{
     testing::{TestFleet, pool},
 };
 
-/// Lists the orphans `o0`, `o1` and so on.
+/// Makes the provider list the orphaned machines `o0`, `o1` and so on.
 fn list(world: &TestFleet, count: usize) {
     let machine = |number| listed(world, &format!("o{number}"), &[(labels::CLUSTER, MINE)]);
     world.cloud().list_from_now((0..count).map(machine).collect());
@@ -42,7 +42,7 @@ fn draining(world: &TestFleet) -> usize {
 }
 
 #[test]
-fn orphans_are_too_many_to_terminate_if_over_three_and_over_ten_percent_of_machines() {
+fn orphan_termination_needs_approval_above_three_orphans_and_ten_percent_of_machines() {
     let cases = [(3, 3), (4, 4), (4, 39), (4, 40)];
     assert_eq!(
         cases.map(|(orphans, listed)| are_too_many(orphans, listed)),

@@ -1,4 +1,4 @@
-//! The part of the orphan sweep that drains and terminates machines without an active record.
+//! Plans the drain and termination of orphans: machines without an active instance record.
 
 use std::collections::BTreeSet;
 

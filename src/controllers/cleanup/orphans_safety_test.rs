@@ -1,5 +1,4 @@
-//! Tests that the orphan sweep never terminates a machine that has a record or may be running a
-//! job.
+//! Tests that orphan cleanup never terminates a machine that has a record or may be running a job.
 
 use navarch_fleet::{InstanceState, SchedulingState};
 use navarch_proto::fleet::{
@@ -284,7 +283,7 @@ async fn orphan_removal_is_canceled_when_the_machine_no_longer_needs_termination
         reconfigure(|spec| spec.settings.get_or_insert_default().orphans_report_only = true);
     for change in [Some(report_only), Some(observe()), None] {
         let world = with_idle_orphan(2);
-        // An operation is canceled only after every provider has been listed.
+        // An orphan's removal is canceled only after every provider has listed its machines.
         world.clouds["other"].list_from_now(Vec::new());
         let mut controller = start_drain(&world).await;
         match change {

@@ -21,7 +21,7 @@ pub(super) fn orphans(world: &TestFleet) -> Orphans {
     Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
 }
 
-/// Runs one pass immediately, then `times` more passes 70 seconds apart.
+/// Runs the orphans controller immediately, then `times` more times, 70 seconds apart.
 pub(super) async fn sweep(world: &TestFleet, controller: &mut Orphans, times: usize) {
     world.reconcile(controller);
     for _ in 0..times {
@@ -122,7 +122,7 @@ async fn report_only_mode_does_not_terminate_orphans() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn machine_listed_by_provider_confirms_a_pending_launch_or_reopens_a_termination() {
+async fn listed_machine_confirms_its_pending_launch_or_is_terminated_if_its_record_is_closed() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.order("open", "a");
     world.launched("closed", "a");

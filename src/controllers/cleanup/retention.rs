@@ -31,7 +31,7 @@ impl Controller for Retention {
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
-        // These events can introduce a deadline that is earlier than all known ones.
+        // A new command or pool pause may expire before the controller's next scheduled run.
         &[EventKind::CommandQueued, EventKind::PoolPaused]
     }
 

@@ -26,7 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const POLL_SPACING: Duration = Duration::from_millis(250);
 /// How long a provider must consistently report a machine as not found before it counts as
 /// terminated. A single such response may be spurious, and a machine wrongly recorded as terminated
-/// is billed forever. The value matches the minimum gap between two listings in the orphan sweep.
+/// is billed forever. The value matches the minimum gap between two listings by the orphans
+/// controller.
 const MISSING_FOR: Duration = Duration::from_secs(60);
 /// How long one run of the controller waits for provider responses. The next run handles responses
 /// that arrive later.
@@ -37,7 +38,7 @@ const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Terminator {
     providers: Arc<Providers>,
     calls: InFlightCalls<Result<TerminationStatus, ProviderError>>,
-    /// The termination progress of each instance in this session.
+    /// The termination progress of each instance in this leader session.
     attempts: BTreeMap<String, TerminationAttempt>,
 }
 
@@ -124,7 +125,7 @@ impl Terminator {
                 (None, POLL_INTERVAL.max(POLL_SPACING * u32::try_from(count.min(240)).unwrap_or(0)))
             }
             Ok(TerminationStatus::Missing) => (before.or(Some(now)), POLL_INTERVAL),
-            // An error neither confirms nor resets a run of "not found" responses.
+            // An API error neither counts as "machine not found" nor resets the not-found timer.
             Err(error) => (before, pause_after(error)),
         };
         let ended_ms = match answer {

@@ -19,8 +19,8 @@ fn state(world: &TestFleet) -> String {
     world.instance("i1").state.to_string()
 }
 
-/// Runs one pass per second and returns the seconds until the instance is terminated, or `None`
-/// after `limit`.
+/// Runs the terminator once per second and returns the seconds until the instance is terminated, or
+/// `None` after `limit`.
 async fn gone_after(world: &TestFleet, limit: u64) -> Option<u64> {
     let mut terminator = Terminator::new(Arc::clone(&world.providers));
     for second in 0..=limit {
@@ -151,7 +151,8 @@ async fn new_machine_that_reuses_the_id_of_a_terminated_machine_is_not_terminate
     let table = [
         (launched("i1", MachineState::Running), TerminationStatus::Present),
         (launched("i2", MachineState::Running), TerminationStatus::Gone(0)),
-        // An unknown idempotency key, as on an adopted machine, does not indicate a reused ID.
+        // An unknown idempotency key, as on an adopted machine, does not mean its machine ID was
+        // reused.
         (launched("o-1", MachineState::Running), TerminationStatus::Present),
         (launched("i1", MachineState::Terminated), TerminationStatus::Gone(0)),
         (None, TerminationStatus::Missing),

@@ -1,4 +1,4 @@
-//! The part of the orphan sweep that fails instances whose machine is gone.
+//! Marks instances as failed when their machine has disappeared from its provider.
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use navarch_fleet::Permit;
 use navarch_provider::{HostFault, Provider, ProviderError, Restart, Termination};
 
 /// A wrapper of a provider's client whose disruptive methods, such as `terminate`, require a
-/// `Permit` from the safety gate.
+/// `Permit` as evidence that the safety checks allowed the call.
 pub(crate) struct Client<'a>(pub(super) &'a (dyn Provider + 'static));
 
 impl Client<'_> {

@@ -13,8 +13,8 @@ use super::{providers::Providers, rate_limited_provider::RateLimitedProvider};
 const PERIOD: Duration = Duration::from_secs(60);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The controller that records where providers have placed their machines. A failed query is only
-/// logged, because nothing waits for a location.
+/// The controller that records each machine's location in its provider's network. A failed query is
+/// only logged, because nothing waits for a location.
 pub(crate) struct Locations {
     providers: Arc<Providers>,
     /// The client and the location query state of each provider that reports network topology.

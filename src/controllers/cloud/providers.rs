@@ -78,7 +78,7 @@ impl Providers {
         Self { counts, ..self }
     }
 
-    /// Sets the group address and credentials for the agents of new machines.
+    /// Sets the control plane's address and credentials for the agents of new machines.
     #[must_use]
     #[doc(hidden)]
     pub fn delivering(self, delivery: AgentDelivery) -> Self {
@@ -96,7 +96,7 @@ impl Providers {
             Some(key) => Ok(key.fill(instance_id, body)),
             None if wants_proof(body) => Err(
                 "the launch request was created by a replica with a cluster.join_key, but this \
-                 replica has none"
+                 replica has none; configure the same key on all replicas"
                     .to_owned(),
             ),
             None => Ok(body.clone()),

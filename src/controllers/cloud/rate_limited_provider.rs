@@ -52,9 +52,9 @@ struct Bucket {
     burst: Duration,
     /// The time by which all reserved calls would be complete if they were spaced at the steady
     /// rate.
-    paid_until: Instant,
-    /// The end of the pause that the provider requested.
-    closed_until: Instant,
+    reserved_until: Instant,
+    /// The time until which calls are suspended after a rate-limit error from the provider.
+    paused_until: Instant,
 }
 
 impl RateLimitedProvider {
@@ -68,7 +68,7 @@ impl RateLimitedProvider {
         let now = clock.now();
         let bucket = |CallRate { at_once, interval }| {
             let burst = interval * at_once;
-            Mutex::new(Bucket { step: interval, burst, paid_until: now, closed_until: now })
+            Mutex::new(Bucket { step: interval, burst, reserved_until: now, paused_until: now })
         };
         let even = |per_second| CallRate {
             at_once: per_second,
@@ -143,8 +143,8 @@ impl RateLimitedProvider {
         loop {
             let at = reserve(bucket, self.clock.now());
             self.clock.sleep_until(at).await;
-            let closed_until = bucket.lock().unwrap_or_else(PoisonError::into_inner).closed_until;
-            if closed_until <= self.clock.now() {
+            let paused_until = bucket.lock().unwrap_or_else(PoisonError::into_inner).paused_until;
+            if paused_until <= self.clock.now() {
                 return;
             }
         }
@@ -157,7 +157,7 @@ impl RateLimitedProvider {
         self.offers.refresh(&self.clock, request).await;
     }
 
-    /// Refreshes what is known about a reservation, unless that was done recently.
+    /// Refreshes the cached state of a capacity reservation, unless that was done recently.
     pub(crate) async fn refresh_reservation(&self, id: &str, now: LogTime) {
         let request =
             async { self.record_retry_after(self.acquire().await.reservations(id).await) };
@@ -198,7 +198,7 @@ impl RateLimitedProvider {
         let until = self.clock.now() + pause.min(LONGEST_PAUSE);
         for bucket in iter::once(&self.bucket).chain(&self.orders) {
             let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
-            bucket.closed_until = bucket.closed_until.max(until);
+            bucket.paused_until = bucket.paused_until.max(until);
         }
     }
 }
@@ -207,9 +207,9 @@ impl RateLimitedProvider {
 fn reserve(bucket: &Mutex<Bucket>, now: Instant) -> Instant {
     let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
     let tolerance = bucket.burst.saturating_sub(bucket.step);
-    let start = now.max(bucket.closed_until);
-    let ahead = bucket.paid_until.since(start);
-    bucket.paid_until = bucket.paid_until.max(start) + bucket.step;
+    let start = now.max(bucket.paused_until);
+    let ahead = bucket.reserved_until.since(start);
+    bucket.reserved_until = bucket.reserved_until.max(start) + bucket.step;
     start + ahead.saturating_sub(tolerance)
 }
 

@@ -57,8 +57,8 @@ impl AlertSource for Arc<CallCounts> {
         let providers = fleet.spec().into_iter().flat_map(|spec| &spec.providers);
         let condition = |name: &str| {
             let key = format!("provider/{name}/failing");
-            // The alert is left unchanged after a single failure, and before a new leader's first
-            // call.
+            // A provider's alert neither fires nor resolves after a single failed call, or before a
+            // new leader has called the provider.
             if matches!(self.failures_in_a_row(name), None | Some(1)) {
                 return Condition::still_firing(fleet, &key).pop();
             }
@@ -148,7 +148,7 @@ fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condi
     })
 }
 
-/// Reports a rollout that failures have paused, or that has ended with failures within a day.
+/// Returns an alert condition for a rollout that failures paused, or that failed in the last day.
 fn stopped(rollout: &Rollout, now: LogTime) -> Option<Condition> {
     let is_stopped = match rollout.state {
         RolloutState::Paused => rollout.has_too_many_failures(),
@@ -176,10 +176,10 @@ fn blocked(node: &Node) -> Option<Condition> {
     Some(of_node(node, "operation-blocked", text))
 }
 
-/// Warns that maintenance will soon stop protecting a broken machine from repair. The warning
-/// covers the last sixth of the maintenance limit, so it lasts 12 hours by default.
+/// Warns that a broken node's maintenance cordon will soon stop blocking automatic repairs. The
+/// warning covers the last sixth of the maintenance time limit: 12 hours by default.
 fn protection_ending(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Condition> {
-    // No alert is raised if the protection ends at an expiry time that the operator chose.
+    // No alert is raised if the maintenance ends at an expiry time that the operator chose.
     let until = node.operator_hold().and_then(|hold| hold.until);
     let ends = fleet.protection_ends(node).filter(|ends| now < *ends && Some(*ends) != until);
     let ends = ends.filter(|_| node.operation().is_some())?;

@@ -174,8 +174,8 @@ fn supersedes_pending(kind: &str) -> bool {
     .any(|one| one.as_str() == kind)
 }
 
-/// Returns the notification for an event, if any. Drains are left to the drainer, and the workload
-/// system is not notified of a drain that it refused itself.
+/// Returns the cordon or uncordon notification for an event, if any. `Drainer` sends drain
+/// notifications, and the workload system is not notified of a drain that it refused itself.
 fn announcement(event: &FleetEvent, node_id: &str) -> Option<Announcement> {
     let refused_by_it = event.actor == "controller:drainer";
     let kind = match event.kind.as_str() {

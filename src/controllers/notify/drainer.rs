@@ -35,8 +35,8 @@ const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Drainer {
     notifiers: Arc<Notifiers>,
     calls: KeyedCalls<String, (Arc<Node>, Result<Answer, NotifyError>)>,
-    /// When each node's next call is due. A new leader starts without this state and calls
-    /// immediately, which is safe because notifications may be repeated.
+    /// When the workload system is next called about each node. A new leader starts without this
+    /// state and calls immediately, which is safe because notifications may be repeated.
     retries: Retries<String>,
 }
 

@@ -192,7 +192,8 @@ async fn failed_drain_notification_is_retried_until_deadline() {
         }
         world.advance(1).await;
     }
-    // The delays are 1, 2, 4, 8, 16, 32 and 60 s, plus up to 25% jitter, sampled once per second.
+    // The retry delays are 1, 2, 4, 8, 16, 32 and 60 s, plus up to 25% jitter, sampled once per
+    // second.
     let pauses: Vec<i32> = notified_s.windows(2).map(|pair| pair[1] - pair[0]).collect();
     for (pause, nominal) in pauses.iter().zip([1, 2, 4, 8, 16, 32]) {
         assert!((nominal..=nominal * 5 / 4 + 1).contains(pause), "{pauses:?}");

@@ -31,7 +31,7 @@ pub(crate) fn health_transition(
 ) -> Option<HealthTransition> {
     let node_id = node_of(event)?;
     let health = event.changes.iter().find(|change| change.field == "health")?;
-    // The event omits an unchanged rule, so the rule is then read from the node.
+    // The event names the health rule only if it changed. Otherwise it is read from the node.
     let same_rule = || fleet.node(node_id).map_or("", |node| &node.health.rule);
     Some(HealthTransition {
         event_index: event.index,
@@ -83,8 +83,8 @@ mod tests {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.running("i1", "a");
         world.report("m-i1", HealthStatus::Unhealthy, HealthStatus::Unknown);
-        // The node's unhealthy verdict remains latched (in force until cleared), so the reported
-        // health changes but the rule does not.
+        // The node stays marked unhealthy until that is cleared, so a new report changes its health
+        // status but not the health rule that is recorded as the cause.
         world.report("m-i1", HealthStatus::Healthy, HealthStatus::Unknown);
         world.accept(Kind::DeclareLost(DeclareLost {
             node_id: "m-i1".to_owned(),

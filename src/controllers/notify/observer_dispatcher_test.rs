@@ -201,7 +201,7 @@ async fn event_is_skipped_for_an_observer_that_panics_and_still_delivered_to_the
     assert_eq!(world.fleet().observed_event_index(), world.fleet().last_event_index());
 }
 
-/// Replicas of older builds cannot read the cursor entry, so it is written only when needed.
+/// Older replicas cannot read the Raft entry for the delivery cursor, so it is written sparingly.
 #[tokio::test(flavor = "current_thread")]
 async fn event_delivery_cursor_is_not_saved_when_no_observers_are_configured() {
     let world = world();

@@ -108,7 +108,7 @@ impl ObserverQueue {
                 break;
             }
             let lane = self.lane(change);
-            // Only the oldest change for each key is eligible, even while it waits for a retry.
+            // To preserve order, a change that awaits a retry blocks later ones with the same key.
             let first = passed.insert(lane) && !busy.contains(lane);
             if first && self.retries.is_due(index, now) {
                 due.push((lane.to_owned(), *index, Arc::clone(change)));

@@ -213,7 +213,7 @@ async fn opening_a_circuit_breaker_stops_active_checks_without_passing_or_failin
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn running_check_blames_no_node_after_its_minimum_bandwidth_is_lowered() {
+async fn check_in_progress_marks_no_node_faulty_after_its_bandwidth_threshold_is_lowered() {
     let (mut fleet, _) = checked(&[]).await;
     fleet.utilization = 0.0;
     fleet.start_sweep().await;

@@ -17,7 +17,7 @@ use crate::{
     scheduling::schedulers::Schedulers,
 };
 
-/// The controller that starts the steps of operations, from feature level 2 on.
+/// The controller that advances node operations, such as repairs, from feature level 2 on.
 pub(crate) struct Operations {
     pub(crate) providers: Arc<Providers>,
     pub(crate) liveness: Arc<Liveness>,
@@ -64,8 +64,8 @@ impl Controller for Operations {
         ]
     }
 
-    /// In adopt mode, drains for cloud interruptions must still run. The safety gate denies other
-    /// steps.
+    /// Drains for cloud interruptions must run even while the fleet is paused after a snapshot
+    /// restore (adopt mode). The safety checks deny other steps.
     fn works_while_adopting(&self) -> bool {
         true
     }

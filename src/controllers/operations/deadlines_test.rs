@@ -1,4 +1,4 @@
-//! Tests that a drain's deadline ends no jobs while the operation is stopped.
+//! Tests that a drain deadline kills no jobs during a pool pause, observe mode or an open breaker.
 
 use navarch_proto::{
     api::StartRolloutRequest,
@@ -38,7 +38,8 @@ fn set_stop(fleet: &Fixture, stop: &str, is_on: bool) {
     fleet.world.accept(proposal);
 }
 
-/// Returns the stops that suspend the node's deadline, and checks that it returns after each.
+/// Returns which of a pool pause, observe mode and an open breaker suspend the node's drain
+/// deadline. Asserts that the deadline is restored after each.
 async fn suspended_by(fleet: &mut Fixture, node: &str) -> Vec<&'static str> {
     let mut stops = Vec::new();
     for stop in ["pause", "observe", "breaker"] {
@@ -77,7 +78,7 @@ async fn pause_and_observe_mode_suspend_the_drain_deadline_of_a_manual_repair() 
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_drain_has_no_deadline_while_paused_in_observe_mode_or_without_the_setting() {
+async fn pool_pause_observe_mode_or_unsetting_drain_deadline_lifts_a_scale_downs_deadline() {
     let mut fleet = fleet_with_deadline().await;
     fleet.scale(4);
     fleet.run(0).await;

@@ -1,4 +1,4 @@
-//! Tests of the decisions that depend on racks.
+//! Tests of rack-aware circuit breakers, spare selection and scale-down.
 
 use std::sync::Arc;
 
@@ -72,8 +72,8 @@ async fn rack_outage_opens_one_circuit_breaker_and_replaces_no_node_until_an_ope
     assert_eq!((fleet.world.events("breaker-opened").len(), fleet.alerts().len()), (1, 1));
     let state = fleet.world.fleet();
     assert_eq!((fleet.wanted(), state.pool_info(state.pool("a").unwrap()).healthy_nodes), (72, 54));
-    // The pool adds 10% per hour to cover for the unreachable rack. Neither the extra machines nor
-    // a lower target cause a termination.
+    // The pool grows by 10% per hour to cover for the unreachable rack. Neither the extra machines
+    // nor a lower target cause a termination.
     for wanted in [79, 86, 90, 90] {
         fleet.pass(if wanted == 79 { 300 } else { HOUR }).await;
         fleet.scale(72);

@@ -1,4 +1,4 @@
-//! Tests of the operations that faults cause.
+//! Tests of the drains, repairs and replacements that follow a node's health fault.
 
 use navarch_fleet::{InstanceState, OperationState};
 use navarch_proto::{

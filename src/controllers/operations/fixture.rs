@@ -210,7 +210,7 @@ impl Fixture {
         self.run(1).await;
     }
 
-    /// Returns a notice of an interruption in `seconds`.
+    /// Returns a cloud's notice that the machine will be interrupted in `seconds`.
     pub(super) fn notice(&self, seconds: u64) -> Observation {
         let mut notice = xid(0, "replace", "");
         notice.event.as_mut().unwrap().leaves_at =

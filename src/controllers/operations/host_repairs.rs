@@ -78,7 +78,8 @@ impl HostRepairs {
         let name = instance.provider.as_str();
         let provider = self.providers.get(&fleet, name).map_err(ProviderError::Unreachable)?;
         let permitted = provider.acquire().await;
-        // The repair stops the machine, and an operator may have uncordoned the node meanwhile.
+        // Recheck the drain: an operator may have uncordoned the node during the rate-limit wait,
+        // and a host repair stops the machine.
         if !is_wanted(&leader.view().fleet, command) {
             return Err(ProviderError::Invalid(format!("node {} is not drained", node.id)));
         }
@@ -107,7 +108,8 @@ fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
     let reason =
         operation.filter(|_| !node.health.latched).map_or(&node.health.reason, |one| &one.reason);
     let mut fault = HostFault::default();
-    // Retries create new commands, so the operation's ID is used to let the provider deduplicate.
+    // The provider deduplicates fault reports by ID. The operation's ID is used, because each
+    // retry creates a command with a new ID.
     fault.id = operation
         .map_or(command.id.to_string(), |one| format!("{}-{}", one.id, one.created_at.as_ms()));
     fault.description = match fleet.unrepaired_gpu(node) {

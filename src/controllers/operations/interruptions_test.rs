@@ -1,4 +1,4 @@
-//! Tests of the operations that cloud notices cause.
+//! Tests of how nodes are drained and replaced after a cloud's interruption or maintenance notice.
 
 use navarch_fleet::InstanceState;
 use navarch_proto::{
@@ -125,7 +125,7 @@ async fn node_is_drained_before_an_announced_interruption_even_if_an_operator_un
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_reason_comes_from_the_notice_with_the_earliest_interruption() {
+async fn drain_reason_names_the_earliest_of_several_announced_cloud_interruptions() {
     let mut fleet = Fixture::new().await;
     let named = |message: &str, seconds| Observation {
         message: message.to_owned(),
@@ -152,7 +152,7 @@ async fn machine_is_drained_65_minutes_before_it_expires_and_a_later_expiry_canc
         fleet.world.accept(Kind::RecordMachineEnd(end));
     };
     end_in(&fleet, 8 * HOUR);
-    // The agent does not know the machine's expiry, so its empty list of notices does not clear it.
+    // Only the provider reports a machine's expiry, so an agent report without notices keeps it.
     fleet.report(NODE, vec![]).await;
     fleet.run(8 * HOUR - 66 * 60).await;
     assert_eq!((fleet.status(NODE), fleet.requested()), (NodeStatus::Active, vec![]));

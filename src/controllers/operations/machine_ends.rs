@@ -21,7 +21,7 @@ const LIMITED: [&str; 3] = ["capacity-block", "flex", "reservation-bound"];
 pub(crate) struct MachineEnds {
     providers: Arc<Providers>,
     queried_at: Option<Instant>,
-    /// Whether a query was postponed because the previous query was too recent.
+    /// Whether a query for expiry times was postponed because the previous one was too recent.
     is_postponed: bool,
 }
 
@@ -57,8 +57,8 @@ fn limited_providers(fleet: &FleetState) -> BTreeSet<&str> {
             let is_limited = has_template || LIMITED.contains(&entry.market.as_str());
             names.extend(is_limited.then_some(entry.name.as_str()));
         }
-        // Existing machines count too, because their provider entry may have left the
-        // configuration.
+        // Existing time-limited machines are included, because the provider entry that launched
+        // them may have been removed from the pool's configuration.
         let live = fleet.instances_in_pool(&pool.name).filter(|one| one.is_live());
         let limited = live.filter(|one| LIMITED.contains(&&*one.market));
         names.extend(limited.map(|one| one.provider.as_str()));

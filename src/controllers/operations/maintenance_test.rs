@@ -160,7 +160,7 @@ async fn reboot_requested_by_an_operator_runs_on_a_cordoned_node_and_keeps_it_co
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn only_an_operators_scale_down_removes_a_machine_in_maintenance() {
+async fn machine_in_maintenance_is_removed_by_a_manual_scale_down_but_not_an_automatic_one() {
     let mut fleet = Fixture::new().await;
     fleet.cordon(NODE, 0);
     fleet.world.accept(Kind::SetPoolTarget(SetPoolTarget {

@@ -35,9 +35,9 @@ pub(super) struct Planner<'a, N> {
     steps: Vec<Kind>,
 }
 
-/// Why a step does not start.
+/// Why the next step of a node operation cannot start yet.
 enum Wait {
-    /// The safety gate denied the step. Every replica can derive this reason from the fleet state.
+    /// A safety check denied the step. Every replica can derive this reason from the fleet state.
     Denied(Denial),
     /// A reason for waiting that only the leader knows, and therefore records in the operation.
     Held(String),
@@ -109,7 +109,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             due.into_iter().map(|node| entry(node, String::new())).collect();
         let mut operations: Vec<_> =
             current.into_iter().filter_map(|node| Some((node, node.operation()?))).collect();
-        // The disruption budget goes to the most urgent causes, and then to the oldest machines.
+        // The disruption budget is limited, so urgent operations go first, then older machines.
         operations.sort_by_key(|(node, operation)| {
             let age = fleet.instance_of(node).map(|instance| instance.created_at);
             (fleet.rank(node, operation.cause, now), age)
@@ -170,7 +170,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             && self.liveness.refused_agents().is_expected(node.id.as_str(), self.now.as_ms())
         {
             return Err(Wait::Brief(
-                "an agent that lacks the node's secret is about to register again".to_owned(),
+                "the node's agent has lost its secret, and is expected to register again"
+                    .to_owned(),
             ));
         }
         let launch =
@@ -181,7 +182,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             // The orphans controller terminates the machine after the provider lists it again.
             Step::Terminate if operation.cause == Cause::Orphan => {
                 return Err(Wait::Brief(
-                    "waiting for the next listing of the provider's machines".to_owned(),
+                    "waiting for the provider's next machine list to confirm the orphan".to_owned(),
                 ));
             }
             _ => {}
@@ -210,7 +211,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             && pool.is_some_and(|pool| self.fleet.shared_spare(pool).is_some())
     }
 
-    /// Checks whether the safety gate and the leader's own observations allow `step`. Returns
+    /// Checks whether the safety rules and the leader's own observations allow `step`. Returns
     /// whether the scheduler reports the node as busy or idle.
     fn check(&mut self, node: &Node, operation: &Operation, step: Step) -> Result<Witness, Wait> {
         let job_status = self.job_status(node, operation.cause);
@@ -225,8 +226,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             (Ok(_), _) => {}
         }
         let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
-        // Once a rollout has changed a machine, it finishes even if the maintenance window has
-        // closed.
+        // A rollout that has already modified a machine finishes that machine even if the
+        // maintenance window has closed.
         let rollout = self.fleet.rollout_of(operation).filter(|_| !operation.has_acted());
         let (fleet, pool) = (self.fleet, node.pool.as_ref());
         if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.now)) {

@@ -25,7 +25,7 @@ impl Setback {
     }
 }
 
-/// Checks the safety gate just before a provider call, because the rate limit may have delayed it.
+/// Repeats the safety checks just before a provider call, which the rate limit may have delayed.
 pub(super) fn permit(
     leader: &LeaderSession,
     instance: &Instance,

@@ -1,4 +1,4 @@
-//! Tests of rollouts that replace machines, and of drift.
+//! Tests of rollouts that replace machines, and of detecting configuration drift.
 
 use navarch_fleet::InstanceState;
 use navarch_proto::{

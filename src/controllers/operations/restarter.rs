@@ -94,8 +94,8 @@ fn is_wanted(fleet: &FleetState, command: &NodeCommand) -> bool {
     is_open && fleet.node(command.node_id.as_str()).is_some_and(|node| node.is_lost())
 }
 
-/// Returns the lost nodes' queued provider restart commands that the safety gate allows, with their
-/// instances.
+/// Returns the lost nodes' queued provider restart commands that the safety checks allow, with
+/// their instances.
 fn due(fleet: &FleetState) -> Vec<(Arc<Instance>, Arc<NodeCommand>)> {
     let lost = fleet.inactive_nodes().filter(|node| node.is_lost());
     let mut gate = fleet.gate(fleet.log_time());

@@ -1,4 +1,4 @@
-//! Tests that a step that could not run is retried and never escalates.
+//! Tests that a repair step that could not run is retried, not escalated to a harsher repair.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ async fn gpu_reset_that_times_out_is_retried() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn misspelled_preflight_check_replaces_no_machine_and_runs_once_it_is_corrected() {
+async fn unknown_preflight_check_name_replaces_no_machine_and_a_retry_uses_the_corrected_name() {
     let mut fleet = Fixture::with(|pool| pool.preflight = "burnin".to_owned()).await;
     for _ in 0..6 {
         fleet.answer(NODE, "burnin", "not run: diagnostic \"burnin\" is not allowed").await;

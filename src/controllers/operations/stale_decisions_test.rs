@@ -1,4 +1,4 @@
-//! Tests that an earlier decision ends no job or machine after an operator has overruled it.
+//! Tests that a scale-down or repair kills no job or machine once an operator has overruled it.
 
 use navarch_fleet::InstanceState;
 use navarch_proto::{
@@ -42,7 +42,7 @@ async fn turning_off_auto_replace_keeps_the_machine_even_if_another_repair_is_tu
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn repair_that_takes_over_a_drain_does_not_inherit_a_removed_deadline() {
+async fn repair_of_a_draining_node_ignores_a_drain_deadline_that_is_no_longer_configured() {
     let workload = Workload { drain_deadline_ms: 60_000, ..Workload::default() };
     let mut fleet = Fixture::with(|pool| pool.workload = Some(workload)).await;
     fleet.scale(4);

@@ -70,8 +70,8 @@ impl BootWatch {
         self.not_running(fleet).map(|instance| self.due_ms(fleet, instance)).min()
     }
 
-    /// Returns when `instance` is next polled: one period after both its launch and its provider's
-    /// last poll. A machine that registers sooner causes no call.
+    /// Returns when the machine's boot state is next polled: one interval after both its launch and
+    /// its provider's last poll. A machine that registers sooner is never polled.
     fn due_ms(&self, fleet: &FleetState, instance: &Instance) -> u64 {
         let polled_ms = self.polled_ms.get(&instance.provider).copied().unwrap_or_default();
         instance.state_since.as_ms().max(polled_ms).saturating_add(poll_period_ms(fleet))

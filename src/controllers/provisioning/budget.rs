@@ -13,7 +13,7 @@ pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<
     let pool = fleet.pool(&spec.name)?;
     let size = fleet.pool_counts(&spec.name).size();
     let lost = pool.grown_to.min(fleet.wanted_size(pool)).saturating_sub(size);
-    // Replacements beyond the hourly allowance would count as growth, so the allowance caps them.
+    // Replacement launches beyond their hourly limit would count as growth, so they are capped.
     let left = fleet.repurchases_left(spec, now).max(spec.min_nodes.saturating_sub(size));
     let reason =
         LaunchHold::CostBudgetSpent { pool: spec.name.clone(), dollars: budget.dollars_a_month };

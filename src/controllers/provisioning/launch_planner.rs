@@ -159,8 +159,8 @@ impl LaunchPlanner<'_> {
             self.fleet.provider_spec(&entry.name).zip(provider).and_then(|(spec, cloud)| {
                 let wanted = instance_type(pool, entry, spec).ok()?;
                 let offer = cloud.offer(wanted, regions(pool, entry, spec));
-                // A market without a configured price is ranked at the on-demand price, which is an
-                // upper bound.
+                // A purchase option (such as spot) without a configured price is ranked at the
+                // on-demand price, which is an upper bound.
                 let own = price(spec, wanted, market_of(&entry.market, &entry.reservation));
                 Some(Offer { price_per_hour: own.or(offer.price_per_hour), ..offer })
             });

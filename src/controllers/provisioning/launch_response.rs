@@ -25,7 +25,7 @@ pub(crate) fn record_launch(
                 format!("the provider returned {id}, which is the machine of instance {other}");
             return vec![fail(instance, FailureKind::Invalid, reason)];
         }
-        // Machine IDs are unique at any one time, so the other instance's machine must be gone.
+        // Two live machines never share an ID, so the earlier machine with this ID must be gone.
         let reason = format!("the provider reused machine ID {id} for a new machine");
         steps.push(fail(holder, FailureKind::Vanished, reason));
     }

@@ -131,7 +131,7 @@ impl Provisioner {
                 Attempted::NotLeader => {
                     let id = &instance.id;
                     report.fail(format!(
-                        "launch request {id}: this replica may no longer be the leader"
+                        "launch request {id} not sent: this replica may no longer be the leader"
                     ));
                     self.retries.failed_with_delay(id.clone(), now(leader), UNSENT_RETRY_DELAY);
                 }

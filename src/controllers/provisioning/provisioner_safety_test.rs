@@ -21,8 +21,8 @@ fn refused(error: fn(String) -> ProviderError) -> LaunchResponse {
     LaunchResponse::Refused(error("scripted".to_owned()))
 }
 
-/// Spawns a task that runs one pass per second. A separate task is needed because a pass waits for
-/// slow calls.
+/// Spawns a task that runs the provisioner once per second. A separate task is needed because each
+/// run waits for slow provider calls.
 fn spawn(world: &TestFleet) -> tokio::task::JoinHandle<()> {
     let (leader, clock) = (world.leader(NAME), world.store.clock().clone());
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
@@ -150,7 +150,7 @@ async fn provider_is_searched_for_the_machine_if_it_refuses_the_retry_of_an_unco
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn instance_with_unconfirmed_launch_fails_only_once_providers_machine_list_is_up_to_date() {
+async fn unconfirmed_launch_is_not_marked_failed_while_the_providers_machine_list_may_lag() {
     let world = TestFleet::new(vec![pool("a", 1, 1)]);
     world.advance(1).await;
     world.order("i1", "a");

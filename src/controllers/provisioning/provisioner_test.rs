@@ -58,8 +58,8 @@ async fn launch_with_unknown_outcome_is_retried_with_the_original_idempotency_ke
     assert!(sent.iter().all(|order| *order == sent[0]), "same key, same bytes");
     assert!(!sent[0].request_body.is_empty());
     assert_eq!(states(&world), ["pending_registration"]);
-    // The delays are 1, 2, 4, 8, 16, 32, 60, 60 and 60 s, plus up to 25% jitter, sampled once per
-    // second.
+    // The retry delays are 1, 2, 4, 8, 16, 32, 60, 60 and 60 s, plus up to 25% jitter, sampled once
+    // per second.
     let pauses: Vec<i32> = sent_s.windows(2).map(|pair| pair[1] - pair[0]).collect();
     for (pause, nominal) in pauses.iter().zip([1, 2, 4, 8, 16, 32, 60, 60, 60]) {
         assert!((nominal..=nominal * 5 / 4 + 1).contains(pause), "{pauses:?}");
@@ -155,7 +155,7 @@ async fn launch_with_unknown_outcome_stays_pending_if_its_retry_is_rejected_as_u
     }
     let held = world.fleet().pool("a").unwrap().held_reason.to_string();
     assert_eq!(held, "cloud has not confirmed a launch request: refused: key expired");
-    // With the most jitter, the fourth attempt is due in the eighth pass.
+    // With maximum jitter, the fourth launch attempt is due in the provisioner's eighth run.
     for _ in 0..8 {
         if states(&world) == ["provisioning"] {
             world.reconcile(&mut provisioner);

@@ -5,7 +5,7 @@ use std::{
 
 use navarch_fleet::{FleetState, Instance, InstanceId};
 
-/// Tracks which launch requests this session has sent or withdrawn, and guarantees that no request
+/// Tracks which launch requests this leader has sent or withdrawn, and guarantees that no request
 /// is both. Discarded when the leader session closes.
 #[derive(Clone, Default)]
 pub(crate) struct SentLaunches(Arc<Mutex<BTreeMap<InstanceId, LaunchStatus>>>);
@@ -22,14 +22,14 @@ impl SentLaunches {
         self.decide(id, LaunchStatus::Sent)
     }
 
-    /// Marks a launch request as withdrawn. Returns false if it was sent, or if an earlier session
-    /// created it and may have sent it.
+    /// Marks a launch request as withdrawn. Returns false if it was sent, or if an earlier leader
+    /// session created it and may have sent it.
     pub(crate) fn withdraw(&self, fleet: &FleetState, request: &Instance) -> bool {
         self.is_unsent(fleet, request) && self.decide(&request.id, LaunchStatus::Withdrawn)
     }
 
-    /// Records that no attempt so far had an effect, so that the launch request can be withdrawn
-    /// again.
+    /// Records that no attempt so far launched a machine, so that the launch request can be
+    /// withdrawn again.
     pub(crate) fn unsend(&self, id: &InstanceId) {
         let mut statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if statuses.get(id) == Some(&LaunchStatus::Sent) {

@@ -26,9 +26,9 @@ const LAUNCHES_PER_PASS: usize = 256;
 /// value is below the size limit of a pool record.
 const LONGEST_REASON: usize = 500;
 
-/// Plans launch requests for every pool below its target, within its maximum, and updates each
-/// pool's hold reason. A pool's size includes requested and booting instances, so that none is
-/// launched twice.
+/// Plans launch requests for every pool below its target, within its maximum, and records why any
+/// pool's launches are blocked. A pool's size includes requested and booting instances, so that
+/// none is launched twice.
 pub(crate) fn plan(planner: &LaunchPlanner<'_>, mut new_id: impl FnMut() -> String) -> Vec<Kind> {
     let Some(spec) = planner.fleet.spec() else { return Vec::new() };
     let short = spec.pools.iter().filter(|pool| missing(planner.fleet, pool) > 0).count();
@@ -46,8 +46,8 @@ pub(crate) fn plan(planner: &LaunchPlanner<'_>, mut new_id: impl FnMut() -> Stri
     spec.pools.iter().flat_map(plan_pool).collect()
 }
 
-/// Returns the providers whose offerings are needed to choose a provider or zone for a pool below
-/// its target.
+/// Returns the providers whose instance types and prices are needed to choose a provider or zone
+/// for a pool below its target.
 pub(crate) fn offers_wanted(fleet: &FleetState) -> BTreeSet<&str> {
     let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
     let mut wanted = BTreeSet::new();
@@ -86,8 +86,7 @@ fn room(counts: PoolCounts, spec: &PoolSpec) -> u32 {
     spec.max_nodes.saturating_sub(counts.occupancy())
 }
 
-/// Plans up to `limit` launch requests for a pool. Also returns the hold reason, if anything blocks
-/// launches.
+/// Plans up to `limit` launch requests for a pool. Also returns why launches are blocked, if so.
 fn plan_launches(
     planner: &LaunchPlanner<'_>,
     pool: &PoolSpec,

@@ -96,12 +96,12 @@ async fn reason_for_blocked_launches_is_recorded_once_and_cleared_when_unblocked
     assert_eq!(planned(&world), [r#"hold a "there is no such cloud""#]);
     hold(&world, "there is no such cloud");
     assert_eq!(planned(&world), [""; 0]);
-    // The hold is cleared when launches become possible again.
+    // The recorded reason for blocked launches is cleared when launches become possible again.
     whole.pools[0].providers.push(pool_provider("cloud"));
     let apply = ApplyFleetSpec { spec: Some(whole), ..ApplyFleetSpec::default() };
     world.accept(Kind::ApplyFleetSpec(apply));
     assert_eq!(planned(&world), ["order cloud eu", r#"hold a """#]);
-    // The hold is also cleared when the pool reaches its target.
+    // The reason for blocked launches is also cleared when the pool reaches its target size.
     world.running("i1", "a");
     assert_eq!(planned(&world), [r#"hold a """#]);
     hold(&world, "");

@@ -173,7 +173,7 @@ impl Controller for StaleInstances {
     }
 
     fn period(&self, fleet: &FleetState, now_ms: u64) -> Duration {
-        // The configured interval is an upper bound. An earlier deadline shortens the period.
+        // The controller runs at the configured interval, or sooner if an instance times out.
         let interval_ms = fleet.settings().stale_check_interval_ms;
         let pending = fleet.instances_in_state(InstanceState::PendingRegistration);
         let deadlines = pending.filter_map(|instance| self.deadline_ms(fleet, instance));
@@ -183,7 +183,7 @@ impl Controller for StaleInstances {
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
-        // These events can introduce a deadline that is earlier than all known ones.
+        // After these events, an instance may time out before the controller's next scheduled run.
         &[EventKind::InstanceBought, EventKind::InstanceBooted]
     }
 

@@ -6,8 +6,8 @@ use std::{
 use navarch_fleet::{FleetState, Instance, InstanceId, LogTime};
 
 /// Launch requests that may or may not have launched a machine. Shared by the provisioner, which
-/// sends them, and the orphan sweep, which resolves them by listing. Discarded when the leader
-/// session closes.
+/// sends them, and the orphans controller, which looks for their machines at the provider.
+/// Discarded when the leader session closes.
 #[derive(Clone, Default)]
 pub(crate) struct UnresolvedLaunches(Arc<Mutex<LaunchSets>>);
 
@@ -54,8 +54,8 @@ impl UnresolvedLaunches {
         self.lock().refused.contains(id)
     }
 
-    /// Replaces the set of launch requests that only a listing can resolve, because resending them
-    /// could launch an unneeded machine.
+    /// Replaces the set of launch requests that must be resolved by listing the provider's
+    /// machines, because resending them could launch an unneeded machine.
     pub(crate) fn set_unneeded(&self, ids: BTreeSet<InstanceId>) {
         self.lock().unneeded = ids;
     }

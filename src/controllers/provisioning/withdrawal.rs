@@ -68,7 +68,8 @@ fn unneeded_in<'a>(
         } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
             Some("the requested provider is in observe mode, which does not launch machines")
         } else {
-            // A withdrawal is final even before it is committed, whatever the pool needs now.
+            // A launch request stays withdrawn even if that is not committed yet and the pool has
+            // grown.
             withdrawn.contains(&request.id).then_some(ENOUGH)
         }
     };

@@ -26,8 +26,8 @@ pub(crate) struct ReplacementCandidate<'a> {
     pub(crate) node: &'a Node,
     kind: FailureKind,
     pub(crate) reason: String,
-    /// The repair to try first, or a `Replace` action that skips waiting for more reports. `None`
-    /// if neither applies.
+    /// The repair to try first, or a `Replace` action that skips waiting for more health reports.
+    /// `None` if neither applies.
     pub(crate) repair: Option<Repair>,
     /// The progress of a lost machine's restart, or `None` if no restart is planned.
     pub(crate) restart: Option<RepairStep>,

@@ -69,11 +69,11 @@ enum Stage<'a> {
 }
 
 impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
-    /// Plans repairs and replacements for one pool, whose candidates are `cases`.
+    /// Plans the repair or replacement of one pool's lost and unhealthy machines (`cases`).
     pub(crate) fn pool(&mut self, spec: &PoolSpec, mut cases: Vec<ReplacementCandidate<'_>>) {
         let fleet = self.planner.fleet;
         if fleet.pool(&spec.name).is_some_and(|pool| pool.paused) {
-            // A pause also suspends replacements that are in progress.
+            // Pausing the pool also suspends replacements that are in progress.
             let held =
                 if cases.is_empty() { String::new() } else { LaunchHold::Paused.to_string() };
             return self.hold(spec, held);
@@ -108,8 +108,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
                 }
                 Stage::Ordered(_) | Stage::Restarting => None,
             };
-            // A breaker also suspends replacements that are in progress, because the machine may be
-            // healthy.
+            // An open breaker also suspends replacements that are in progress, because the machine
+            // may be healthy.
             let is_checked = step.is_some() && !case.is_requested(self.now_ms);
             match is_checked.then(|| self.breaker_check.reason(case.node)).flatten() {
                 Some(reason) => stopped = stopped.or(Some(reason)),
@@ -117,7 +117,7 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
             }
         }
         let begun = cases.iter().zip(&stages).filter(|(case, stage)| {
-            !matches!(stage, Stage::Fresh) && !waits_long(fleet, case.node, self.now_ms)
+            !matches!(stage, Stage::Fresh) && !is_long_repair(fleet, case.node, self.now_ms)
         });
         let lost = begun.clone().filter(|(case, _)| case.is_lost()).count();
         let budget = budget(fleet, spec, begun.count(), lost, self.now_ms);
@@ -209,7 +209,7 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
             self.steps.push(in_place_of(case, order));
             budget.room -= 1;
         } else {
-            // A replacement can be launched only after this machine frees its slot.
+            // There is no room for another machine, so the old one is removed first.
             self.steps.extend(retire(case, self.now_ms));
         }
         budget.at_once = budget.at_once.saturating_sub(1);
@@ -218,7 +218,7 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         Ok(())
     }
 
-    /// Sets or clears the pool's replacement hold reason, if it has changed.
+    /// Sets or clears the reason why the pool's replacements are blocked, if it has changed.
     fn hold(&mut self, spec: &PoolSpec, reason: String) {
         let reason = truncate_reason(reason);
         let noted = self.planner.fleet.pool(&spec.name).map(|pool| &pool.replacement_held);
@@ -266,7 +266,7 @@ fn stage<'a>(fleet: &'a FleetState, case: &ReplacementCandidate<'a>) -> Stage<'a
 
 /// Returns whether a provider has been repairing the node's host for over an hour. Such a repair
 /// may take days and must not consume the disruption budget.
-fn waits_long(fleet: &FleetState, node: &Node, now_ms: u64) -> bool {
+fn is_long_repair(fleet: &FleetState, node: &Node, now_ms: u64) -> bool {
     let mut open = fleet.open_commands_of(node.id.as_str());
     open.any(|one| one.is_host_repair() && one.issued_at.plus_ms(HOUR_MS).as_ms() <= now_ms)
 }
@@ -311,9 +311,9 @@ fn budget(
     }
 }
 
-/// Returns a hold reason if so many of a pool's nodes are unhealthy that an operator should
-/// investigate first. One crashed job or bad rule can mark a whole pool unhealthy, and new machines
-/// would not fix that. Forcing the pool or fleet breaker closed lifts the hold.
+/// Returns a reason to block replacements if so many of a pool's nodes are unhealthy that an
+/// operator should investigate first. One crashed job or bad rule can mark a whole pool unhealthy,
+/// and new machines would not fix that. Forcing the pool or fleet breaker closed unblocks them.
 fn mass(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<String> {
     let breakers = [BreakerKey::pool(&spec.name), BreakerKey::fleet()];
     if breakers.iter().filter_map(|key| fleet.breaker(key)).any(|one| one.is_forced_closed(now)) {

@@ -80,7 +80,7 @@ fn order(fleet: &FleetState, node: &Node, name: &str, since: LogTime, now_ms: u6
     let parameters = [("name", name), PURPOSE, ("gpus", &found), ("expected_gpus", &expected)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
     QueueCommand {
-        // The ID is deterministic, so that a new leader does not queue a duplicate.
+        // The command ID is deterministic, so that a new leader does not queue a duplicate.
         command_id: format!("preflight-{}-{}", node.number.0, since.as_ms()),
         node_id: node.id.as_str().to_owned(),
         r#type: NodeCommandType::RunDiagnostic.into(),

@@ -61,7 +61,7 @@ pub(crate) fn next_step(
             keep_cordon: true,
             ..UncordonNode::default()
         })),
-        // The unhealthy verdict is kept, so that the node receives no work.
+        // The node stays marked unhealthy, so that it receives no work.
         RepairStep::Failed => Some(Kind::UncordonNode(UncordonNode {
             node_id: node.id.as_str().to_owned(),
             reason: format!(
@@ -77,7 +77,7 @@ pub(crate) fn next_step(
 
 /// Builds the proposal that drains an unhealthy node.
 pub(crate) fn drain(node: &Node, now_ms: u64) -> Kind {
-    // A reclaim time in the past becomes an immediate deadline.
+    // If the cloud's time for reclaiming the machine has passed, the drain deadline is immediate.
     let leaves_at = node.health.leaves_at().map(|at| at.as_ms().max(now_ms + 1));
     Kind::DrainNode(DrainNode {
         node_id: node.id.as_str().to_owned(),
@@ -115,7 +115,7 @@ fn order(fleet: &FleetState, node: &Node, action: RepairAction, now_ms: u64) -> 
         },
     ];
     QueueCommand {
-        // The ID is deterministic, so that a new leader does not queue a duplicate.
+        // The command ID is deterministic, so that a new leader does not queue a duplicate.
         command_id: format!("{}-{}-{}-{before}", action.name(), node.number.0, latched_at.as_ms()),
         node_id: node.id.as_str().to_owned(),
         r#type: NodeCommandType::RunDiagnostic.into(),
@@ -134,7 +134,7 @@ pub(crate) fn restart(node: &Node, now_ms: u64) -> Kind {
         (BY_PROVIDER.0, BY_PROVIDER.1.to_owned()),
     ];
     Kind::QueueCommand(QueueCommand {
-        // The ID is deterministic, so that a new leader does not queue a duplicate.
+        // The command ID is deterministic, so that a new leader does not queue a duplicate.
         command_id: format!("restart-{}-{}", node.number.0, node.revision.0),
         node_id: node.id.as_str().to_owned(),
         r#type: NodeCommandType::RunDiagnostic.into(),
@@ -150,14 +150,14 @@ fn host_repair_timeout_ms(fleet: &FleetState, node: &Node) -> u64 {
         .unwrap_or(HOST_REPAIR_TIMEOUT_MS)
 }
 
-/// Returns whether a lost node's host may be reported to its provider once no restart is left to
-/// try.
+/// Returns whether the provider may be asked to repair a lost node's host once no machine restart
+/// is left to try.
 pub(crate) fn may_report_host(fleet: &FleetState, node: &Node) -> bool {
     node.is_lost() && !node.health.latched && fleet.repairs_host_of(node)
 }
 
-/// Builds an unhealthy verdict for a lost node. The verdict starts the host repair, and keeps jobs
-/// away if the agent returns first.
+/// Builds the proposal that marks a lost node as unhealthy, which starts the host repair and keeps
+/// jobs off the node if its agent reconnects first.
 pub(crate) fn faulty_host(fleet: &FleetState, node: &Node) -> Kind {
     let reason = "its agent sends no heartbeats, even after a restart".to_owned();
     let action = RepairAction::RepairHost.name().to_owned();

@@ -102,7 +102,7 @@ impl Replacer {
         }
         round.steps.extend(preflight::steps(fleet, now_ms));
         round.steps.extend(repairs::of_standalone_nodes(fleet, now_ms));
-        // The drain backoff also applies to machines whose replacement is already running.
+        // The delay after a refused drain applies even if the replacement is already running.
         round.steps.retain(|step| !self.drain_backoff.forbid(step, now_ms));
         round.steps
     }
@@ -115,7 +115,7 @@ impl Controller for Replacer {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        let suffers = |node: &Arc<Node>| {
+        let needs_action = |node: &Arc<Node>| {
             !node.is_gone() && (node.health.latched || node.is_lost() || node.awaits_preflight)
         };
         // A recovered node is no longer inactive, but its replacement must still be cancelled
@@ -124,7 +124,7 @@ impl Controller for Replacer {
             fleet.pool_counts(pool.name.as_str()).being_replaced > 0
                 || !pool.replacement_held.is_empty()
         });
-        let waits = replaces || fleet.inactive_nodes().any(suffers);
+        let waits = replaces || fleet.inactive_nodes().any(needs_action);
         if waits && !fleet.has_operations() { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 

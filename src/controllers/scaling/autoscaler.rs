@@ -38,7 +38,7 @@ type Gathered<'a> = BTreeMap<&'a str, (ResolvedMetrics, Option<f64>)>;
 struct UnavailableCounts {
     /// Number of instances whose node is drained, lost or unhealthy.
     out_of_service: u32,
-    /// Number of instances that the replacer will repair or replace.
+    /// Number of instances that will be repaired or replaced automatically.
     to_be_replaced: u32,
 }
 

@@ -45,7 +45,7 @@ pub(super) fn why_needless(
 ) -> Option<String> {
     let pool = fleet.pool(instance.pool.as_str())?;
     match fleet.pool_counts(instance.pool.as_str()).size() > fleet.wanted_size(pool) {
-        false => Some("the pool is at its target again".to_owned()),
+        false => Some("the pool is at its target size again".to_owned()),
         true => kept.get(instance.id.as_str()).cloned(),
     }
 }

@@ -40,8 +40,8 @@ impl Retirement {
 }
 
 /// Returns how long a retiring provider is kept after its last machine is gone. The delay lets the
-/// orphan sweep find a machine that appears late, which could not be terminated once the provider
-/// is deleted.
+/// orphans controller find a machine that appears late, which could not be terminated once the
+/// provider is deleted.
 fn grace_ms(settings: &Settings) -> u64 {
     settings.orphan_min_age_ms.saturating_add(settings.orphan_sweep_interval_ms.saturating_mul(2))
 }

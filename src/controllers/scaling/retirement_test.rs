@@ -168,7 +168,7 @@ async fn provider_removed_from_config_is_deleted_a_grace_period_after_its_last_m
     }
     assert!(world.fleet().pool("a").is_none());
     assert!(world.fleet().provider_spec("cloud").is_some(), "a machine may turn up late");
-    // The grace period is the minimum orphan age plus two sweep intervals.
+    // A removed provider is kept for the minimum orphan age plus two orphan search intervals.
     world.advance(300 + 2 * 120).await;
     loops.pass(&world);
     assert!(world.fleet().provider_spec("cloud").is_none());

@@ -110,7 +110,7 @@ impl ScaleDown {
             return choice;
         }
         for &one in &plan.candidates {
-            // An operator's removal of the pool overrides the scheduler's protection.
+            // Removing a pool also removes the nodes that the scheduler protects from scale-down.
             let protector = view.filter(|_| !fleet.is_retiring(pool.name.as_str()));
             match protector.and_then(|view| view.scale_down_protection(fleet, one)) {
                 Some(why) => drop(choice.kept.insert(one.id.as_str(), why)),
@@ -130,7 +130,7 @@ impl ScaleDown {
             (occupation >= Occupation::Busy || !plan.may_be_gone(one), occupation, is_held(one))
         });
         for one in candidates.split_off(plan.count.min(candidates.len())) {
-            choice.kept.insert(one.id.as_str(), "another machine is removed instead".to_owned());
+            choice.kept.insert(one.id.as_str(), "the scale-down chose another machine".to_owned());
         }
         candidates.retain(|one| !is_held(one));
         Choice { removed: candidates, ..choice }

@@ -27,8 +27,8 @@ impl Spares {
         Self { liveness, schedulers }
     }
 
-    /// Returns only the pool's next step, because each step changes the needs of the pools that
-    /// share its spares.
+    /// Returns at most one change to the pool's spares, because each change affects the other pools
+    /// that share those spares.
     fn next_step(&self, fleet: &FleetState, name: &str, now_ms: u64) -> Option<Kind> {
         let pool = fleet.pool(name).filter(|pool| !pool.paused)?;
         if fleet.vacancies(pool) > 0 {

@@ -82,7 +82,7 @@ async fn scale_down_removes_node_with_unknown_gpu_utilization_last() {
 #[case::busy(100.0, 4)]
 #[case::idle(0.0, 3)]
 #[tokio::test(flavor = "current_thread")]
-async fn busy_unhealthy_node_counts_as_fully_used_before_a_pool_shrinks(
+async fn scale_down_decision_counts_a_busy_unhealthy_node_as_fully_utilized(
     #[case] utilization: f64,
     #[case] target: u32,
 ) {

@@ -1,4 +1,4 @@
-//! What a pool's machines can run, and how they are used.
+//! Determines the resources of a pool's nodes, and counts its busy, idle and unusable machines.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -127,8 +127,8 @@ impl SchedulerView {
                 _ if is_cordoned || is_by_hand(fleet, node) || (is_broken && is_stuck) => {
                     usage.held += 1;
                 }
-                // A failed launch still counts as joining, because the pool launches another
-                // machine only after the instance is marked as failed, with a backoff.
+                // A node that failed to join the scheduler still counts as joining, because it is
+                // replaced only after its instance is marked as failed, with a backoff.
                 (_, Some(one)) if one.is_joining || one.verdict() == Verdict::FailedLaunch => {
                     usage.joining += 1;
                 }

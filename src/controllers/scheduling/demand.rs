@@ -1,4 +1,4 @@
-//! Works out how many machines each pool's work needs.
+//! Computes how many machines each pool needs for its running and pending jobs.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
@@ -56,7 +56,7 @@ impl PoolMemories {
         self.checks.values_mut().for_each(IdleCheck::interrupt);
     }
 
-    /// Returns the demand of each pool of the scheduler `spec`.
+    /// Returns how many machines the jobs need in each pool of the scheduler `spec`.
     pub(super) fn assess(
         &mut self,
         fleet: &FleetState,

@@ -11,7 +11,7 @@ use super::schedulers::SchedulerView;
 /// rewrites every condition, and the limit keeps those writes from delaying drains.
 const NODES_PER_PASS: usize = 32;
 
-/// The health conditions that this session has written to a scheduler, by node ID. An empty reason
+/// The health conditions that this leader has written to a scheduler, by node ID. An empty reason
 /// means healthy.
 #[derive(Default)]
 pub(super) struct HealthConditions(BTreeMap<String, String>);

@@ -80,7 +80,7 @@ impl Fixture {
         ];
     }
 
-    /// Runs a pass of each controller every 5 s. All agents except that of `m-i1` send heartbeats.
+    /// Runs each controller every 5 s. All agents except that of `m-i1` send heartbeats.
     async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds / 5 {
             (2..=10).for_each(|number| self.fleet.heartbeat(&format!("m-i{number}"), 50.0));

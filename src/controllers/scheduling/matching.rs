@@ -75,7 +75,7 @@ fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut Schedu
             && fleet.join_timeout_ms(node).is_some()
             && fleet.not_ready(node).is_none_or(|one| !one.is_joining)
     };
-    // A scheduler may have removed dead machines, so at least one missing node must be alive.
+    // Schedulers may drop dead machines, so missing nodes are suspicious only if one is alive.
     let is_suspicious =
         |missing: &[&Arc<Node>]| missing.len() > 1 && missing.iter().any(|node| !node.is_lost());
     let mut all_missing = Vec::new();
@@ -104,7 +104,8 @@ fn keep_best(
         if rank(&nodes[other]) > rank(&nodes[*best]) {
             std::mem::swap(best, &mut other);
         }
-        // If Navarch's cordon was only ever on the stale node, no operator has lifted it.
+        // If only the machine's stale scheduler entry was ever cordoned, the missing cordon on its
+        // current entry does not mean that an operator uncordoned it.
         nodes[*best].was_never_cordoned |= other != *best
             && nodes[other].cordoned_by_us.is_some()
             && !cordoned_before.contains(&nodes[*best].name);
@@ -121,7 +122,7 @@ fn by_id<'a>(fleet: &'a FleetState, spec: &NotifierSpec, seen: &SchedulerNode) -
                 return Match::Node(node);
             }
         } else if let Some(instance) = instance.filter(|one| one.is_finished()) {
-            // The machine of an abandoned launch may appear late, and has not been terminated.
+            // A launch that was abandoned may still produce a machine, which is not gone.
             is_gone |= instance.provider_ref.is_some() || !seen.is_responding;
         }
     }

@@ -57,7 +57,7 @@ async fn drained_machine_that_rejoins_the_scheduler_under_a_new_name_is_cordoned
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scheduler_that_lists_no_node_of_a_pool_is_distrusted_until_all_of_them_are_lost() {
+async fn jobs_count_as_unknown_if_the_scheduler_lists_no_node_of_a_pool_unless_all_are_lost() {
     let mut world = joined(2).await;
     for name in ["n1", "n2"] {
         world.slurm.change(name, |node| node.machine_ids = vec!["foreign".to_owned()]);
@@ -158,7 +158,7 @@ async fn scale_down_keeps_a_busy_machine_whose_agent_has_not_registered() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn protected_node_that_is_not_ready_still_counts_toward_demand() {
+async fn unready_node_that_is_protected_from_scale_down_counts_toward_the_needed_pool_size() {
     let mut world = joined(2).await;
     world.slurm.run("n1", &["job 17"]);
     world.slurm.change("n2", |node| {

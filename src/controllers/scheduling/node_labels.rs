@@ -10,7 +10,7 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 use super::schedulers::Schedulers;
 use crate::{Notifiers, notify::notifiers::schedulers, periods::IDLE_PERIOD};
 
-/// The most nodes of a cluster that are labeled in one pass, so that drains are not delayed.
+/// Maximum nodes labeled per Kubernetes cluster and controller run, so that drains are not delayed.
 const NODES_PER_PASS: usize = 64;
 
 /// The controller that reads each node's network location from its Kubernetes labels, and publishes

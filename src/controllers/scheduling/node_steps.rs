@@ -109,8 +109,8 @@ fn drained(
     (Some(Call::Evict(eviction)), step)
 }
 
-/// Builds the proposal for a node that an operator resumed in the scheduler. Like
-/// `navarch uncordon`, it ends the drain and clears the verdict.
+/// Builds the proposal for a node that an operator resumed in the scheduler. Like `navarch
+/// uncordon`, it ends the drain and clears the node's unhealthy status.
 fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
     let other = if fleet.restored_ms() > 0 { " or the pre-restore replica group" } else { "" };
     Kind::UncordonNode(UncordonNode {

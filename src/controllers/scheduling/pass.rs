@@ -1,4 +1,4 @@
-//! One poll of one scheduler, and the sync that follows it.
+//! Polls one workload scheduler, and then syncs the fleet's cordons and drains with it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -88,7 +88,8 @@ impl Pass {
         );
         let polled = view.as_deref().map_err(String::as_str);
         let demands = self.memory.pools.records(&fleet, &self.spec, polled);
-        // Demand updates are not counted as steps, because any step triggers an early poll.
+        // Job demand updates are not reported as steps, which would trigger an early scheduler
+        // poll.
         let _ = self.leader.apply_steps(demands, &mut report).await;
         report.steps = 0;
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
@@ -184,8 +185,8 @@ impl Pass {
         }
     }
 
-    /// Finishes the drains of nodes that the scheduler does not know, and adds a record for each
-    /// unknown node that has a status.
+    /// Finishes the drains of nodes that the scheduler does not list, and records the scheduler
+    /// status of each such node that has one.
     fn unknown_to(
         &mut self,
         fleet: &FleetState,
@@ -213,7 +214,7 @@ impl Pass {
                 None if is_overdue => None,
                 None => {
                     let why = view.doubt(node.pool.as_ref().map(|pool| pool.as_str()));
-                    why.map(|why| format!("a report of its jobs ({why})"))
+                    why.map(|why| format!("the scheduler to report the node's jobs ({why})"))
                 }
             };
             if let Some(waits_for) = waits_for {

@@ -62,7 +62,8 @@ impl Fixture {
         fixture
     }
 
-    /// Replaces the controllers, which forget what they have observed.
+    /// Simulates a leader change by replacing the controllers, which discards their in-memory
+    /// state.
     fn change_leader(&mut self) {
         let (fleet, schedulers) = (&self.fleet, Schedulers::default());
         let autoscaler = Autoscaler::new(Arc::clone(&fleet.metrics), Autoscalers::default());
@@ -247,7 +248,7 @@ async fn job_that_does_not_start_on_an_idle_node_causes_no_scale_up_until_an_ope
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn node_resources_learned_from_the_scheduler_survive_a_leader_change_without_a_write() {
+async fn new_leader_reuses_node_resources_learned_from_the_scheduler_without_a_raft_write() {
     let mut world = Fixture::new(|_| {});
     world.slurm.join("n1", "i1");
     let shape = NodeShape { resources: [("cpu".to_owned(), 8_000)].into(), ..NodeShape::default() };

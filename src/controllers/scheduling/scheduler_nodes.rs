@@ -118,7 +118,8 @@ impl Controller for SchedulerNodes {
             if passed.failed > 0 {
                 self.errors.insert(lane.clone(), passed.last_error);
             }
-            // After a change, the scheduler is polled again sooner to confirm it.
+            // After a sync that changed something, the next poll comes sooner to confirm the
+            // change.
             let pause = if passed.steps > 0 { BUSY_PERIOD } else { memory.poll_interval };
             self.memories.insert(lane.clone(), memory);
             self.polls.rest(lane, clock.now() + pause);

@@ -18,7 +18,7 @@ const MAX_AGE_MS: u64 = 30_000;
 pub(crate) struct Schedulers(Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>);
 
 struct PollResult {
-    /// When the poll ended.
+    /// When the scheduler poll ended, in milliseconds.
     at_ms: u64,
     what: Result<Arc<SchedulerView>, String>,
 }

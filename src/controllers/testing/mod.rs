@@ -166,7 +166,7 @@ impl TestFleet {
             .of(controller)
     }
 
-    /// Runs one pass of a controller. The fake clock does not advance, so the pass must not wait.
+    /// Runs a controller once. The fake clock does not advance, so the controller must not sleep.
     pub(crate) fn reconcile(&self, controller: &mut dyn Controller) -> Report {
         let leader = self.leader(controller.name());
         controller.reconcile(&leader).now_or_never().expect("the pass did not complete immediately")

@@ -13,9 +13,9 @@ use crate::{Autoscalers, Sample};
 
 /// A metrics source for the mean GPU utilization of a pool's in-service nodes.
 ///
-/// The data survives a failover, because heartbeat digests are replicated and every replica samples
-/// them; see [`Heartbeats::follow`]. A new leader immediately has the last digest's value and the
-/// history that it recorded as a follower, which lags by the five-second digest interval.
+/// The data survives a failover, because batches of heartbeats are replicated and every replica
+/// samples them; see [`Heartbeats::follow`]. A new leader immediately has the last batch's value
+/// and the history that it recorded as a follower, which lags by the five-second batch interval.
 #[derive(Debug)]
 pub struct Heartbeats {
     liveness: Arc<Liveness>,
@@ -31,8 +31,8 @@ impl Heartbeats {
     }
 
     /// On a follower, records a utilization sample for each pool whose strategy needs history. Only
-    /// the replicated heartbeat digests are used, because any heartbeats that this replica received
-    /// as an earlier leader are older.
+    /// the replicated heartbeats are used, because any heartbeats that this replica received as an
+    /// earlier leader are older.
     pub fn follow(&self, fleet: &FleetState, autoscalers: &Autoscalers) {
         let now_ms = fleet.log_time_ms();
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
@@ -46,7 +46,7 @@ impl Heartbeats {
         }
     }
 
-    /// Records the mean as a sample and returns the pool's history.
+    /// Records the pool's mean GPU utilization as a sample and returns the pool's history.
     fn history(&self, query: MetricsQuery<'_>, mean: TimedValue<f64>) -> Vec<Sample> {
         let sample = Sample { at_ms: query.now_ms, utilization: mean.value };
         // The minimum spacing between samples keeps extra, event-triggered runs of the autoscaler

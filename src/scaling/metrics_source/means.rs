@@ -23,8 +23,8 @@ struct Mean {
     sum: u64,
     count: u32,
     oldest_ms: u64,
-    /// The number of nodes outside the mean whose GPUs may be busy: those without a recent
-    /// utilization, and unhealthy ones that are not idle.
+    /// The number of nodes that are excluded from the mean utilization but may be busy: those that
+    /// have not reported utilization recently, and unhealthy ones that are not idle.
     unknown: u32,
     /// Whether a node in service sends heartbeats that lack its GPUs' utilization.
     has_unreporting_gpus: bool,
@@ -72,12 +72,13 @@ impl UtilizationMeans {
         Self { now_ms, by_pool }
     }
 
-    /// Returns whether these means cover `pool` at `now_ms`.
+    /// Returns whether the mean utilization of `pool` was computed for the time `now_ms`.
     pub(super) fn include(&self, pool: &PoolSpec, now_ms: u64) -> bool {
         self.now_ms == now_ms && self.by_pool.contains_key(&pool.name)
     }
 
-    /// Returns the pool's mean, or `None` if none of its nodes reported utilization recently.
+    /// Returns the pool's mean GPU utilization, or `None` if none of its nodes reported it
+    /// recently.
     pub(super) fn get(&self, pool: &PoolSpec) -> Option<TimedValue<f64>> {
         let mean = self.by_pool.get(&pool.name).filter(|mean| mean.count > 0)?;
         #[allow(clippy::cast_precision_loss, reason = "a sum of percentages is far below 2^53")]
@@ -90,8 +91,8 @@ impl UtilizationMeans {
         self.by_pool.get(&pool.name).is_some_and(|mean| mean.has_unreporting_gpus)
     }
 
-    /// Returns the pool's mean assuming that nodes of unknown utilization are fully busy, or `None`
-    /// if it has no such nodes.
+    /// Returns the pool's mean GPU utilization, assuming that nodes of unknown utilization are
+    /// fully busy, or `None` if it has no such nodes.
     pub(super) fn ceiling(&self, pool: &PoolSpec) -> Option<f64> {
         let mean = self.by_pool.get(&pool.name).filter(|mean| mean.unknown > 0)?;
         #[allow(clippy::cast_precision_loss, reason = "a sum of percentages is far below 2^53")]
@@ -121,7 +122,7 @@ impl Mean {
 }
 
 /// Returns the time and utilization of a node's last heartbeat, if it is recent. A new leader that
-/// has received none yet falls back to the replicated digest.
+/// has received none yet falls back to the last heartbeat in the replicated state.
 fn last_heartbeat(
     fleet: &FleetState,
     node: &Node,

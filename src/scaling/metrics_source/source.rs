@@ -18,7 +18,7 @@ pub struct MetricsQuery<'a> {
     pub now_ms: u64,
 }
 
-/// The context of one autoscaler pass.
+/// The inputs shared by all metrics queries in one run of the autoscaler.
 #[derive(Clone, Copy)]
 pub struct AutoscalerPass<'a> {
     /// The current fleet state.
@@ -29,9 +29,9 @@ pub struct AutoscalerPass<'a> {
     pub now_ms: u64,
 }
 
-/// Provides pool metrics to the autoscaler. Only the leader calls it, on every pass and for many
-/// pools concurrently. A source should return quickly, because a slow call delays the others and
-/// times out after two seconds.
+/// Provides pool metrics to the autoscaler. Only the leader calls it, on every autoscaler run and
+/// for many pools concurrently. A source should return quickly, because a slow call delays the
+/// others and times out after two seconds.
 #[async_trait]
 pub trait MetricsSource: Send + Sync {
     /// Returns the name that identifies this source in a pool's `metrics.order` and in decision

@@ -55,7 +55,7 @@ impl Sources {
         self
     }
 
-    /// Lets every source precompute its values for this autoscaler pass.
+    /// Lets every metrics source precompute its values for this run of the autoscaler.
     pub fn prepare(&self, pass: AutoscalerPass<'_>) {
         for (name, source) in &self.sources {
             // A metrics source that panics while precomputing is still queried, so that it can
@@ -77,8 +77,8 @@ impl Sources {
         self.query_with_ceiling(query).await.0
     }
 
-    /// Returns a pool's metrics and, if part of the utilization is unknown, its
-    /// [ceiling](MetricsSource::utilization_ceiling).
+    /// Returns a pool's metrics and, if part of the utilization is unknown, its [upper
+    /// bound](MetricsSource::utilization_ceiling).
     #[doc(hidden)]
     pub async fn query_with_ceiling(
         &self,
@@ -253,7 +253,7 @@ impl Search {
 fn percent(metric: MetricValue<f64>) -> MetricValue<f64> {
     match metric {
         MetricValue::Known(reading) if !(0.0..=100.0).contains(&reading.value) => {
-            MetricValue::missing("the value is not a percentage from 0 to 100")
+            MetricValue::missing("the utilization is not a percentage from 0 to 100")
         }
         MetricValue::Known(_) | MetricValue::Missing(_) | MetricValue::NotTold => metric,
     }

@@ -154,7 +154,10 @@ async fn metrics_source_that_returns_an_invalid_value_or_times_out_yields_a_shor
         };
         let found = ask(&fixture.sources(&[&fixture.stub("x-odd", values)]), &pool(&[]), ALL);
         assert_eq!(found.utilization, None);
-        assert_eq!(found.origins.utilization, "x-odd: the value is not a percentage from 0 to 100");
+        assert_eq!(
+            found.origins.utilization,
+            "x-odd: the utilization is not a percentage from 0 to 100"
+        );
     }
     let long_reason = PoolMetricValues {
         queue_depth: MetricValue::missing("\u{e4}".repeat(5_000)),

@@ -50,7 +50,7 @@ pub struct Backups {
     waiting: Option<RecordBackup>,
 }
 
-/// The remaining work for the current backup slot.
+/// The remaining work for the current backup interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// Save a snapshot file, then run the backup command.
@@ -143,8 +143,8 @@ impl Backups {
         is_newer.then(|| Kind::RecordBackup((*last).clone()))
     }
 
-    /// Finds the newest backup in the directory, once per session. Skipped if a backup command is
-    /// configured, because a file does not show that the command ran.
+    /// Finds the newest backup in the directory, once per leader session. Skipped if a backup
+    /// command is configured, because a file does not show that the command ran.
     async fn scan_directory(&mut self, clock: &Clock, now_ms: u64) {
         if self.found_ms.is_some() {
             return;

@@ -110,7 +110,8 @@ impl Fixture {
         files(self.directory())
     }
 
-    /// Runs one pass with the fake clock stopped, using the real file system and real processes.
+    /// Runs the backup controller once with the fake clock stopped, using the real file system and
+    /// real processes.
     async fn pass(&self, backups: &mut Backups) -> Report {
         backups.reconcile(&self.leader).await
     }
@@ -231,7 +232,7 @@ async fn failed_or_hung_export_does_not_block_later_backups() {
         tokio::join!(fixture.pass(&mut backups), fixture.group.time.advance(SAVE_LIMIT));
     assert!(report.last_error.contains("check that the disk is responding"), "{report:?}");
     fixture.group.advance(20).await;
-    // The next pass waits for the cancelled writer thread, which leaves no file behind.
+    // The controller's next run waits for the cancelled writer thread, which leaves no file behind.
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
     assert_eq!(fixture.files().len(), 1, "{:?}", fixture.files());
 }

@@ -92,7 +92,7 @@ fn corrupt_or_aborted_backup_is_discarded_and_older_backups_remain() {
 }
 
 #[test]
-fn only_abandoned_temporary_files_are_removed() {
+fn temporary_backup_files_are_removed_unless_they_may_still_be_in_use() {
     let fixture = Fixture::new(9);
     let own = name(29, "r1", "ours").temporary();
     let fresh = [name(29, "r2", "ours").temporary(), name(29, "r1", "other").temporary()];

@@ -53,7 +53,7 @@ impl Outcomes {
         self.last().into_iter().chain(noted).max_by_key(|backup| backup.taken_ms)
     }
 
-    /// Returns the current run of failures in this replica's latest leader session, if any.
+    /// Returns the consecutive backup failures in this replica's latest leader session, if any.
     pub fn failing(&self) -> Option<Failing> {
         self.lock().failing.clone()
     }

@@ -4,8 +4,8 @@ use std::time::Duration;
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 
-/// Returns the start of the backup slot that contains `time_ms`. Slots are aligned to the Unix
-/// epoch, so that all replicas agree on them.
+/// Returns the start of the backup interval that contains `time_ms`. Intervals are aligned to the
+/// Unix epoch, so that all replicas agree on them.
 pub(super) fn slot_ms(time_ms: u64, every: Duration) -> u64 {
     let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX).max(1);
     time_ms - time_ms % every_ms

@@ -35,9 +35,9 @@ pub trait Controller: Send + 'static {
         intern(self.trigger_events().iter().map(|kind| kind.as_str()).collect())
     }
 
-    /// Returns whether the controller also runs while a restored fleet is in adopt mode. Only
-    /// controllers that never launch, terminate, quarantine or scale may do so. The default is
-    /// `false`.
+    /// Returns whether the controller also runs while the fleet is paused after a snapshot restore
+    /// (adopt mode). Only controllers that never launch, terminate, quarantine or scale may do so.
+    /// The default is `false`.
     fn works_while_adopting(&self) -> bool {
         false
     }

@@ -68,7 +68,8 @@ impl EventTriggers {
 impl Trigger {
     fn matches(&self, event: &FleetEvent) -> bool {
         let kind = event.kind.as_str();
-        // Leaving adopt mode wakes every controller, because paused controllers have work pending.
+        // Every controller is woken when the pause after a snapshot restore (adopt mode) ends,
+        // because the paused controllers have work pending.
         let adoption_ended = kind == EventKind::AdoptionEnded.as_str();
         adoption_ended || (self.kinds.contains(&kind) && event.actor != self.actor)
     }

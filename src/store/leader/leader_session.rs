@@ -48,13 +48,13 @@ impl LeaderSession {
         Self { controller: "leader", session, store, half_lease, ended, unsettled }
     }
 
-    /// Returns a handle to the same session for the named controller.
+    /// Returns a handle to the same leader session for the named controller.
     #[doc(hidden)]
     pub fn of(&self, controller: &'static str) -> Self {
         Self { controller, unsettled: Arc::default(), ..self.clone() }
     }
 
-    /// Closes the session, which stops all controllers.
+    /// Closes the leader session, which stops all controllers.
     #[doc(hidden)]
     pub fn end(&self) {
         self.ended.cancel();
@@ -81,12 +81,12 @@ impl LeaderSession {
         &self.store
     }
 
-    /// Returns a token that is cancelled when the session closes.
+    /// Returns a token that is cancelled when the leader session closes.
     pub fn ended(&self) -> &CancellationToken {
         &self.ended
     }
 
-    /// Submits a proposal on behalf of this controller, fenced by this session.
+    /// Submits a proposal for this controller. It is rejected if a newer leader session has opened.
     pub async fn propose(&self, kind: Kind) -> Result<Committed, ProposeError> {
         let deadline = self.store.clock().now() + PROPOSE_TIMEOUT;
         let author = Author::controller(self.controller, self.session);
@@ -157,9 +157,9 @@ impl LeaderSession {
     /// instance.
     pub(super) async fn settle(&self) -> Result<(), ProposeError> {
         if self.unsettled.load(Ordering::Relaxed) {
-            // `ExpireCommands` serves as a barrier: a leader's entries are applied in order, so its
-            // response settles all earlier proposals. It is the only proposal that is harmless at
-            // any time.
+            // `ExpireCommands` serves as a barrier: a leader's entries are applied in order, so
+            // once it is applied no earlier proposal is still pending. It is the only proposal that
+            // is harmless at any time.
             self.propose(Kind::ExpireCommands(ExpireCommands {})).await?;
             self.unsettled.store(false, Ordering::Relaxed);
         }

@@ -10,7 +10,7 @@ use navarch_proto::{api::ControllerReport, fleet::RejectionCode};
 
 use crate::{Committed, ProposeError};
 
-/// The result of one controller pass.
+/// The result of one run of a controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Number of steps that succeeded.

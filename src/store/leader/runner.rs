@@ -6,8 +6,7 @@ use tokio::sync::Notify;
 
 use super::{Controller, LeaderSession, Report, Reports, event_triggers::EventTriggers};
 
-/// Minimum delay between two passes of a controller, so that a burst of events triggers only one
-/// pass.
+/// Minimum delay between two runs of a controller, so that a burst of events triggers only one run.
 const MIN_PASS_DELAY: Duration = Duration::from_millis(100);
 /// Maximum delay before an event makes a controller run. The delay doubles with each consecutive
 /// event-triggered run, so that two controllers that undo each other's work cannot keep the leader
@@ -48,7 +47,7 @@ impl ControllerRunner {
         Self { tasks }
     }
 
-    /// Waits for all controller tasks to exit. The session's token must already be cancelled.
+    /// Waits for all controller tasks to exit. The leader session must already be cancelled.
     pub(super) async fn join(self) {
         for task in self.tasks {
             task.join().await;
@@ -108,8 +107,8 @@ async fn passes(
     }
 }
 
-/// Runs one pass of a controller. A panic is reported as a failed pass, so that a bug does not stop
-/// the controller for the rest of the session.
+/// Runs a controller once. A panic is reported as a failed run, so that a bug does not stop the
+/// controller for the rest of the leader session.
 async fn pass(controller: &mut dyn Controller, leader: &LeaderSession) -> Report {
     let fleet = leader.view().fleet;
     let stopped = match fleet.adoption() {

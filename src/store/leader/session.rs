@@ -8,31 +8,32 @@ use tokio_util::sync::CancellationToken;
 use super::{Controller, LeaderSession, Reports, runner::ControllerRunner};
 use crate::{Author, FleetStore, LeadershipState, ProposeError, liveness::Liveness};
 
-/// Timeout for one attempt to open a session.
+/// Timeout for one attempt to open a leader session.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Number of failed attempts to open a session after which the replica transfers leadership.
+/// Number of failed attempts to open a leader session after which the replica transfers leadership.
 const OPEN_ATTEMPTS: u32 = 3;
-/// Maximum age of the majority wall-clock reading that is used to open a session.
+/// Maximum age of a reading of the replicas' wall clocks that may still be used as the start time
+/// of a leader session.
 const MAX_CLOCK_AGE: Duration = Duration::from_millis(100);
-/// Delay between attempts to open a session.
+/// Delay between attempts to open a leader session.
 const OPEN_PAUSE: Duration = Duration::from_millis(200);
-/// Minimum interval between checks for a newer session. Fencing rejects the old session's proposals
-/// in the meantime.
+/// Minimum interval between checks for a newer leader session. Fencing rejects the old session's
+/// proposals in the meantime.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Creates the controllers for a new session. Their in-memory state is discarded when the session
-/// closes.
+/// Creates the controllers for a new leader session. Their in-memory state is discarded when the
+/// session closes.
 pub type ControllerSet = Arc<dyn Fn() -> Vec<Box<dyn Controller>> + Send + Sync>;
 
 /// The dependencies of a [`Leader`].
 pub struct LeaderParts {
     /// The store for the replicated log and fleet state.
     pub ledger: FleetStore,
-    /// The last heartbeat time of each node. Reset when a session opens.
+    /// The last heartbeat time of each node. Reset when a leader session opens.
     pub liveness: Arc<Liveness>,
     /// The controllers to run.
     pub controllers: ControllerSet,
-    /// Receives the result of each controller's latest pass.
+    /// Receives the result of each controller's latest run.
     pub reports: Reports,
     /// Spawns controller tasks. Use a dedicated spawner, because a controller's planning can block
     /// other tasks on the same spawner.
@@ -155,8 +156,8 @@ impl Leader {
         None
     }
 
-    /// Reads the majority wall clock while waiting for a quorum to confirm leadership. Returns
-    /// `None` if the read failed or the value is too old to use.
+    /// Reads the wall-clock time of a majority of replicas while waiting for a quorum to confirm
+    /// leadership. Returns `None` if the read failed or the value is too old to use.
     async fn prefetch_wall_clock(&self) -> Option<u64> {
         let clock = self.parts.ledger.clock();
         let begun = clock.now();
@@ -165,8 +166,8 @@ impl Leader {
         prefetched_ms.ok().filter(|_| clock.now().since(begun) <= MAX_CLOCK_AGE)
     }
 
-    /// Opens a session at the prefetched majority wall-clock time, or reads that time first if none
-    /// is given.
+    /// Opens a leader session that starts at `prefetched_ms`, the wall-clock time of a majority of
+    /// replicas. Reads that time first if none is given.
     async fn try_open(&self, prefetched_ms: Option<u64>) -> Result<LeaderSession, ProposeError> {
         let store = &self.parts.ledger;
         let deadline = store.clock().now() + OPEN_TIMEOUT;

@@ -15,7 +15,7 @@ use crate::{
 /// The replica ID and leader session ID of each controller run.
 type Passes = Arc<Mutex<Vec<(u64, u64)>>>;
 
-/// A controller that records each of its passes.
+/// A controller that records each of its runs.
 struct PassRecorder {
     replica: u64,
     passes: Passes,

@@ -347,7 +347,8 @@ impl Context<'_> {
         self.plane.raise_level(level)?;
         let has_webhook = self.world.setup.workloads == Workloads::Webhook;
         for machine in &mut self.world.machines {
-            // A webhook cannot be asked which nodes it has cordoned (docs/runbook.md, "Adopt mode").
+            // A restore loses track of newer cordons, because a webhook cannot be queried for them
+            // (docs/runbook.md, "Adopt mode").
             let is_cordon_forgotten = has_webhook
                 && machine.cordon.is_some()
                 && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());
@@ -367,7 +368,8 @@ impl Context<'_> {
 }
 
 impl Machine {
-    /// Records that Navarch need no longer act on the faults and notices reported so far.
+    /// Records that Navarch need no longer act on the faults and interruption notices reported so
+    /// far.
     fn override_findings(&mut self) {
         self.override_findings_from(0);
     }

@@ -32,7 +32,7 @@ struct Case<'a> {
     is_surplus: bool,
     /// Whether the pool's only surplus is machines that the cloud is about to reclaim.
     is_needed_soon: bool,
-    /// Whether Navarch decided on the action in adopt mode.
+    /// Whether Navarch decided on the action while paused after a snapshot restore (adopt mode).
     is_suspended: bool,
     /// Whether Navarch gave a rollout as its reason.
     is_for_rollout: bool,
@@ -87,7 +87,8 @@ impl Oracle {
     }
 }
 
-/// Counts a pool's machines that Navarch has to replace within the hour, because of a cloud's notice.
+/// Counts a pool's machines that Navarch has to replace within the hour, because of a cloud's
+/// interruption notice.
 fn count_leaving(world: &World, pool: usize) -> usize {
     let now = world.now;
     let is_near = |notice: &Notice| {
@@ -241,7 +242,7 @@ impl Case<'_> {
             return Some("while the breaker of its pool was open");
         }
         if (self.act == Act::Restart || self.failure == FailureKind::NodeLost)
-            && self.is_in_dark_rack()
+            && self.is_in_unreachable_rack()
         {
             return Some("although its whole rack was unreachable");
         }
@@ -256,7 +257,7 @@ impl Case<'_> {
 
     /// Returns whether the machine is in a rack of at least four machines that all became
     /// unreachable together, with no other explanation for the outage.
-    fn is_in_dark_rack(&self) -> bool {
+    fn is_in_unreachable_rack(&self) -> bool {
         let is_dark = |one: &Machine| {
             one.dark_since.is_some_and(|at| at + REACTION <= self.sent_at && one.held_at < at)
                 && self.now < one.partitioned_until

@@ -25,7 +25,7 @@ use crate::{
 /// How long Navarch may take to react to a change, such as a fault or an operator's command.
 const REACTION: u64 = MINUTE;
 
-/// A promise that Navarch must keep in every run.
+/// A guarantee that must hold in every simulation run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Invariant {
@@ -88,7 +88,8 @@ pub(crate) struct Oracle {
     active_at: BTreeMap<usize, u64>,
     /// The last time at which each pool had more machines than it needs.
     surplus_at: BTreeMap<usize, u64>,
-    /// The last time at which Navarch could not act, because of adopt mode or a scheduler outage.
+    /// The last time at which Navarch could not act, because of a snapshot restore or a scheduler
+    /// outage.
     impaired_at: u64,
     /// The start time of each current condition that is a violation if it lasts too long.
     since: BTreeMap<(Invariant, String), u64>,

@@ -31,7 +31,8 @@ pub(super) fn is_in_turn(machine: &Machine, fleet: &FleetState) -> bool {
     })
 }
 
-/// Returns whether another operation has inherited the drain or the replacement of a rollout.
+/// Returns whether another operation, such as a repair, has taken over a drain or replacement that
+/// a rollout started.
 pub(super) fn was_taken_over(machine: &Machine, fleet: &FleetState) -> bool {
     let mut parts = fleet.rollouts().filter_map(|rollout| rollout.member(&machine.id));
     parts.any(|part| part.message.contains(" took over: "))
@@ -62,7 +63,8 @@ impl Oracle {
             let limit = rollout.order.max_unavailable as usize;
             if taken > 0 && total > limit && fleet.restored_ms() == 0 {
                 let name = pool_name(pool);
-                let message = format!("{name} has {total} nodes unavailable; its limit is {limit}");
+                let message =
+                    format!("{name} has {total} nodes unavailable; its rollout allows {limit}");
                 findings.push((Invariant::RolloutsKeepLimit, message));
             }
             self.availability.insert(pool, now);

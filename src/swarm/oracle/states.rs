@@ -11,7 +11,8 @@ use crate::{
     world::{ANNOUNCEMENT, Machine, World},
 };
 
-/// How long a machine may be unused, or a pool below its target size, without a cause.
+/// How long a machine may be unused, or a pool below its target size, without a valid reason before
+/// that counts as an invariant violation.
 const PATIENCE: u64 = 45 * MINUTE;
 
 impl Oracle {
@@ -56,14 +57,15 @@ impl Oracle {
                 || !machine.notices.is_empty()
                 || is_in_turn(machine, fleet)
                 || super::rollouts::was_taken_over(machine, fleet)
-                || is_parked(machine, world);
+                || awaits_operator(machine, world);
             !machine.faults.is_empty()
                 && !has_other_cause
                 && world.cloud.restart_errors.is_empty()
                 && status(machine, fleet) == NodeStatus::Draining
         });
         let (drained, name) = (drained.count(), pool_name(pool));
-        let message = || format!("{name} drains {drained} faulty nodes; its limit is {limit}");
+        let message =
+            || format!("{name} drains {drained} faulty nodes; its disruption budget is {limit}");
         (drained > limit).then(|| (Invariant::SafeguardsApply, message()))
     }
 }
@@ -117,7 +119,7 @@ fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Opt
     let node = fleet.node(&machine.id)?;
     let is_early = is_far
         && machine.job_until.is_some()
-        && !is_parked(machine, world)
+        && !awaits_operator(machine, world)
         && node.status() == NodeStatus::Draining
         && node.administrative_reason.contains(ANNOUNCEMENT);
     let message = || format!("busy node {} is draining long before its interruption", machine.id);
@@ -129,8 +131,9 @@ fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Opt
 fn lacks_backoff(machine: &Machine, world: &World) -> Option<Finding> {
     let attempts = u64::from(machine.attempts_not_run);
     let limit = 40 + (world.now - machine.launched_at) / (10 * MINUTE);
-    let message =
-        || format!("a step for {} was tried {attempts} times without backoff", machine.id);
+    let message = || {
+        format!("a repair or check of {} was tried {attempts} times without backoff", machine.id)
+    };
     (attempts > limit).then(|| (Invariant::SafeguardsApply, message()))
 }
 
@@ -141,7 +144,7 @@ fn is_interrupted(machine: &Machine, now: u64) -> bool {
 }
 
 /// Returns whether the machine is out of service for a reason that the operator must resolve.
-fn is_parked(machine: &Machine, world: &World) -> bool {
+fn awaits_operator(machine: &Machine, world: &World) -> bool {
     let is_misspelled = world.setup.pools[machine.pool].preflight == Some(Preflight::Misspelled);
     machine.hold.is_some()
         || machine.request.is_some()
@@ -157,7 +160,8 @@ fn awaits_resume(machine: &Machine, world: &World, fleet: &FleetState) -> bool {
     rollout.is_some_and(|one| one.state == RolloutState::Paused) && is_in_turn(machine, fleet)
 }
 
-/// Returns whether the node is out of service for an XID that Navarch cannot know to be fixed.
+/// Returns whether the node is out of service for an XID error that was fixed without Navarch's
+/// knowledge.
 fn has_stale_fault(machine: &Machine, fleet: &FleetState) -> bool {
     machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy
 }
@@ -172,7 +176,7 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
         && !is_held
         && !has_stale_fault(machine, fleet)
         && (machine.is_orphan || !world.accepts_work(machine, fleet))
-        && !is_parked(machine, world)
+        && !awaits_operator(machine, world)
         && !awaits_resume(machine, world, fleet)
         && !is_interrupted(machine, world.now)
         && !is_stopped(world, fleet, machine.pool)
@@ -240,7 +244,7 @@ fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding
             && fleet.find_instance(&machine.id).is_some_and(|one| one.is_being_replaced());
         machine.is_sound(world.now)
             && !has_surge
-            && !is_parked(machine, world)
+            && !awaits_operator(machine, world)
             && !is_interrupted(machine, world.now)
             && (is_idle(machine) || world.accepts_work(machine, fleet))
     });
@@ -267,7 +271,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
         // A machine with a command in progress counts toward the target, because a repair may take
         // longer than the time for which a pool may stay below its target.
-        is_parked(machine, world)
+        awaits_operator(machine, world)
             || fleet.open_commands_of(&machine.id).next().is_some()
             || has_stale_fault(machine, fleet)
             || is_in_turn(machine, fleet)
@@ -278,7 +282,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     (is_short && !cannot_launch).then(|| (Invariant::PoolsRecover, message()))
 }
 
-/// Returns whether the pool has lost machines recently, which limits its relaunches.
+/// Returns whether the pool has lost machines recently, which limits its replacement launches.
 pub(super) fn has_losses(world: &World, pool: usize) -> bool {
     let is_recent = |at: u64| world.now < at + 2 * HOUR;
     world.machines.iter().any(|one| one.pool == pool && one.terminated_at.is_some_and(is_recent))

@@ -67,7 +67,7 @@ impl World {
         let is_reserved = body["reservation"].is_string();
         let pool = (0..self.pools.len())
             .find(|pool| labels.get(labels::POOL) == Some(&pool_name(*pool)))
-            .ok_or_else(|| ProviderError::Invalid("the request names no pool".to_owned()))?;
+            .ok_or_else(|| ProviderError::Invalid("the launch request names no pool".to_owned()))?;
         if let Some((error, _)) = self.cloud.refusal.filter(|(_, until)| *until > self.now) {
             self.cloud.launch_failed_at = self.now;
             return Err(provider_error(error));
@@ -86,7 +86,7 @@ impl World {
         Ok(number)
     }
 
-    /// Returns the zone of the reservations, which is empty in a cloud without zones.
+    /// Returns the zone that has the capacity reservations, or "" in a cloud without zones.
     fn reserved_zone(&self) -> String {
         self.setup.site.as_ref().and_then(|site| site.zone_names().pop()).unwrap_or_default()
     }

@@ -73,8 +73,9 @@ pub(crate) struct Machine {
     pub(crate) attempts_not_run: u32,
     /// Whether a restore left Navarch with an outdated record of its actions on the machine.
     pub(crate) has_stale_record: bool,
-    /// Whether the agent has been silent since the feature level was raised during an interruption
-    /// notice. Feature level 1 never expires a notice, and only the agent can report its end.
+    /// Whether the machine had an interruption notice when the feature level was raised, and its
+    /// agent has been silent since. Such a notice stays in force: feature level 1 gives it no
+    /// expiry, and only the agent can report its end.
     pub(crate) has_final_notice: bool,
     /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still considers
     /// active.
@@ -99,11 +100,11 @@ pub(crate) struct GpuFault {
 pub(crate) struct Notice {
     pub(crate) kind: NoticeKind,
     pub(crate) at: u64,
-    /// When the cloud stops listing the notice.
+    /// When the cloud stops listing the interruption notice.
     pub(crate) ends_at: u64,
     pub(crate) has_begun: bool,
     pub(crate) reported_at: Option<u64>,
-    /// When an agent reported that the notice had ended.
+    /// When an agent reported that the cloud's interruption notice had ended.
     pub(crate) end_reported_at: Option<u64>,
     pub(crate) is_overridden: bool,
 }

@@ -28,7 +28,7 @@ pub(crate) const MAINTENANCE_WINDOW: u64 = 10 * MINUTE;
 /// The prefix of every interruption notice's message.
 pub(crate) const ANNOUNCEMENT: &str = "the cloud announced";
 
-/// The rollout programs that agents newer than release 0.2.0 allow.
+/// The name of a driver upgrade program for rollouts. Only agents newer than 0.2.0 allow it.
 pub(crate) const UPGRADE: &str = "upgrade";
 pub(crate) const FLAWED_UPGRADE: &str = "flawed-upgrade";
 
@@ -48,7 +48,7 @@ pub(crate) struct World {
     pub(crate) pools: Vec<PoolControls>,
     pub(crate) cloud: Cloud,
     pub(crate) scheduler_down_until: u64,
-    /// What Navarch has done to machines since the oracle last checked.
+    /// What Navarch has done to machines since the invariants were last checked.
     pub(crate) disruptions: Vec<Disruption>,
 }
 

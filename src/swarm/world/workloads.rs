@@ -1,5 +1,5 @@
-//! The workload system, as a scheduler or behind webhooks. A job runs to its end unless it is
-//! evicted or its machine stops.
+//! The simulated workload system, which Navarch reaches as a scheduler or through webhooks. A job
+//! runs to its end unless it is evicted or its machine stops.
 
 use async_trait::async_trait;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};

@@ -131,8 +131,8 @@ fn scale(pool: &str, target: u32, hold_until_ms: u64) -> Kind {
 
 impl Deadlines {
     /// Starts one scenario per deadline: a machine that never registers, a silent node, an
-    /// unhealthy event, a drain, a command, a busy pool held for 30 minutes, and a pool without
-    /// provider capacity.
+    /// unhealthy event, a drain, a command, a busy pool whose autoscaling is suspended for 30
+    /// minutes, and a pool without provider capacity.
     async fn set(scene: &Scene) -> Self {
         let start_ms = scene.now_ms();
         let (silent, ill, drained) = (
@@ -159,7 +159,7 @@ impl Deadlines {
             ..QueueCommand::default()
         };
         scene.propose(Kind::QueueCommand(command)).unwrap();
-        // The next digest records the time of the silent node's last heartbeat.
+        // The next replicated heartbeat batch records the time of the silent node's last heartbeat.
         scene.sleep(10).await;
         let fleet = scene.fleet();
         let last_heartbeat_ms =
@@ -173,7 +173,7 @@ impl Deadlines {
     /// Advances about two hours and checks the event log. `opened_ms` is when a new session opened,
     /// if there was a failover.
     async fn check(&self, scene: &Scene, opened_ms: Option<u64>) {
-        // The first scale-up happens when the pool's 30-minute scaling hold expires. The load drops
+        // The first scale-up happens when autoscaling resumes after 30 minutes. The load drops
         // before a third scale-up can happen.
         scene.sleep(36 * MINUTE).await;
         scene.behavior.load.lock().unwrap().insert("elastic".to_owned(), 5.0);
@@ -262,8 +262,8 @@ impl Deadlines {
         assert!(!scene.nodes("ill").contains(&self.ill));
     }
 
-    /// Asserts that scaling starts when the hold ends and that steps are one cooldown apart, within
-    /// one autoscaler interval.
+    /// Asserts that the pool is first resized when autoscaling resumes, and that resizes are one
+    /// cooldown apart, within one autoscaler interval.
     fn check_scaling(&self, scene: &Scene) {
         let moves = scene.moves("elastic").into_iter();
         let decided: Vec<u64> = moves.filter(|&at| at >= self.start_ms).collect();
@@ -293,7 +293,7 @@ impl Deadlines {
     /// Stops the scenarios that would otherwise continue indefinitely.
     async fn tidy(&self, scene: &Scene) {
         scene.propose(scale("dumb", 0, 0)).unwrap();
-        // The launch backoff is reset so that it does not carry over to the next round.
+        // The launch backoff is reset so that it does not carry over to the next set of scenarios.
         let retry = RetryPool { pool: "dumb".to_owned(), ..RetryPool::default() };
         scene.propose(Kind::RetryPool(retry)).unwrap();
         scene.propose(scale("sold-out", 0, 0)).unwrap();

@@ -56,7 +56,7 @@ pub(super) fn read(status: u16, body: &[u8]) -> Result<f64, String> {
     if reply.status != "success" {
         return Err("the Prometheus query was not successful".to_owned());
     }
-    // An aggregate over partial data would misrepresent the pool.
+    // A partial result is rejected, because an aggregate over it would misrepresent the pool.
     if let Some(warning) = reply.warnings.unwrap_or_default().first() {
         return Err(format!("the query result is partial: {}", quote(warning)));
     }
@@ -86,8 +86,8 @@ pub(super) fn read(status: u16, body: &[u8]) -> Result<f64, String> {
 fn number(point: &Point) -> Result<f64, String> {
     match point.1.parse::<f64>() {
         Ok(number) if number.is_finite() => Ok(number),
-        Ok(_) => Err("the value is not a finite number".to_owned()),
-        Err(_) => Err("the value is not a number".to_owned()),
+        Ok(_) => Err("the query result is not a finite number".to_owned()),
+        Err(_) => Err("the query result is not a number".to_owned()),
     }
 }
 

@@ -33,7 +33,7 @@ impl Server {
             Url::parse(&spec.url).map_err(|error| format!("invalid URL: {error}"))?;
         endpoint
             .path_segments_mut()
-            .map_err(|()| "the URL cannot be used as a base URL".to_owned())?
+            .map_err(|()| "the server URL must start with http:// or https://".to_owned())?
             .pop_if_empty()
             .extend(["api", "v1", "query"]);
         let authorization = match (spec.token_env.as_str(), spec.username.as_str()) {

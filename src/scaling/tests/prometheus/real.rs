@@ -57,7 +57,7 @@ async fn queries_to_real_prometheus_yield_a_value_or_a_reason_for_missing_data()
     for (query, expected) in [
         ("sum(absent_of_all)", "the query result is empty"),
         ("jobs", "the query result has several series; aggregate them"),
-        ("broken", "the value is not a finite number"),
+        ("broken", "the query result is not a finite number"),
         ("scalar(sum(jobs))", ""),
         ("'70'", "the query result is a string"),
         ("jobs[1m]", "the query result is a range; use an instant vector"),
