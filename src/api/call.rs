@@ -119,8 +119,8 @@ impl Api {
         })
     }
 
-    /// Sets the replica's security settings, from which the status derives warnings. Only the first
-    /// call has an effect.
+    /// Sets the replica's security settings, from which the warnings in `navarch status` are
+    /// derived. Only the first call has an effect.
     pub fn set_security_settings(&self, security: SecuritySettings) {
         let _ = self.auth.settings.set(security);
     }
@@ -135,7 +135,8 @@ impl Api {
         [own, peer_warnings(self.replica(), wall)].concat()
     }
 
-    /// Returns a pool's samples of the last day, ending with a current one.
+    /// Returns samples of a pool's size, target and GPU utilization for the last day, ending with a
+    /// current sample.
     pub(super) fn pool_history(&self, pool: &str) -> Vec<Option<Sample>> {
         self.metrics.pool_history.of(&self.store, &self.liveness, pool)
     }
@@ -172,8 +173,8 @@ impl Api {
     }
 
     /// Runs the API's background tasks until `stop` is canceled: waking command polls, balancing
-    /// agents, recording deliveries and failed authentication, sampling pools, and publishing disk
-    /// usage.
+    /// agents, recording command deliveries and failed authentication, sampling pool sizes, and
+    /// publishing disk usage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let Self { store, replica, liveness, auth, dispatch, metrics, .. } = &*self;
         let data_dir = auth.settings.get().map(|settings| settings.data_dir.as_path());
@@ -214,9 +215,9 @@ impl Api {
         Builder::from_unix_timestamp_millis(self.clock().wall_ms(), &random).into_uuid().to_string()
     }
 
-    /// Returns the evaluator that decides whether node operations may proceed, for `view` at the
-    /// current time. Reuse the evaluator for a whole response, because it caches its scan of each
-    /// pool.
+    /// Returns the evaluator that decides whether node operations (such as repairs) may proceed,
+    /// for `view` at the current time. Reuse the evaluator for a whole response, because it caches
+    /// its scan of each pool.
     pub(super) fn gate<'a>(&self, view: &'a View) -> Gate<'a> {
         view.fleet.gate(LogTime::from_ms(self.store.log_time_ms()))
     }
@@ -326,7 +327,7 @@ impl Call {
         self.within(self.api.store.view())
     }
 
-    /// Returns the current time on the replicated clock.
+    /// Returns the current time on the clock that the replicas share through the Raft log.
     pub(super) fn now(&self) -> LogTime {
         LogTime::from_ms(self.api.store.log_time_ms())
     }

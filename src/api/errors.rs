@@ -16,7 +16,7 @@ pub(super) const EFFECT_NONE: &str = "none";
 /// The call may have taken effect.
 pub(super) const EFFECT_UNKNOWN: &str = "unknown";
 
-/// Converts a failed proposal to a status.
+/// Converts a failed Raft proposal to a gRPC status.
 pub(super) fn from_propose(error: &ProposeError) -> Status {
     match error {
         ProposeError::Rejected { rejection, .. } => from_rejection(rejection),
@@ -34,8 +34,8 @@ pub(super) fn from_read(error: &ReadError) -> Status {
     ))
 }
 
-/// Removes the effect marker from a handler's status and returns whether the call may have taken
-/// effect.
+/// Returns whether a failed call may have taken effect, and removes the internal metadata that
+/// records this from the gRPC status.
 pub(super) fn take_effect(status: &mut Status) -> Effect {
     match status.metadata_mut().remove(EFFECT) {
         None => Effect::Unspecified,

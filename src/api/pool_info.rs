@@ -13,8 +13,9 @@ use crate::durations::relative;
 /// The age in milliseconds from which the metrics in a scaling decision no longer count as current.
 const CURRENT_FOR_MS: u64 = 60_000;
 
-/// Converts a pool to its API message. Adds the number of drifted instances and the name of the
-/// autoscaler that made the last decision, which may be a custom one.
+/// Converts a pool to its API message. Adds the number of instances that differ from the pool's
+/// configuration, and the name of the autoscaler that made the last scaling decision, which may be
+/// a custom one.
 pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> PoolInfo {
     let (name, info) = (pool.name.as_str(), fleet.pool_info(pool));
     let healthy = fleet.nodes_in_pool(name).filter(|node| fleet.counts_as_healthy(node));
@@ -30,8 +31,8 @@ pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: Lo
     }
 }
 
-/// Returns the reason for a pool's target. An unchanged decision is not logged again, so a reason
-/// that quotes old metrics states its age.
+/// Returns the reason for a pool's target size. If the reason quotes old metrics, their age is
+/// added, because an unchanged scaling decision is not recorded again.
 pub(crate) fn target_reason(pool: &Pool, now: LogTime) -> String {
     if let Some(last) = pool.decision.as_ref().filter(|last| *last.reason == *pool.reason)
         && let Some(inputs) = &last.inputs

@@ -22,12 +22,14 @@ pub enum ReplicaState {
     Behind,
     /// The replica has not responded to the leader within the contact limit.
     Unreachable,
-    /// The reporting replica has no information, because it is not the leader or was just elected.
+    /// The state is unknown, because the replica that answered the request is not the leader or was
+    /// just elected.
     Unknown,
 }
 
 impl ReplicaState {
-    /// Returns the reported state. A name that a later release adds is read as unknown.
+    /// Returns a replica's reported state. A state that only a later release knows is read as
+    /// unknown.
     pub fn of(replica: &ReplicaInfo) -> Self {
         let known = [Self::Live, Self::Behind, Self::Unreachable];
         known.into_iter().find(|state| state.as_str() == replica.state).unwrap_or(Self::Unknown)
@@ -61,7 +63,8 @@ pub fn never_answered(replica: &ReplicaInfo) -> bool {
     ReplicaState::of(replica) == ReplicaState::Unreachable && !has_progress(replica)
 }
 
-/// Sets the state of each replica that has none.
+/// Fills in the state (live, behind, unreachable or unknown) of each replica for which the response
+/// has none.
 pub(crate) fn set_states(group: &mut ListReplicasResponse, contact_limit: Duration) {
     // A replica's lag is measured from the commit index, so that uncommitted writes do not count.
     let voters = group.replicas.iter().filter(|replica| replica.voter);
@@ -92,9 +95,11 @@ pub fn with_states(mut group: ListReplicasResponse) -> ListReplicasResponse {
 pub enum Outlook {
     /// Writes continue without a pause if this many more voters fail.
     Tolerates(usize),
-    /// The reporting replica is or was the leader, and cannot reach a majority of the voters.
+    /// The replica that answered the request is or was the leader, and cannot reach a majority of
+    /// the voters.
     NoMajority,
-    /// The reporting replica knows no leader. It may itself be partitioned from a working group.
+    /// The replica that answered the request knows no leader. It may itself be partitioned from a
+    /// working group.
     NoLeader,
     /// There is a leader, but the state of a voter is not known.
     Unknown,

@@ -94,8 +94,8 @@ pub(crate) struct AgentArguments {
 /// `navarch agent COMMAND`
 #[derive(Clone, Debug, Subcommand)]
 enum AgentCommand {
-    /// Check this machine once, without a group; exits with 0 (OK), 1 (warning), 2 (critical) or 3
-    /// (unknown)
+    /// Check this machine once, without contacting the control plane; exits with 0 (OK), 1
+    /// (warning), 2 (critical) or 3 (unknown)
     Check(CheckArguments),
 }
 

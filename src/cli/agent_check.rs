@@ -33,7 +33,7 @@ pub(crate) struct CheckArguments {
     /// `driver=580.*`; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_pair)]
     expect: Vec<(String, String)>,
-    /// Directory that stores previously active ports and counter values between runs
+    /// Directory that stores previously active network ports and error counters between runs
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
 }

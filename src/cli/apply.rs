@@ -149,8 +149,8 @@ fn drift_text(drift: &api::PoolDrift, dry_run: bool) -> String {
     let api::PoolDrift { pool, machines, newly, is_replaced, obstacle } = drift;
     let verb = if dry_run { "would be" } else { "are" };
     let remedy = match (is_replaced, dry_run) {
-        (true, true) => "an automatic rollout would replace them".to_owned(),
-        (true, false) => "an automatic rollout replaces them".to_owned(),
+        (true, true) => "an automatic rollout would replace the drifted machines".to_owned(),
+        (true, false) => "an automatic rollout replaces the drifted machines".to_owned(),
         (false, _) => {
             format!(
                 "`navarch rollout start --pool {pool} --drifted --action replace` replaces them"

@@ -61,11 +61,11 @@ pub(crate) struct Arguments {
 /// The top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Write the certificates, tokens and configuration files of a new, secured group
+    /// Write the certificates, tokens and configuration files of a new, secured replica group
     Init(InitArguments),
     /// Run one replica of the control plane
     Server(ServerArguments),
-    /// Run a local group with a fake cloud and its agents
+    /// Run a local control plane with a fake cloud and its agents
     Dev(DevArguments),
     /// Run the node agent on this machine
     Agent(Box<AgentArguments>),
@@ -113,7 +113,7 @@ pub(crate) enum Command {
     Topology(TopologyArguments),
     /// Show instance costs
     Cost(CostArguments),
-    /// List and override the breakers that pause node loss detection and replacement
+    /// List and override the circuit breakers that pause node loss detection and replacement
     #[command(subcommand)]
     Breaker(BreakerCommand),
     /// Query a provider's instance types and check its configuration
@@ -134,7 +134,7 @@ pub(crate) enum Command {
     Audit(AuditArguments),
     /// Explain the current state of a pool, node or instance
     Explain(ExplainArguments),
-    /// Show the status of the group and the fleet
+    /// Show the status of the replica group and the fleet
     Status(StatusArguments),
     /// List replicas and manage group membership
     #[command(subcommand)]
@@ -158,7 +158,7 @@ pub(crate) enum Command {
     /// Generate TLS certificates for the replicas
     #[command(subcommand)]
     Tls(TlsCommand),
-    /// List contexts and select the group to connect to
+    /// List contexts and select the replica group to connect to
     #[command(subcommand)]
     Context(ContextCommand),
     /// Print the OpenAPI description of the API

@@ -11,7 +11,7 @@ fn clap_definition_is_consistent() {
     Arguments::command().debug_assert();
 }
 
-/// Command lines that must parse, including all of those in the CLI contract.
+/// Command lines that must parse, including all of those that the CLI's specification lists.
 const VALID_LINES: &[&str] = &[
     "navarch server --config FILE --data-dir DIR --bootstrap",
     "navarch dev",

@@ -14,8 +14,8 @@ use super::{
 /// `navarch breaker ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum BreakerCommand {
-    /// List the breakers of the fleet, pools, zones and domains; an open breaker pauses node loss
-    /// detection and replacement
+    /// List the circuit breakers of the fleet, pools, zones and domains; an open breaker pauses
+    /// node loss detection and replacement
     List,
     /// Temporarily force a breaker closed, or open with --open
     Override(OverrideArguments),

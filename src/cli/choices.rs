@@ -30,7 +30,7 @@ impl From<NodeStatusChoice> for api::NodeStatus {
             NodeStatusChoice::Draining => Self::Draining,
             NodeStatusChoice::Unhealthy => Self::Unhealthy,
             NodeStatusChoice::Terminated => Self::Terminated,
-            // The API cannot filter by spare or degraded.
+            // The API cannot filter for spare or degraded nodes, so the CLI applies those filters.
             NodeStatusChoice::Spare | NodeStatusChoice::Degraded => Self::Unknown,
         }
     }

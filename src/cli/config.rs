@@ -39,7 +39,7 @@ pub(crate) enum ConfigCommand {
     },
     /// Print the JSON Schema of the configuration file, for editors
     Schema,
-    /// Validate a configuration file without contacting the group
+    /// Validate a configuration file without contacting the replicas
     Validate {
         #[command(flatten)]
         file: FileArgument,
@@ -63,7 +63,7 @@ pub(crate) enum Example {
     TwoPools,
     /// One replica of a group of three, with TLS
     Replica,
-    /// Example values for all blocks
+    /// Example values for every section of the configuration
     Reference,
 }
 

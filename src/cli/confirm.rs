@@ -55,5 +55,5 @@ pub(crate) async fn confirm(question: &str, word: &str, flag: &str) -> Result<()
     if typed.await?.trim() == word {
         return Ok(());
     }
-    Err(Failure::refused("not confirmed; nothing was changed"))
+    Err(Failure::refused("the action was not confirmed; nothing was changed"))
 }

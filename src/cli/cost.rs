@@ -101,7 +101,8 @@ impl CostArguments {
     }
 }
 
-/// Returns a line for each pool whose active checks have used GPUs, sorted by pool.
+/// Returns a line for each pool whose hardware tests (active checks) have used GPUs, sorted by
+/// pool.
 fn check_lines<'a>(gpu_seconds: impl IntoIterator<Item = (&'a String, &'a u64)>) -> Vec<String> {
     let used: BTreeMap<_, _> = gpu_seconds.into_iter().filter(|(_, used)| **used > 0).collect();
     let line = |(pool, seconds): (&String, &u64)| {

@@ -185,7 +185,8 @@ impl DrainWatch {
             if self.stage != DrainStage::Draining {
                 return Ok(self.stage);
             }
-            // Old events are pruned, so the node's status is checked as well.
+            // The drain's events may have been pruned from the event log, so the node's status is
+            // checked as well.
             let node = get::fetch(invocation, &self.node).await?;
             if node.status() == api::NodeStatus::Terminated {
                 return Ok(DrainStage::Gone);

@@ -69,7 +69,7 @@ fn text(explained: &api::ExplainResponse) -> String {
                 "the autoscaling strategy has changed, so these inputs would now give a \
                  different decision"
             }
-            None => "this replica did not replay the decision",
+            None => "this replica did not recompute the decision from these inputs",
         };
         lines.push(String::new());
         lines.push(format!("inputs of the last autoscaling decision ({replay}):"));

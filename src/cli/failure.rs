@@ -37,7 +37,7 @@ pub(crate) enum FailureKind {
 }
 
 impl FailureKind {
-    /// Returns the exit code that the CLI contract assigns to this kind.
+    /// Returns the documented exit code for this kind of failure.
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Self::OutputClosed => 0,
@@ -105,7 +105,7 @@ impl Failure {
         }
     }
 
-    /// Returns whether the group did not respond, so that a later attempt may succeed.
+    /// Returns whether the control plane did not respond, so that a later attempt may succeed.
     pub(crate) fn is_transient(&self) -> bool {
         matches!(self.kind, FailureKind::Unreachable | FailureKind::TimedOut)
     }
@@ -160,7 +160,8 @@ impl Failure {
 /// Configures error rendering. If stderr is not a terminal, messages are not wrapped, so that they
 /// are easy to parse and search.
 fn set_error_style(terminal: bool) {
-    // Setting the hook fails only if a hook is already installed, which is harmless.
+    // Setting the error rendering hook fails only if a hook is already installed, which is
+    // harmless.
     let _ = miette::set_hook(Box::new(move |_| {
         let options = MietteHandlerOpts::new().terminal_links(false);
         if terminal {

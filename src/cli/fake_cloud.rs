@@ -26,7 +26,7 @@ pub(crate) struct FakeCloudArguments {
     /// Address to listen on, as host:port
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:50101")]
     listen: String,
-    /// File that records every request and its effect; an existing ledger is resumed
+    /// File that records every request and its effect; if it exists, the fake cloud resumes from it
     #[arg(long, value_name = "FILE")]
     ledger: PathBuf,
     /// Start a simulated agent on each machine and connect it to these replicas

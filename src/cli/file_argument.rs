@@ -39,7 +39,8 @@ impl FileArgument {
 
     /// Returns the path of the configuration file.
     pub(crate) fn path(&self) -> &Path {
-        // The argument group guarantees that exactly one of the two is set.
+        // The argument group guarantees that exactly one of `-f FILE` and the positional path is
+        // set.
         self.file.as_deref().or(self.path.as_deref()).unwrap_or(Path::new(""))
     }
 }

@@ -18,14 +18,14 @@ pub(crate) struct LevelArguments {
     /// previous release
     #[arg(long, conflicts_with_all = ["hold", "release"])]
     raise: bool,
-    /// Hold the current feature level until `--release`, so that replicas can be rolled back to the
-    /// previous release
+    /// Stay at the current feature level until `--release`, so that replicas can be rolled back to
+    /// the previous release
     #[arg(long, conflicts_with = "release")]
     hold: bool,
-    /// Release the hold
+    /// Undo `--hold`, so that the feature level can be raised again
     #[arg(long)]
     release: bool,
-    /// Reason to record with the hold
+    /// Reason to record for `--hold`
     #[arg(long, default_value = "", requires = "hold")]
     reason: String,
 }
@@ -40,8 +40,8 @@ impl LevelArguments {
         };
         let what = match change {
             LevelChange::Raise => "raise the replica group's feature level",
-            LevelChange::Hold => "hold the replica group's feature level",
-            _ => "release the hold on the replica group's feature level",
+            LevelChange::Hold => "block upgrades of the replica group's feature level",
+            _ => "allow upgrades of the replica group's feature level",
         };
         let request = api::ChangeLevelRequest { change: change.into(), reason: self.reason };
         let answer = invocation.call::<ChangeLevel>(what, request).await?;
@@ -49,9 +49,14 @@ impl LevelArguments {
         let done = match change {
             LevelChange::Raise => format!("the group is at feature level {level}"),
             LevelChange::Hold => {
-                format!("the group stays at feature level {level} until the hold is released")
+                format!(
+                    "the group stays at feature level {level} until you run `navarch replica \
+                     level --release`"
+                )
             }
-            _ => format!("the group is at feature level {level}; the hold is released"),
+            _ => {
+                format!("the group is at feature level {level}; raising the level is allowed again")
+            }
         };
         let unreached = match answer.not_told.as_slice() {
             [] => String::new(),
@@ -146,7 +151,7 @@ fn next(answer: &api::GetLevelResponse, now_ms: u64) -> Cell {
     let due_ms = answer.due.as_ref().map_or(0, navarch_proto::timestamp::to_unix_ms);
     let left_ms = due_ms.saturating_sub(now_ms);
     let text = match (answer.held, left_ms) {
-        (true, _) => format!("{next}, after the hold is released"),
+        (true, _) => format!("{next}, after `navarch replica level --release`"),
         (false, 0) => format!("{next}, within seconds"),
         (false, _) => {
             let left = super::output::age::humanize(left_ms);

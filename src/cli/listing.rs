@@ -76,7 +76,7 @@ pub(crate) fn is_watched(flags: &ArgMatches) -> bool {
 pub(crate) fn require_one_list(name: &str, flags: &ArgMatches) -> Result<(), Failure> {
     if is_watched(flags) || is_set(flags, "follow") {
         let text = "-o csv cannot be combined with --watch or --follow";
-        return Err(Failure::usage(text).help("use -o json for a stream"));
+        return Err(Failure::usage(text).help("use -o json with --watch or --follow"));
     }
     if !LISTS.contains(&name) {
         let help = format!("use -o json; -o csv works with {}", LISTS.join(", "));

@@ -11,8 +11,8 @@ use super::{
 };
 
 /// Prints to stderr that `count` cordoned or drained nodes are in maintenance (exempt from
-/// automatic repair), if the feature level supports that. Also warns if the scheduler will not get
-/// the change.
+/// automatic repair), if the feature level supports that. Also warns if the scheduler will not be
+/// notified of the cordon or drain.
 pub(crate) async fn note(count: usize, invocation: &Invocation) {
     if count > 0 {
         crate::suspension::warn(invocation).await;

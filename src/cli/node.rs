@@ -44,7 +44,8 @@ pub(crate) enum NodeCommand {
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Delete the record of a standalone or terminated node
+    /// Delete the record of a terminated node, or of a standalone node (whose machine Navarch does
+    /// not manage)
     #[command(visible_alias = "delete")]
     Forget {
         /// Node ID

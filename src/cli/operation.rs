@@ -23,7 +23,8 @@ pub(crate) enum OperationCommand {
         /// Operation ID, such as op-17
         operation_id: String,
     },
-    /// Cancel an operation; if Navarch started it, the node is put into maintenance
+    /// Cancel an operation; if Navarch started it, the node is put into maintenance, which suspends
+    /// automatic repairs
     Cancel {
         /// Operation ID, such as op-17
         operation_id: String,

@@ -65,8 +65,8 @@ impl Overview {
         if !self.fleet.unhealthy_nodes.is_empty() {
             parts.push("Nodes that need attention".to_owned());
             parts.extend(section(&self.fleet.unhealthy_nodes, now_ms, wide, screen));
-            // The causes are listed separately only without `-o wide`, whose table has a column for
-            // them.
+            // The reasons why nodes are unhealthy get their own list, except with `-o wide`, whose
+            // table has a column for them.
             parts.extend(self.causes(screen).filter(|_| !wide));
         }
         parts.join("\n\n")
@@ -170,7 +170,10 @@ impl Overview {
         let text = match redundancy.reachable() {
             Some(reachable) => format!("{reachable} of {voters} reachable, {needed} needed"),
             None => {
-                format!("{voters}, {needed} needed; only the leader knows how many are reachable")
+                format!(
+                    "{voters}, {needed} needed for a majority; only the leader knows how many \
+                     are reachable"
+                )
             }
         };
         Cell::styled(text, style(redundancy))
@@ -227,7 +230,8 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
     Cell::styled(text, CellStyle::Warning)
 }
 
-/// Formats the notice that a restored fleet is in adopt mode.
+/// Formats the notice that launches and terminations are paused after a snapshot restore (adopt
+/// mode).
 fn adopt_mode_line(mode: &api::AdoptMode) -> Cell {
     let mut text = format!(
         "launches, terminations, scaling and changes in Slurm and Kubernetes are paused because the fleet was restored from a \

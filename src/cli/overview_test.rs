@@ -71,7 +71,7 @@ fn status_fails_without_quorum_or_leader() {
 }
 
 #[test]
-fn status_first_line_shows_that_launches_are_paused_while_adopting_existing_machines() {
+fn status_first_line_shows_that_launches_are_paused_after_a_snapshot_restore() {
     let mut overview = overview();
     overview.fleet.adopt_mode = Some(api::AdoptMode {
         adopted: 3,
@@ -100,7 +100,8 @@ fn status_warns_about_agents_configured_with_only_one_replica_address() {
         ),
         "{text}"
     );
-    // A single-replica group has no other address to configure, so the warning is omitted.
+    // A single-replica group has no other address to configure, so the warning about agents that
+    // know only one replica is omitted.
     overview.group.replicas.truncate(1);
     assert!(!overview.render(0, false, Screen::default()).contains("only one replica"));
 }

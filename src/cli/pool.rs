@@ -213,15 +213,17 @@ async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Res
     invocation.printer.result(&retried(&pool), &pool.name, &value)
 }
 
-/// Describes a pool whose launch backoffs were cleared. A cost budget or a breaker may still block
-/// its launches.
+/// Describes a pool whose launch backoffs were cleared. A cost budget or a circuit breaker may
+/// still block its launches.
 fn retried(pool: &api::PoolInfo) -> String {
     let name = &pool.name;
     let wanted = pool.target + pool.spares.map_or(0, |spares| spares.wanted);
     let outlook = match wanted.saturating_sub(pool.size) {
         _ if pool.paused => format!("it is paused; run `navarch pool resume {name}`"),
-        0 if pool.autoscaler == "demand" => "it reconsiders its waiting jobs".to_owned(),
-        0 => "it is not below its target size".to_owned(),
+        0 if pool.autoscaler == "demand" => {
+            "the autoscaler reconsiders the pool's waiting jobs".to_owned()
+        }
+        0 => "the pool is not below its target size".to_owned(),
         1 => "it needs 1 more machine".to_owned(),
         missing => format!("it needs {missing} more machines"),
     };

@@ -46,13 +46,13 @@ fn held(config: &Config, pool: &PoolSpec, context: &BuildContext) -> Option<Stri
             reasons.push(format!("provider {} has no host of instance type {wanted}", entry.name));
             continue;
         }
-        // Build errors are ignored for custom providers, which an embedding binary supplies, and
-        // for the in-process fake provider of a single replica.
+        // A failure to create the provider's client is ignored for custom providers, which an
+        // embedding binary supplies, and for the in-process fake provider of a single replica.
         let is_custom = kind == Some(ProviderType::Custom);
         let is_fake = kind == Some(ProviderType::Fake);
         let alone = is_fake && spec.url.is_empty() && context.voters < 2;
-        // The in-cluster Kubernetes configuration exists only inside a Pod, so that error is
-        // ignored too.
+        // The in-cluster Kubernetes configuration exists only inside a Pod, so a failure to load it
+        // here is ignored.
         let in_pod =
             kind == Some(ProviderType::Kubernetes) && !spec.options.contains_key("kubeconfig");
         // Google's default credentials are in a file on the replica's host, which may not exist

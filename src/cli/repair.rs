@@ -64,8 +64,8 @@ impl From<RepairChoice> for RepairAction {
 /// The selected nodes, split into those repaired immediately and those repaired in a rollout.
 #[derive(Default)]
 struct RepairPlan {
-    /// The nodes repaired immediately, without a rollout. This takes at most one node out of
-    /// service.
+    /// The nodes repaired immediately, without a rollout. From feature level 2, at most one of them
+    /// is in service.
     direct: Vec<String>,
     /// The rollout for the other nodes, with its plan.
     rollout: Option<(api::StartRolloutRequest, api::RolloutPlan)>,
@@ -98,7 +98,8 @@ impl RepairArguments {
             }
             None => Vec::new(),
         };
-        // A leader of an earlier release would ignore the request's `dry_run`.
+        // A dry run is sent to the leader only from feature level 2, because an earlier release
+        // would ignore `dry_run` and start the repair.
         let is_sent = !dry_run || level::read(invocation).await?.level >= LIFECYCLE_LEVEL;
         for node_id in direct {
             match self.repair(node_id, is_sent, invocation).await {

@@ -115,7 +115,7 @@ async fn add(arguments: AddArguments, invocation: &mut Invocation) -> Result<(),
     let answer = invocation.call::<AddReplica>(&what, request).await?;
     if let Some(kept) = answer.replica.as_ref().filter(|one| one.address != arguments.address) {
         return Err(Failure::refused(format!(
-            "cannot {what}: it is still a member at {}",
+            "cannot {what}: the replica is still a member at its old address {}",
             kept.address
         ))
         .help(

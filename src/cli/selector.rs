@@ -77,8 +77,8 @@ impl Selectors {
         Ok((nodes, warning))
     }
 
-    /// Like [`Selectors::list`], but treats the warning as an error, for commands that change
-    /// nodes.
+    /// Like [`Selectors::list`], but treats a selector that excludes an unknown label as an error,
+    /// for commands that change nodes.
     pub(crate) async fn targets(
         &self,
         request: ListNodesRequest,
@@ -166,8 +166,8 @@ fn requirement(text: &str) -> Option<Requirement> {
     let (key, values, is_negated) = if let Some((key, value)) = text.split_once('=') {
         let negated = key.strip_suffix('!');
         let value = value.strip_prefix('=').filter(|_| negated.is_none()).unwrap_or(value).trim();
-        // Rejects operators of other query languages, such as `=~`, and requirements that lack a
-        // comma.
+        // Rejects operators of other query languages, such as `=~`, and requirements that are not
+        // separated by a comma.
         let is_misread = value.starts_with(['=', '~', '!'])
             || (value.contains('=') && value.contains([' ', ';', '&', '(']));
         (negated.unwrap_or(key), vec![Some(value).filter(|_| !is_misread)?], negated.is_some())

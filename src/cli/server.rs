@@ -21,7 +21,7 @@ pub(crate) struct ServerArguments {
     /// configuration]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Create a new group; use on one replica, at its first start
+    /// Create a new replica group; use on one replica, at its first start
     #[arg(long)]
     bootstrap: bool,
     #[command(flatten)]
@@ -30,8 +30,8 @@ pub(crate) struct ServerArguments {
 
 impl ServerArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        // Transparent huge pages round up each thread's heap, which costs an idle replica 50 MB.
-        // Setting `MIMALLOC_ALLOW_THP` overrides this.
+        // Transparent huge pages are disabled, because they round up each thread's heap, which
+        // costs an idle replica 50 MB. Setting `MIMALLOC_ALLOW_THP` overrides this.
         if std::env::var_os("MIMALLOC_ALLOW_THP").is_none()
             && let Err(error) = rustix::thread::disable_transparent_huge_pages(true)
         {

@@ -6,7 +6,8 @@ use navarch_proto::api;
 
 use super::{invocation::Invocation, output::message};
 
-/// The state of a group that is in adopt mode or was superseded by a restored group.
+/// Why a replica group has stopped acting on the fleet: it is paused after a snapshot restore, or a
+/// restored group has taken over.
 pub(crate) struct Suspension {
     pub(crate) cause: &'static str,
     /// What the operator can do about the suspension.
@@ -14,13 +15,17 @@ pub(crate) struct Suspension {
 }
 
 impl Suspension {
-    /// Returns `None` if the group is not suspended, or its status cannot be read.
+    /// Reads why the replica group has stopped acting on the fleet. Returns `None` if it has not
+    /// stopped, or if its status cannot be read.
     pub(crate) async fn read(invocation: &Invocation) -> Option<Self> {
         let request = api::GetFleetStatusRequest::default();
         let status = invocation.call::<GetFleetStatus>("read the status", request).await.ok()?;
         if !status.superseded.is_empty() {
             let cause = "a group that was restored from a snapshot has taken over the fleet";
-            return Some(Self { cause, end: "send the command to the restored group" });
+            return Some(Self {
+                cause,
+                end: "send the command to the restored replica group with --server",
+            });
         }
         status.adopt_mode.map(|_| Self {
             cause: "the fleet is in adopt mode after a snapshot restore",

@@ -21,7 +21,8 @@ pub(crate) struct TerminateArguments {
     /// Instance IDs, either Navarch's or the provider's
     #[arg(value_name = "INSTANCE_ID", required_unless_present = "orphans")]
     instance_id: Vec<String>,
-    /// Drain and terminate the orphaned machines that are on hold because there are too many
+    /// Drain and terminate the orphaned machines whose automatic termination is suspended because
+    /// too many were found
     #[arg(long, conflicts_with_all = ["instance_id", "force", "deadline"])]
     orphans: bool,
     /// Terminate immediately without draining; running workloads are lost
@@ -170,10 +171,11 @@ impl TerminateArguments {
                 .await?;
         }
         let request = api::TerminateOrphansRequest { dry_run, reason };
-        let what =
-            if dry_run { list } else { "allow the termination of the orphaned machines on hold" };
+        let what = if dry_run { list } else { "approve the termination of the orphaned machines" };
         let orphans = invocation.call::<TerminateOrphans>(what, request).await?.orphans;
-        invocation.printer.list(&orphans, "no orphaned machines are on hold")?;
+        invocation
+            .printer
+            .list(&orphans, "no orphaned machines are waiting for approval to be terminated")?;
         if !(dry_run || orphans.is_empty()) {
             message(
                 "these machines will be terminated after their nodes are drained; if a machine is \

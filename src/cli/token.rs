@@ -111,7 +111,7 @@ enum RoleChoice {
     Viewer,
     /// Can modify the fleet.
     Operator,
-    /// Can also manage the group and its tokens.
+    /// Can modify the fleet, and manage replicas and tokens.
     Admin,
     /// Can register new machines, whose agents then use per-node secrets.
     Join,
@@ -176,7 +176,8 @@ async fn create(arguments: CreateArguments, invocation: &mut Invocation) -> Resu
     let CreateArguments { name, role, pools, nodes, uses, expires, secret: destination } =
         arguments;
     let secret = Secret::new(None);
-    // The file is created first, so that no token is issued that cannot be saved.
+    // The `--out` file is created before the token, so that no token is issued that cannot be
+    // saved.
     let file = destination.open()?;
     let request = api::CreateTokenRequest {
         id: secret.id.clone(),

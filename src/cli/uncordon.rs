@@ -20,8 +20,8 @@ use super::{
 pub(crate) struct UncordonArguments {
     #[command(flatten)]
     nodes: NodeSelection,
-    /// Clear all unhealthy verdicts from this rule or check, limited to one pool with --pool;
-    /// cordons are not removed
+    /// Clear every unhealthy status that this health rule or check has set, limited to one pool
+    /// with --pool; cordons are not removed
     #[arg(long, value_name = "NAME", requires = "reason", conflicts_with_all = ["node_ids", "labels"])]
     rule: Option<String>,
     /// Reason to record on the node and in the event log
@@ -37,7 +37,8 @@ impl UncordonArguments {
             return clear(rule, pool, reason.unwrap_or_default(), invocation).await;
         }
         // Selection by pool or label skips unhealthy nodes, because an operator should inspect each
-        // node before clearing its verdict. It also skips nodes whose operation would be canceled.
+        // node before clearing its unhealthy status. It also skips nodes whose repair or other
+        // operation the uncordon would cancel.
         let is_cordoned = |node: &api::NodeInfo| {
             node.status() == api::NodeStatus::Cordoned
                 && !node.spare
@@ -100,7 +101,8 @@ fn overridden(before: &api::NodeInfo) -> String {
         return format!("{CLEARED}: {}", before.unhealthy_reasons.join("; "));
     }
     match before.health_status() {
-        // Replicas of releases up to 0.2.0 report the rule, but not its reason.
+        // Replicas of releases up to 0.2.0 report which health rule marked the node unhealthy, but
+        // not why.
         api::HealthStatus::Unhealthy if !before.lost => {
             format!("{CLEARED}: {}", before.health_rule)
         }
@@ -126,7 +128,10 @@ fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
     };
     let conditions = after.conditions.iter().filter(is_new).map(|one| match one.interrupts_at {
         Some(at) => {
-            format!("; the cloud's notice is overridden, but the interruption is still due at {at}")
+            format!(
+                "; the cloud's interruption notice is overridden, but the interruption is still \
+                 due at {at}"
+            )
         }
         None => format!(
             "; {} {} still reports a fault, which is ignored unless it clears and then recurs",
@@ -195,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_output_names_the_failing_health_check_now_ignored_and_the_canceled_operation() {
+    fn uncordon_output_names_the_health_check_it_overrides_and_the_operation_it_cancels() {
         let with_check = |overridden| {
             let (source, rule) = ("check".to_owned(), "nvml".to_owned());
             let check = api::NodeCondition { source, rule, overridden, ..Default::default() };

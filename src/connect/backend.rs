@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tower::Service as _;
 
-/// The gRPC services behind the bridge.
+/// The gRPC services to which calls of every protocol are passed.
 #[derive(Clone)]
 pub(super) struct Backend {
     router: Router,

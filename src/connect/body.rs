@@ -115,8 +115,8 @@ impl<B> GuardedBody<B> {
         match self.framing {
             Framing::Bare => self.guard.limit,
             Framing::Framed => self.guard.limit.saturating_add(HEADER_BYTES),
-            // Base64 expands the message by a third. The downstream decoder enforces the exact
-            // limit.
+            // The size limit allows for base64, which expands a message by a third. The downstream
+            // decoder enforces the exact limit.
             Framing::Text => self.guard.limit.saturating_mul(2),
         }
     }
@@ -244,7 +244,8 @@ impl GuardedBody<Body> {
                 }
             }
         };
-        // The response is the same whether or not the body was read to its end.
+        // The error response is the same whether or not the rejected request's body was read to its
+        // end.
         let _ = self.guard.clock.timeout(DISCARD, reading).await;
     }
 }

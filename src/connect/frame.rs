@@ -20,8 +20,11 @@ pub(super) fn open(capacity: usize) -> BytesMut {
 
 /// Fills in the frame header of a buffer created by [`open`].
 pub(super) fn close(mut frame: BytesMut, flags: u8) -> Result<Bytes, Status> {
-    let length = u32::try_from(frame.len().saturating_sub(HEADER_BYTES))
-        .map_err(|_| Status::resource_exhausted("the message is longer than 4 GiB"))?;
+    let length = u32::try_from(frame.len().saturating_sub(HEADER_BYTES)).map_err(|_| {
+        Status::resource_exhausted(
+            "the RPC message is longer than 4 GiB, the limit of a gRPC frame",
+        )
+    })?;
     if let Some(header) = frame.get_mut(..HEADER_BYTES) {
         header[0] = flags;
         header[1..].copy_from_slice(&length.to_be_bytes());

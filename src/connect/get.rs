@@ -37,7 +37,7 @@ impl GetCall {
             && version.as_ref() != b"v1"
         {
             return Err(Status::invalid_argument(format!(
-                "the query parameter connect must be v1, not {:?}",
+                "the query parameter `connect` must be v1, not {:?}",
                 String::from_utf8_lossy(&version)
             )));
         }
@@ -55,7 +55,7 @@ impl GetCall {
         let message = if parameter("base64").as_deref() == Some(b"1") {
             URL_SAFE.decode(&message).map_err(|error| {
                 Status::invalid_argument(format!(
-                    "the query parameter message is not URL-safe base64: {error}"
+                    "the query parameter `message` is not URL-safe base64: {error}"
                 ))
             })?
         } else {

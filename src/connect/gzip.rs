@@ -33,8 +33,8 @@ impl Coding {
     pub(super) fn of_request(headers: &HeaderMap, name: &HeaderName) -> Result<Self, Status> {
         match headers.get(name) {
             None => Ok(Self::Identity),
-            // A non-text value is never a valid compression, and its escaped form goes into the
-            // error.
+            // A header value that is not text names no valid compression, so it is escaped for the
+            // error message.
             Some(value) => {
                 value.to_str().map_or_else(|_| Self::named(&format!("{value:?}")), Self::named)
             }
@@ -85,7 +85,8 @@ pub(super) fn pack(plain: &[u8]) -> io::Result<Bytes> {
 /// Returns the uncompressed size that the gzip trailer declares (ISIZE in RFC 1952, section 2.3.1),
 /// capped at the largest size to which `packed` could expand.
 fn declared_size(packed: &[u8]) -> usize {
-    // Source: https://zlib.net/zlib_tech.html, "Maximum Compression Factor".
+    // The source of gzip's maximum compression ratio is https://zlib.net/zlib_tech.html, "Maximum
+    // Compression Factor".
     const MAX_RATIO: usize = 1032;
     let declared = packed.last_chunk().map_or(0, |size| u32::from_le_bytes(*size));
     usize::try_from(declared).unwrap_or(usize::MAX).min(packed.len().saturating_mul(MAX_RATIO))

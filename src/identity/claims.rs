@@ -69,7 +69,8 @@ impl Expected<'_> {
 
     fn check_parties(&self, claims: &Value) -> Result<(), Status> {
         let audience = &self.issuer.audience;
-        // Google may omit the scheme. Source: "Validating an ID token" in its OpenID Connect guide.
+        // Google may omit `https://` from the issuer claim. Source: "Validating an ID token" in its
+        // OpenID Connect guide.
         let is_google =
             self.iss == "https://accounts.google.com" && claims["iss"] == "accounts.google.com";
         if claims["iss"] != self.iss && !is_google {
@@ -136,9 +137,13 @@ fn has(claim: &Value, wanted: &str) -> bool {
 fn describe(claims: &Value, name: &str) -> String {
     match claim(claims, name) {
         Value::Null if !claims[name].is_null() => format!("`{name}` is not verified"),
-        // Source: "Groups overage claim" in the token claims reference of Microsoft Entra ID.
+        // `_claim_names` lists claims that the provider omitted from the token. Source: "Groups
+        // overage claim" in the token claims reference of Microsoft Entra ID.
         Value::Null if !claims["_claim_names"][name].is_null() => {
-            format!("the provider left `{name}` out, for example because it has too many values")
+            format!(
+                "`{name}` was left out by the identity provider, for example because it has too \
+                 many values"
+            )
         }
         Value::Null => format!("`{name}` is missing"),
         value => format!("`{name}` is {}", quote(value.to_string().as_bytes())),

@@ -99,7 +99,8 @@ impl Provider {
         })
     }
 
-    /// Returns the endpoints and keys. `refresh` bypasses the cache, unless a fetch was just tried.
+    /// Returns the identity provider's endpoints and signing keys. `refresh` bypasses the cache,
+    /// unless a fetch was just tried.
     pub(crate) async fn documents(&self, refresh: bool) -> Result<Arc<Documents>, Status> {
         let mut cache = self.cache.lock().await;
         let age = |at| self.clock.now().since(at);
@@ -138,7 +139,10 @@ impl Provider {
             let named = quote(metadata.issuer.as_bytes());
             return Err(failed(
                 &self.issuer,
-                format!("its issuer is {named}, not {base}; correct `url` in identity.issuers"),
+                format!(
+                    "its discovery document names the issuer {named}, not {base}; correct `url` \
+                     in identity.issuers"
+                ),
             ));
         }
         self.endpoint(Some(&metadata.jwks_uri), "jwks_uri")
@@ -148,10 +152,11 @@ impl Provider {
         let keys = set["keys"].as_array().into_iter().flatten().filter_map(Key::from_jwk);
         let keys: Vec<_> = keys.collect();
         let problem = match keys.len() {
-            0 => "it publishes no RS256, ES256 or EdDSA key".to_owned(),
+            0 => "the provider publishes no RS256, ES256 or EdDSA signing key".to_owned(),
             1..=MAX_KEYS => return Ok(keys),
             count => format!(
-                "it publishes {count} signing keys, and the limit is {MAX_KEYS}; retire old ones"
+                "the provider publishes {count} signing keys, and the limit is {MAX_KEYS}; \
+                 retire old ones"
             ),
         };
         Err(failed(&self.issuer, problem))
@@ -172,7 +177,10 @@ impl Provider {
                 Ok(url)
             }
             Some(_) => Err(failed(&self.issuer, format!("its {name} is not an HTTPS URL"))),
-            None => Err(failed(&self.issuer, format!("it has no {name}; sign in another way"))),
+            None => Err(failed(
+                &self.issuer,
+                format!("its discovery document has no {name}; use another sign-in method"),
+            )),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The authorization code grant and the device grant.
+//! The OAuth authorization code grant and the device grant.
 
 use navarch_outbound::quote;
 use navarch_proto::{
@@ -64,8 +64,8 @@ impl IdentityProviders {
         )?;
         let scope = provider.issuer.scopes.join(" ");
         let mut form = vec![("scope", scope.as_str())];
-        // Keycloak can require PKCE for this grant (keycloak/keycloak#9710). Other providers must
-        // ignore the parameters (RFC 8628, 3.1).
+        // Keycloak can require PKCE for the device grant (keycloak/keycloak#9710). Other providers
+        // must ignore the PKCE parameters (RFC 8628, 3.1).
         if !code_challenge.is_empty() {
             form.extend([("code_challenge", code_challenge), ("code_challenge_method", "S256")]);
         }
@@ -131,7 +131,10 @@ impl IdentityProviders {
         self.secret_rules.check(variable, url).map_err(|problem| failed(issuer, problem))?;
         let secret = (self.environment)(variable).filter(|secret| !secret.is_empty());
         secret.map(Some).ok_or_else(|| {
-            failed(issuer, format!("{variable} is not set; set it on every replica"))
+            failed(
+                issuer,
+                format!("client secret variable {variable} is not set; set it on every replica"),
+            )
         })
     }
 }
@@ -165,7 +168,7 @@ fn as_client(
 fn device_grant(provider: &Provider, body: &Value) -> Result<BeginSignInResponse, Status> {
     let text = |name| field(provider, body, name);
     let seconds = |name: &str| u32::try_from(body[name].as_u64()?).ok();
-    // Google names this field `verification_url`.
+    // Google names the `verification_uri` field `verification_url`.
     let url = text("verification_uri_complete")
         .or(text("verification_url"))
         .or(text("verification_uri"))?;

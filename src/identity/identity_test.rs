@@ -110,7 +110,7 @@ async fn id_token_with_a_missing_nonce_or_the_nonce_of_another_sign_in_is_reject
 }
 
 #[test]
-fn fuzz_changed_id_token_is_never_accepted() {
+fn fuzz_tampered_id_token_is_never_accepted() {
     let (token, keys) =
         (sign(1, "EdDSA", &json!({"sub": "u1"})), [signature::Key::from_jwk(&jwk(1)).unwrap()]);
     Target::text("id-token", &[".", "=", "e30"]).cases(300).seed(token.as_str()).check(|input| {

@@ -27,7 +27,7 @@ use self::discovery::Provider;
 /// The maximum size of an ID token or a code, in bytes.
 pub const MAX_TOKEN_BYTES: usize = 64 * 1024;
 
-/// A replica's connections to the configured providers.
+/// A replica's connections to the configured identity providers.
 pub struct IdentityProviders {
     clock: Clock,
     environment: Environment,
@@ -71,7 +71,9 @@ impl IdentityProviders {
     ) -> Result<Progress<User>, Status> {
         let proofs = [&request.id_token, &request.code, &request.device_code];
         if proofs.iter().filter(|proof| !proof.is_empty()).count() != 1 {
-            return Err(Status::invalid_argument("send one of id_token, code and device_code"));
+            return Err(Status::invalid_argument(
+                "a sign-in request needs exactly one of id_token, code and device_code",
+            ));
         }
         proofs
             .into_iter()
@@ -120,8 +122,8 @@ impl IdentityProviders {
 fn check_size(text: &str) -> Result<(), Status> {
     if text.len() > MAX_TOKEN_BYTES {
         return Err(Status::invalid_argument(format!(
-            "the token or code has {} bytes, and the limit is {MAX_TOKEN_BYTES}; have the provider \
-             include fewer claims or groups",
+            "the sign-in token or code has {} bytes, and the limit is {MAX_TOKEN_BYTES}; have \
+             the provider include fewer claims or groups",
             text.len()
         )));
     }

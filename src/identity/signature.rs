@@ -1,4 +1,4 @@
-//! Checks a token's signature with `jsonwebtoken`, over the cryptography of `ring`.
+//! Checks a token's signature with `jsonwebtoken`, using `ring` as its crypto backend.
 
 use jsonwebtoken::{
     Algorithm, DecodingKey, DecodingKeyKind, Validation,
@@ -52,7 +52,7 @@ impl signature::Verifier<Vec<u8>> for Key {
     fn verify(&self, message: &[u8], signed: &Vec<u8>) -> Result<(), signature::Error> {
         let result = match (self.algorithm, self.key.kind()) {
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => {
-                // Some libraries prefix the modulus with a zero byte (RFC 7518, 6.3.1.1).
+                // Some libraries prefix an RSA key's modulus with a zero byte (RFC 7518, 6.3.1.1).
                 let key = RsaPublicKeyComponents { n: n.strip_prefix(&[0]).unwrap_or(n), e };
                 key.verify(&ring_signature::RSA_PKCS1_2048_8192_SHA256, message, signed)
             }
@@ -81,8 +81,8 @@ pub(crate) fn verify(token: &str, keys: &[Key]) -> Result<Option<Value>, Status>
             "the ID token is not a JWT that is signed with RS256, ES256 or EdDSA",
         ));
     };
-    // The `claims` module checks expiry and audience instead, because it uses the replica's clock
-    // and reports the mismatched values.
+    // Expiry and audience are checked by the `claims` module instead of the JWT library, because
+    // that module uses the replica's clock and reports the mismatched values.
     let mut validation = Validation::new(algorithm);
     (validation.validate_exp, validation.validate_aud) = (false, false);
     validation.required_spec_claims.clear();

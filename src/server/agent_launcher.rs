@@ -22,8 +22,8 @@ pub(super) fn booter(
     };
     let scheme = if own.public_tls.is_some() { "https" } else { "http" };
     let mut options = AgentOptions::new(vec![format!("{scheme}://{local}")]);
-    // The simulated agents connect to the replica in the same process, at an address that its
-    // certificate may not cover.
+    // The simulated agents skip TLS verification, because they connect to the replica in the same
+    // process, at an address that its certificate may not cover.
     options.insecure = true;
     options.token = tokens().agent.or_else(|| tokens().operator);
     let (clock, spawner) = (clock.clone(), Arc::clone(spawner));

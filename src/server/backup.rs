@@ -63,10 +63,11 @@ fn with_absolute_paths(mut config: BackupConfig) -> BackupConfig {
 fn prepare(config: &BackupConfig, replica: &str, host: &Host, outcomes: &Outcomes) {
     let (directory, replica) = (BackupDirectory::new(config), replica.to_owned());
     let program = config.command.first().cloned();
-    // Holding the permit makes the first backup wait until the directory is prepared.
-    let turn = Arc::clone(&outcomes.turns).try_acquire_owned();
+    // Holding the backup semaphore's permit makes the first backup wait until the backup directory
+    // is prepared.
+    let permit = Arc::clone(&outcomes.turns).try_acquire_owned();
     let prepare = move || {
-        let _turn = turn;
+        let _permit = permit;
         if let Err(error) = directory.prepare(&replica) {
             tracing::warn!(%error, "cannot prepare the backup directory, so this replica cannot save backups");
         }

@@ -96,7 +96,8 @@ fn webhook(clock: Clock, environment: Environment, rules: SecretRules) -> BuildW
     })
 }
 
-/// Returns a scheduler factory that first checks whether the token may be sent to the scheduler.
+/// Returns a factory for workload scheduler clients, which first checks whether the configured
+/// token may be sent to the scheduler.
 fn schedulers(
     clock: Clock,
     environment: Environment,

@@ -7,7 +7,7 @@ use navarch_host::{Clock, Network, Spawner, SystemNetwork, SystemSpawner};
 /// system defaults.
 #[derive(Clone)]
 pub struct Host {
-    /// The clock for fleet logic.
+    /// The clock for fleet management, such as controller intervals and node timeouts.
     pub clock: Clock,
     /// The clock for connection, disk and peer timeouts.
     pub timers: Clock,

@@ -212,7 +212,7 @@ fn listener_config(
     Ok(config)
 }
 
-/// The remaining components needed to assemble a replica.
+/// The components that are passed in to assemble a replica.
 struct AssemblyParts<'a> {
     relayed: &'a RelayedCalls,
     connections: Arc<ListenerCounts>,

@@ -47,8 +47,8 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
             let proposed = store.propose(Kind::ApplyFleetSpec(apply), &author, deadline).await;
             match proposed {
                 Ok(_) => return,
-                // The configuration needs a higher feature level. A new group raises its level as
-                // soon as all replicas respond.
+                // Retry if the initial configuration needs a higher feature level. A new group
+                // raises its level as soon as all replicas respond.
                 Err(ProposeError::Rejected { index: 0, rejection }) => {
                     let reason = rejection.message;
                     tracing::info!(reason, "waiting to apply the initial configuration");

@@ -46,7 +46,7 @@ fn could_not_run(level: u32, request: &AckCommandRequest) -> bool {
             || command_failure::could_not_run(&request.error, &request.output))
 }
 
-/// Truncates command output to the maximum size that the log stores.
+/// Truncates command output to the maximum size that the Raft log stores.
 fn truncate_output(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(MAX_OUTPUT_BYTES));
     text
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failed_command_is_classified_as_unable_to_run_only_from_feature_level_2() {
+    fn node_command_that_could_not_run_counts_as_an_ordinary_failure_below_feature_level_2() {
         use CommandResult::{Failed, Succeeded};
         for (level, result, flag, error, expected) in [
             (2, Failed, true, "", true),

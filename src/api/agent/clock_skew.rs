@@ -8,7 +8,7 @@ use std::{
 use navarch_proto::api::{HealthCheckResult, HealthStatus};
 use navarch_reports::machine_checks::{Action, Rule, problem, result};
 
-/// The name of the check.
+/// The name of the health check that reports a node's clock skew.
 pub(super) const CLOCK: &str = "clock";
 /// The number of consecutive heartbeats that must show clock skew before it is reported. A single
 /// heartbeat is not enough, because it may have been delayed in transit.

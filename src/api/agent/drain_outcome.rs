@@ -8,14 +8,15 @@ use tonic::Status;
 
 use crate::call::Call;
 
-/// The minimum interval between checks of the event log.
+/// The minimum interval between checks of the event log for a drain's outcome.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// How long before the caller's deadline the response is sent. The margin is capped at a tenth of
 /// the remaining time.
 const MARGIN: Duration = Duration::from_millis(500);
 
-/// Waits for the workload system to accept or refuse a committed drain. If there is no workload
-/// system or the caller's deadline is near, the call succeeds and the drain remains active.
+/// Waits for the workload system (such as Slurm or Kubernetes) to accept or refuse a committed
+/// drain. If there is no workload system or the caller's deadline is near, the call succeeds and
+/// the drain remains active.
 pub(super) struct DrainOutcome {
     views: ThrottledViews,
     /// The index of the latest event before the drain was proposed.
@@ -80,7 +81,8 @@ fn outcome(fleet: &FleetState, node_id: &str, since: u64) -> Option<Result<(), S
     let administrative = fleet.node(node_id).map(|node| node.administrative);
     match administrative {
         Some(SchedulingState::Draining(Drain { accepted: false, drained: false, .. })) => None,
-        // The workload system already accepted this drain, or the drain has finished.
+        // The call succeeds at once if the workload system already accepted this drain, or the
+        // drain has finished.
         Some(SchedulingState::Draining(_) | SchedulingState::Terminated) | None => Some(Ok(())),
         // A retried call gets the original outcome, even though the drain has ended since.
         Some(SchedulingState::Active | SchedulingState::Cordoned) => {

@@ -96,7 +96,7 @@ async fn drain_is_accepted_or_refused_according_to_the_workload_scheduler_respon
     ];
     for (then, expected) in table {
         let fleet_under_test = TestFleet::new("webhook");
-        // An earlier drain of the same node must not affect the outcome.
+        // An earlier drain of the same node must not affect the outcome of the new drain.
         fleet_under_test.accept(drain());
         fleet_under_test.accept(refuse("an older one"));
         let since = fleet_under_test.newest();

@@ -9,8 +9,8 @@ use crate::{
     call::{Answer, Call, require_node_id},
 };
 
-/// The legacy command poll. Returned commands count as acknowledged, which is committed before the
-/// response is sent.
+/// Returns a node's pending commands to a legacy agent. The commands count as acknowledged, and
+/// that is committed to the Raft log before the response is sent.
 pub(crate) async fn get_node_commands(
     call: Call,
     request: GetNodeCommandsRequest,

@@ -1,6 +1,7 @@
 //! Evaluates the state of a node's GPU driver. A node that should have GPUs accepts no workloads
 //! while its driver is down, and returns to service when the driver recovers. The evaluation
-//! happens before the health report is proposed, so it works at every feature level.
+//! happens before the health report is proposed to the Raft log, so it also works while some
+//! replicas run an earlier release.
 
 use navarch_fleet::{
     Drain, EARLIER_GPUS_LABEL, FleetState, GPU_DRIVER_CHECK, InstanceState, LogTime, Node,
@@ -44,8 +45,9 @@ pub(super) fn evaluate(
     }
     results.retain(|result| DriverReport::of(result).is_none());
     if fleet.level() < 2 && grace_ends(node).is_some_and(|end| now < end) {
-        // During the driver's grace period, only failed checks are kept. If that leaves the report
-        // empty, it neither triggers a repair nor resets the count of consecutive failures.
+        // During the GPU driver's grace period, only the other failed checks stay in the health
+        // report. If that leaves the report empty, it neither triggers a repair nor resets the
+        // count of consecutive failures.
         results.retain(|result| result.status() == HealthStatus::Unhealthy);
         return;
     }
@@ -67,7 +69,7 @@ pub(crate) fn grace_ends(node: &Node) -> Option<LogTime> {
 }
 
 /// Returns a proposal that clears a node's unhealthy status if its GPU driver has recovered. From
-/// feature level 2, the state machine does that, and also applies the grace period.
+/// feature level 2, the state machine clears the status itself, and also applies the grace period.
 pub(super) fn recovery(
     fleet: &FleetState,
     node_id: &str,
@@ -76,14 +78,15 @@ pub(super) fn recovery(
     let node =
         fleet.node(node_id).filter(|node| fleet.level() < 2 && node.health.is_only_gpu_driver())?;
     let runs = results.iter().find_map(DriverReport::of) == Some(DriverReport::Running);
-    // Uncordoning would also cancel a pending preflight check or an unrelated drain, so those
-    // states are excluded.
+    // Returning the node to service would also cancel a pending preflight check or a drain that the
+    // driver fault did not cause, so a node with either stays unhealthy.
     let is_free = match node.administrative {
         SchedulingState::Active | SchedulingState::Cordoned => !node.awaits_preflight,
         SchedulingState::Draining(Drain { for_verdict, .. }) => for_verdict,
         SchedulingState::Terminated => false,
     };
-    // Once a machine has been reported for host repair, the provider stops it even if it recovers.
+    // A machine that was reported for host repair does not return to service, because the provider
+    // stops it even if its GPU driver recovers.
     let stays = fleet.instance_of(node).is_none_or(|one| one.state == InstanceState::Running)
         && !fleet.open_commands_of(node_id).any(|command| command.is_host_repair());
     (runs && node.gpu_count > 0 && is_free && stays).then(|| UncordonNode {

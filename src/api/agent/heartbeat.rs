@@ -13,7 +13,8 @@ use crate::{
     call::{Answer, Call, register_after, require_node_id},
 };
 
-/// Records a node's heartbeat in memory. Writes to the log only if the node was marked as lost.
+/// Records a node's heartbeat in memory. Writes to the Raft log only if the node was marked as
+/// lost.
 pub(crate) async fn heartbeat(
     call: Call,
     request: HeartbeatRequest,
@@ -22,7 +23,8 @@ pub(crate) async fn heartbeat(
     let view = call.api.store.view();
     let Some(node) = view.fleet.node(&request.node_id) else {
         // Current agents register again when they receive the "unknown node" error. Older agents
-        // never do, so in adopt mode (after a restore) they are recorded and shown in the status.
+        // never do, so after a snapshot restore their ids are recorded and shown in `navarch
+        // status`.
         if view.fleet.adoption().is_some() {
             call.api.liveness.record_unregistered(&request.node_id);
         }

@@ -17,7 +17,7 @@ const DRAIN_DEADLINE_MS: u64 = 3_600_000;
 
 /// Issues a command to a node. The state machine applies cordon, drain and uncordon immediately,
 /// and queues other types for the agent. A drain waits for the workload system's response and fails
-/// if it refuses.
+/// if that system refuses the drain.
 pub(crate) async fn issue_command(
     call: Call,
     request: IssueCommandRequest,

@@ -41,6 +41,6 @@ fn matches(
         && (request.region.is_empty() || request.region == placement().region)
         && equal(&request.pool, node.pool.as_ref().map_or("", |pool| pool.as_str()))
         && (status == NodeStatus::Unknown || status == node.status())
-        // Labels are stored encoded, so this filter runs last.
+        // The label filter runs last, because it has to decode each node's stored labels.
         && (request.labels.is_empty() || node.has_labels(&request.labels))
 }

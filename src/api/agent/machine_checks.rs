@@ -1,5 +1,5 @@
-//! The settings of a node's machine checks: its pool's configuration, and the hardware that most
-//! similar nodes in the pool have.
+//! Computes the settings of the health checks that an agent runs on its machine. They come from the
+//! pool's configuration, and from the hardware that the majority of similar nodes in the pool have.
 
 use std::{
     collections::BTreeMap,
@@ -21,8 +21,9 @@ use crate::call::{Answer, Api, Call, require_node_id, unknown_node};
 /// How long the hardware counts shared by most of a pool's nodes are cached. Computing them scans
 /// the whole pool.
 const CACHE_TTL_MS: u64 = 10_000;
-/// The percentage of a pool's similar nodes that must reach a hardware count before that count is
-/// expected of all of them. This applies only with at least `MIN_PEERS` similar nodes.
+/// The percentage of a pool's similar nodes that must have a hardware count (such as the number of
+/// network ports) before that count is expected of all of them. This applies only with at least
+/// `MIN_PEERS` similar nodes.
 const MAJORITY_PERCENT: usize = 80;
 const MIN_PEERS: usize = 5;
 
@@ -44,8 +45,8 @@ pub(crate) async fn get_machine_checks(
     Ok(Answer { message: settings(&call.api, &view.fleet, node), index: view.index })
 }
 
-/// Returns the digest of a node's machine check settings, or 0 if the replica group does not accept
-/// machine checks.
+/// Returns a hash of a node's machine check settings, by which the agent detects changes. Returns 0
+/// if the replica group does not accept machine checks.
 pub(super) fn digest(api: &Api, node_id: &str) -> u64 {
     let fleet = api.store.view().fleet;
     fleet.node(node_id).map_or(0, |node| settings(api, &fleet, node).digest)
@@ -57,7 +58,8 @@ pub(super) fn clock_rule(fleet: &FleetState, node: &Node) -> Rule {
 }
 
 /// Adds the leader's `clock` check to a report of machine checks. Below feature level 2, removes
-/// the machine check results instead, because a temporary hold on the node would count as a fault.
+/// the machine check results instead, because a result that should only make the node temporarily
+/// unschedulable would count as a fault.
 pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     let fleet = api.store.view().fleet;
     let pool = fleet.node(&report.node_id).and_then(|node| of_pool(&fleet, node));
@@ -78,8 +80,9 @@ pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     }
 }
 
-/// Caps a failed check's action at the action that the pool configures. The agent may have used old
-/// settings, because it learns of changes only from the response to this report.
+/// Caps the repair action of a failed health check at the action that the pool configures. The
+/// agent may have used old settings, because it learns of changes only from the response to this
+/// report.
 fn limit_action(pool: &MachineChecks, result: &mut HealthCheckResult) {
     let named = |name: &String| Action::ALL.into_iter().find(|one| one.name() == name);
     let (name, details) = (&result.check_name, &result.details);
@@ -176,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn expected_hardware_value_is_the_highest_met_by_80_percent_of_at_least_five_nodes() {
+    fn hardware_count_expected_of_a_pool_is_the_highest_that_80_percent_of_5_or_more_nodes_have() {
         for (values, expected) in [
             (vec![8, 8, 8, 8], None),
             (vec![8, 8, 7, 8, 8], Some(8)),

@@ -7,8 +7,9 @@ use tonic::Status;
 
 use crate::call::{Answer, Call, Consistency, require_node_id, unknown_node};
 
-/// The shortest timeout at which a poll may get an empty response from local state. A shorter poll
-/// needs a linearizable read, because agents use short polls to learn that a repair was canceled.
+/// A command poll with a shorter timeout than this always does a linearizable read, because agents
+/// use short polls to learn that a repair was canceled. Longer polls may get an empty response from
+/// local state.
 const SHORTEST_LOCAL_POLL: Duration = Duration::from_secs(10);
 
 /// Returns the node's unacknowledged commands. If there are none, waits for one until shortly
@@ -25,7 +26,8 @@ pub(crate) async fn poll_commands(
     let waiter = api.dispatch.waiters.enter(node_id);
     let mut needs_quorum = timeout < SHORTEST_LOCAL_POLL || api.replica().is_cut_off();
     loop {
-        // The wakeup is enabled before checking for commands, so that no command is missed.
+        // Subscribe to notifications of new commands before reading the queue, so that no command
+        // is missed.
         let mut woken = std::pin::pin!(waiter.woken());
         woken.as_mut().enable();
         let view = api.store.view();
@@ -93,8 +95,9 @@ async fn confirmed_commands(
     Ok(Answer { message: PollCommandsResponse { commands }, index: view.index })
 }
 
-/// Converts a command to its API message, and marks a repair whose operation is stopped. Such a
-/// command is not withheld, because the agent may have run it and still has to report the result.
+/// Converts a command to its API message. If it is a repair that must not start now, the reason is
+/// added as a parameter. The command is still delivered, because the agent may have run it and
+/// still has to report the result.
 fn to_message(fleet: &FleetState, command: &NodeCommand, now: LogTime) -> api::NodeCommand {
     let mut message = command.to_message();
     if command.repair().is_some()

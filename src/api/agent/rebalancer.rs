@@ -51,7 +51,8 @@ impl Rebalancer {
     }
 
     /// Decides how many agents to move in each window, based on the previous window's heartbeat
-    /// counts. No agent moves while a replica is missing or a breaker is open. Never returns.
+    /// counts. No agent moves while a replica is missing or a circuit breaker is open. Never
+    /// returns.
     pub(crate) async fn run(&self, api: &Api) {
         loop {
             let fleet = api.store.view().fleet;

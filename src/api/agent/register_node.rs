@@ -61,8 +61,8 @@ pub(crate) async fn register_node(
         request: Some(request),
         request_id: call.context.request_id.to_string(),
     };
-    // The state snapshot is released before proposing. Otherwise the state machine would have to
-    // copy the data that it changes.
+    // Drop the copy-on-write snapshot of the fleet state before proposing the registration, so that
+    // the state machine need not copy the data that it changes.
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;

@@ -22,7 +22,7 @@ use crate::{
 /// history changed before the commit, which serializes concurrent reports of one node.
 const MAX_EVALUATIONS: u32 = 8;
 
-/// Evaluates a health report against the policy, then records the resulting verdict.
+/// Evaluates a health report against the policy, then records the node's resulting health status.
 pub(crate) async fn report_health(
     call: Call,
     mut request: ReportHealthRequest,
@@ -50,7 +50,7 @@ pub(crate) async fn report_health(
     ))
 }
 
-/// Writes a verdict to the log, unless it would change nothing.
+/// Writes the result of evaluating a health report to the Raft log, unless it would change nothing.
 async fn record(call: &Call, verdict: RecordVerdict) -> Result<Committed, ProposeError> {
     let (api, node_id) = (&call.api, verdict.node_id.clone());
     if let Some(view) = unchanged_view(call, &verdict)

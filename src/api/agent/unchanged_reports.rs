@@ -1,4 +1,5 @@
-//! Decides which health reports need no log entry, and which need not be sent at all.
+//! Decides which health reports need no Raft log entry, and which ones the agent need not send at
+//! all.
 
 use std::{
     collections::BTreeMap,
@@ -36,8 +37,8 @@ impl PendingReports {
     }
 }
 
-/// Returns the current state if a quorum recently confirmed this replica as leader and the verdict
-/// would not change the state.
+/// Returns the current fleet state if a quorum recently confirmed this replica as leader and the
+/// evaluated health report would not change the state.
 pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<View> {
     let replica = call.api.replica();
     let is_current = !call.api.pending_reports.lock().contains_key(&verdict.node_id)
@@ -47,8 +48,8 @@ pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<Vie
 }
 
 /// Returns a hash of all inputs to the evaluation of a healthy node's report, which lets the agent
-/// skip unchanged reports. Returns 0 if the agent must send every report, such as when an operation
-/// waits for reports or a fault is being confirmed by counting them.
+/// skip unchanged reports. Returns 0 if the agent must send every report, such as when a repair
+/// waits for health reports, or a fault needs more reports to be confirmed.
 pub(super) fn health_version(api: &Api, fleet: &FleetState, node: &Node) -> u64 {
     let is_settled = fleet.has_operations()
         && node.health.verdict == HealthStatus::Healthy

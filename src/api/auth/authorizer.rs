@@ -28,7 +28,7 @@ const CONSISTENCY: &str = "navarch-consistency";
 pub struct Tokens {
     /// The operator token, which may call every method. If absent, every caller is an operator.
     pub operator: Option<SecretString>,
-    /// The agent token, which may call only the node methods.
+    /// The agent token, which may call only the RPC methods that agents use.
     pub agent: Option<SecretString>,
 }
 
@@ -48,8 +48,8 @@ pub struct TokenAuthorizer {
     required: bool,
     /// Host names that a browser may use when authentication is disabled.
     site_names: Vec<String>,
-    /// The key for browser sessions if the group has no join key. Such sessions expire when this
-    /// process exits.
+    /// The key that signs browser sessions if the replica has no `cluster.join_key`. Such sessions
+    /// expire when this process exits.
     fallback_session_key: [u8; 32],
 }
 
@@ -112,8 +112,8 @@ impl TokenAuthorizer {
         self.join_key.as_ref().map_or(self.fallback_session_key, JoinKey::session_key)
     }
 
-    /// Sets the addresses that are unique to this replica, so that the status can warn about agents
-    /// that know no other replica.
+    /// Sets the addresses that are unique to this replica, so that `navarch status` can warn about
+    /// agents that know no other replica.
     #[must_use]
     pub fn with_replica_addresses(self, replica_addresses: ReplicaAddresses) -> Self {
         Self { replica_addresses, ..self }
@@ -177,7 +177,8 @@ impl CallAuthorizer for TokenAuthorizer {
 impl TokenAuthorizer {
     fn admit_call(&self, parts: &mut Parts) -> Result<(), Status> {
         let path = parts.uri.path();
-        // Reflection and health are not in the method table and accept any valid token.
+        // The gRPC reflection and health services are not in Navarch's method table, and accept any
+        // valid token.
         if routes::find(path).is_none() {
             return self.principal(&parts.headers).map(drop);
         }
@@ -286,8 +287,8 @@ impl TokenAuthorizer {
         )))
     }
 
-    /// Builds the error response for a rejected request on a plain HTTP route. An unknown token is
-    /// counted and delayed, as for an RPC.
+    /// Builds the error response for a rejected request on a plain HTTP route. If the token is
+    /// unknown, the failure is counted and the response may be delayed, as for an RPC.
     pub(crate) async fn refuse(&self, parts: &Parts, status: Status) -> Response {
         self.note_refusal(parts, &status);
         self.api.clock().sleep(self.delay(parts, &status)).await;

@@ -17,16 +17,16 @@ use navarch_store::{Author, FleetStore};
 
 use crate::dispatch::propose_at_leader::send_to_leader;
 
-/// The internal path that followers use to report failures to the leader. It is not part of a
-/// public service.
+/// The internal path that followers use to report authentication failures to the leader. It is not
+/// part of a public service.
 pub(crate) const PATH: &str = "/navarch.internal/RecordRefusals";
 const INTERVAL: Duration = Duration::from_hours(1);
-/// The timeout for recording one report.
+/// The timeout for recording one report of authentication failures in the event log.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum number of addresses counted individually. Further addresses count only toward the
-/// total.
+/// The maximum number of client addresses whose authentication failures are counted individually.
+/// Further addresses count only toward the total.
 const MAX_ADDRESSES: usize = 1_000;
-/// The maximum number of addresses listed in a report.
+/// The maximum number of client addresses listed in the hourly report of authentication failures.
 const MAX_NAMED: usize = 3;
 
 /// Authentication failures since the last report.
@@ -50,7 +50,7 @@ impl AuthFailures {
         }
     }
 
-    /// Reports the failures in the event log once an hour. Never returns.
+    /// Reports the counted authentication failures in the event log once an hour. Never returns.
     pub(crate) async fn run(&self, store: &FleetStore, replica: &Replica) {
         loop {
             store.clock().sleep(INTERVAL).await;
@@ -93,7 +93,7 @@ async fn report(store: &FleetStore, replica: &Replica, reason: String) -> Result
     send_to_leader(replica, call, &record, store.clock().now() + RECORD_TIMEOUT).await
 }
 
-/// Proposes the report of authentication failures. Must be called on the leader.
+/// Proposes the report of authentication failures to the Raft log. Must be called on the leader.
 pub(crate) async fn propose(
     store: &FleetStore,
     record: RecordAdministration,

@@ -13,8 +13,8 @@ use navarch_host::Instant;
 /// The number of failures per address per second that are not delayed. An agent or script with an
 /// outdated token stays below this rate.
 const UNDELAYED_PER_SECOND: u32 = 10;
-/// The range of the delay in milliseconds. It is randomized so that callers do not retry in
-/// lockstep.
+/// The range of the delay before responding to a failed authentication, in milliseconds. It is
+/// randomized so that callers do not retry in lockstep.
 const WAIT_MS: std::ops::Range<u64> = 500..1_500;
 const SECOND: Duration = Duration::from_secs(1);
 /// The maximum number of responses delayed per second, because each delayed response holds memory.

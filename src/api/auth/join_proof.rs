@@ -1,4 +1,5 @@
-//! Registration of instances that this group launched. They authenticate with a join credential.
+//! Registration of instances that Navarch launched. Each authenticates with the join credential
+//! that it was given at launch.
 
 use std::sync::Arc;
 
@@ -65,8 +66,9 @@ pub(crate) fn apply_instance_identity(
 /// Returns whether the node's instance was launched with a join credential. Such a node cannot
 /// register with the shared agent token.
 pub(crate) fn has_launch_credential(fleet: &FleetState, node_id: &str) -> bool {
-    // Registering with a join credential always gives a node a secret. A node without one may have
-    // been launched before its pool's user data included the credential.
+    // Registering with a join credential always gives a node a secret. A registered node without a
+    // secret is exempt, because it may have been launched before its pool's user data included the
+    // credential.
     if fleet.node(node_id).is_some_and(|node| node.secret.is_none()) {
         return false;
     }

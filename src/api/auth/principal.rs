@@ -10,7 +10,7 @@ use tonic::Status;
 
 /// The prefix of named tokens, which lets secret scanners recognize them.
 pub(crate) const TOKEN_PREFIX: &str = "nvr_";
-/// The actor prefix of named tokens in the event log.
+/// The prefix of a caller's name in the event log, if the caller used a named token.
 const NAMED: &str = "token:";
 /// The prefix of a single sign-on session's id in forwarded calls. The user's name would be
 /// ambiguous, because a user can have several sessions.
@@ -19,11 +19,11 @@ const SESSION: &str = "session:";
 pub(crate) const SESSION_ID: &str = "sso";
 /// The prefix of node secrets.
 pub(crate) const NODE_PREFIX: &str = "nvn_";
-/// The actor prefix of nodes in forwarded calls.
+/// The prefix of a node's caller name in calls that are forwarded to the leader.
 const NODE: &str = "node:";
-/// The actor prefix of launched instances that have not registered yet.
+/// The prefix of the caller name of launched instances that have not registered yet.
 const MACHINE: &str = "machine:";
-/// The actor prefix of callers that use a replica's local admin token.
+/// The name prefix of callers that use a replica's local admin token.
 const LOCAL: &str = "local:";
 
 /// Returns the author under which an agent's call appears in the event log.
@@ -82,7 +82,8 @@ impl Principal {
         }
     }
 
-    /// Returns the caller's operator role, or `None` for callers limited to agent methods.
+    /// Returns the caller's role (viewer, operator or admin), or `None` for callers limited to
+    /// agent methods.
     pub(crate) fn role(&self) -> Option<TokenRole> {
         match self {
             Self::Operator | Self::Local(_) => Some(TokenRole::Admin),
@@ -114,8 +115,8 @@ impl Principal {
         }
     }
 
-    /// Returns the id of the named token, which is checked again when the caller's proposal is
-    /// applied. Empty for other callers.
+    /// Returns the id of the named token, which is checked again when the Raft log entry of the
+    /// call is applied. Empty for other callers.
     pub(crate) fn token_id(&self) -> &str {
         match self {
             Self::Operator

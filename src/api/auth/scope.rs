@@ -1,4 +1,5 @@
-//! Determines the subject of a call, in order to authorize tokens that are scoped to some pools.
+//! Determines which object a call acts on, in order to authorize tokens that are scoped to some
+//! pools.
 
 use bytes::Bytes;
 use navarch_fleet::{FleetState, PoolName};
@@ -72,8 +73,8 @@ pub(crate) fn check_node(
         }
         Principal::Agent if registers && join_proof::has_launch_credential(fleet, &node_id) => {
             format!(
-                "{node_id} was launched with its own credential and cannot register with the shared \
-             agent token"
+                "node {node_id} was launched with its own credential and cannot register with \
+                 the shared agent token"
             )
         }
         Principal::Node(_) if principal.node_id() != Some(&node_id) => {

@@ -1,5 +1,5 @@
-//! Security warnings for the status: insecure settings, and tokens and certificates that expire
-//! soon.
+//! Security warnings for `navarch status`: insecure settings, and tokens and certificates that
+//! expire soon.
 
 use std::{
     collections::BTreeMap,
@@ -13,11 +13,11 @@ use navarch_cluster::Replica;
 use navarch_fleet::{FleetState, LogTime};
 use x509_parser::pem::Pem;
 
-/// How long before a token expires the status starts to warn.
+/// How long before a token expires `navarch status` starts to warn.
 const TOKEN_WARNING_MS: u64 = 14 * DAY_MS;
 const CERTIFICATE_WARNING_MS: u64 = 90 * DAY_MS;
 const DAY_MS: u64 = 86_400_000;
-/// The maximum number of expiring tokens that are listed.
+/// The maximum number of expiring tokens that the security warnings list.
 const MAX_NAMED: usize = 5;
 
 /// A replica's security settings and file paths, from which its status warnings are derived.
@@ -121,7 +121,10 @@ pub(crate) fn warnings(
         let name = &token.name;
         Some(match at.as_ms().checked_sub(now.as_ms()) {
             Some(left @ 1..) => {
-                format!("token {name} expires in {}: `navarch token rotate {name}`", days(left))
+                format!(
+                    "token {name} expires in {}: renew it with `navarch token rotate {name}`",
+                    days(left)
+                )
             }
             _ => format!("token {name} has expired: rotate or revoke it"),
         })

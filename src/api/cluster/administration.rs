@@ -1,5 +1,5 @@
-//! Records administrative actions on the group in the event log, because no other log entry names
-//! the actor.
+//! Records administrative actions on the replica group, such as removing a replica, in the event
+//! log, because no other Raft log entry records who performed them.
 
 use std::time::Duration;
 

@@ -8,7 +8,8 @@ use tonic::Status;
 use super::administration::record;
 use crate::call::{Answer, Call};
 
-/// Raises the group's feature level, or sets or releases a hold on it.
+/// Raises the replica group's feature level (which enables a release's new features), or blocks or
+/// unblocks raising it.
 pub(crate) async fn change_level(
     call: Call,
     request: ChangeLevelRequest,
@@ -35,8 +36,8 @@ pub(crate) async fn change_level(
 async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> {
     let next = call.api.store.next_level().await;
     let Some(level) = next.next else {
-        // The group is already at the highest feature level, possibly because of an earlier attempt
-        // of this call.
+        // The call succeeds if the group is already at the highest feature level, possibly because
+        // of an earlier attempt of this call.
         return Ok(());
     };
     let mut obstacles = next.obstacles();
@@ -64,7 +65,9 @@ async fn hold(call: &Call, held: bool, reason: String) -> Result<Vec<String>, St
     let hold = LevelHold { held, reason, changed_ms };
     let unreached = call.api.replica().hold_level(hold).await;
     let unreached = unreached.map_err(|error| {
-        Status::internal(format!("cannot save the feature level hold to disk: {error}"))
+        Status::internal(format!(
+            "cannot save the setting that blocks or allows feature level upgrades: {error}"
+        ))
     })?;
     let action = match held {
         true => AdministrativeAction::LevelHeld,

@@ -10,7 +10,7 @@ use crate::call::Api;
 const MIN_SKEW_MS: u64 = 10_000;
 
 /// Returns warnings about skew between this replica's wall clock and those of the other replicas.
-/// The leader also compares its wall clock with the replicated clock.
+/// The leader also compares its wall clock with the time in the Raft log.
 pub(super) fn warnings(api: &Api, status: &GroupStatus) -> Vec<String> {
     let own = &status.name;
     let of_peers = status.replicas.iter().filter_map(|peer| {
@@ -24,8 +24,8 @@ pub(super) fn warnings(api: &Api, status: &GroupStatus) -> Vec<String> {
     let ahead_ms = || api.store.log_time_ms().wrapping_sub(api.clock().wall_ms()).cast_signed();
     let of_fleet = is_leading.then(ahead_ms).and_then(offset).map(|offset| {
         format!(
-            "the fleet's time, which schedules and events use, is {offset} the clock of {own}; \
-             \"Clocks\" in docs/deploy.md explains how to correct it"
+            "the fleet's time, which is used for schedules and event timestamps, is {offset} the \
+             clock of {own}; \"Clocks\" in docs/deploy.md explains how to correct it"
         )
     });
     of_peers.chain(of_fleet).collect()

@@ -39,8 +39,9 @@ impl Api {
     }
 }
 
-/// Returns a warning if the longest round trip exceeds half of the heartbeat interval. Each Raft
-/// heartbeat waits for the response to the previous one, so that leaves little margin for delays.
+/// Returns a warning if the longest round trip between replicas exceeds half of the heartbeat
+/// interval. Each Raft heartbeat waits for the response to the previous one, so such a round trip
+/// leaves little margin for delays.
 fn timing_warning(from: &str, replicas: &[ReplicaInfo], heartbeat: Duration) -> Option<String> {
     let farthest = replicas.iter().max_by_key(|replica| replica.round_trip_us)?;
     let (to, ms) = (&farthest.name, u128::from(farthest.round_trip_us?) / 1_000);

@@ -20,7 +20,9 @@ pub(crate) async fn save_snapshot(
     record(&call, AdministrativeAction::SnapshotSaved, String::new()).await;
     let messages = chunks.map(|chunk| match chunk {
         Ok(chunk) => Ok(SaveSnapshotResponse { data: chunk.to_vec() }),
-        Err(error) => Err(Status::internal(format!("the snapshot cannot be read back: {error}"))),
+        Err(error) => Err(Status::internal(format!(
+            "the replica cannot read the snapshot that it has just exported: {error}"
+        ))),
     });
     // On shutdown the stream must end with an error, or the client would take the truncated
     // snapshot for a complete one.

@@ -17,18 +17,18 @@ use tonic::Status;
 use super::propose_at_leader::send_to_leader;
 use crate::{auth::principal::agent_author, errors};
 
-/// The internal path that followers use to report deliveries to the leader. It is not part of a
-/// public service.
+/// The internal path that followers use to report to the leader which commands they delivered to
+/// agents. It is not part of a public service.
 pub(crate) const PATH: &str = "/navarch.internal/MarkDelivered";
-/// The delay before a delivery is recorded. Most commands are acknowledged within this time and
-/// need no delivery record, which saves a log entry and does not delay the acknowledgment.
+/// The delay before a command's delivery to an agent is recorded. Most commands are acknowledged
+/// within this time, so they need no extra Raft log entry that could delay the acknowledgment.
 const RECORD_DELAY: Duration = Duration::from_secs(1);
-/// The timeout for recording one delivery.
+/// The timeout for recording that commands were delivered to an agent.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum number of nodes with unrecorded deliveries. Commands for further nodes stay `queued`
-/// until they are acknowledged.
+/// The maximum number of nodes with delivered commands that are not yet recorded in the Raft log.
+/// Commands for further nodes stay `queued` until they are acknowledged.
 const MAX_NODES: usize = 100_000;
-/// The maximum number of deliveries recorded concurrently.
+/// The maximum number of command deliveries that are written to the Raft log concurrently.
 const MAX_CONCURRENT: usize = 16;
 
 /// Records in the log the commands that this replica delivered to agents. Losing a record is
@@ -51,14 +51,14 @@ impl DeliveryRecorder {
             if delivered.len() >= MAX_NODES && !delivered.contains_key(node_id) {
                 return;
             }
-            // Overwriting is safe: a later delivery includes every unfinished command of an earlier
-            // one.
+            // Overwriting the node's queued delivery record is safe: a later delivery includes
+            // every unfinished command of an earlier one.
             delivered.insert(node_id.to_owned(), ids.cloned().collect());
         }
         self.notify.notify_one();
     }
 
-    /// Writes queued delivery records to the log. Never returns.
+    /// Writes the queued records of command deliveries to the Raft log. Never returns.
     pub(crate) async fn run(&self, store: &FleetStore, replica: &Replica) {
         loop {
             self.notify.notified().await;
@@ -72,8 +72,8 @@ impl DeliveryRecorder {
             for some in marks.chunks(MAX_CONCURRENT) {
                 let recorded = some.iter().map(|mark| record(store, replica, mark));
                 let recorded = futures::future::join_all(recorded).await;
-                // If a whole batch failed, there is no leader or it is overloaded, and the
-                // remaining batches would time out too.
+                // Give up if a whole batch of delivery records failed: there is no leader or it is
+                // overloaded, and the remaining batches would time out too.
                 if !recorded.contains(&true) {
                     break;
                 }
@@ -86,8 +86,8 @@ impl DeliveryRecorder {
     }
 }
 
-/// Builds the delivery record for the commands that are still queued. Returns `None` if there are
-/// none.
+/// Builds the log entry that marks a node's queued commands as delivered. Returns `None` if none of
+/// them is still queued.
 fn mark(fleet: &FleetState, node_id: String, ids: &[CommandId]) -> Option<MarkDelivered> {
     let queued = |id: &CommandId| {
         fleet.command(id.as_str()).is_some_and(|command| command.state == CommandState::Queued)
@@ -97,8 +97,8 @@ fn mark(fleet: &FleetState, node_id: String, ids: &[CommandId]) -> Option<MarkDe
     (!mark.command_ids.is_empty()).then_some(mark)
 }
 
-/// Records a delivery, through the leader if this replica is a follower. Returns whether it
-/// succeeded.
+/// Records that commands were delivered to an agent, through the leader if this replica is a
+/// follower. Returns whether it succeeded.
 async fn record(store: &FleetStore, replica: &Replica, mark: &MarkDelivered) -> bool {
     let deadline = store.clock().now() + RECORD_TIMEOUT;
     let result = if store.leadership_state().session().is_some() {
@@ -119,7 +119,7 @@ async fn record(store: &FleetStore, replica: &Replica, mark: &MarkDelivered) -> 
     result.is_ok()
 }
 
-/// Proposes a delivery record. Must be called on the leader.
+/// Proposes the Raft log entry that marks commands as delivered. Must be called on the leader.
 pub(crate) async fn propose(
     store: &FleetStore,
     mark: MarkDelivered,

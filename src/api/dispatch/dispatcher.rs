@@ -33,10 +33,11 @@ use crate::{
 
 /// The response header that carries the leader's API address.
 const LEADER: &str = "navarch-leader";
-/// How long a call that prefers the leader waits for it before being served locally.
+/// How long a call that can also run on a follower, such as a status call, waits for the leader
+/// before it is served locally.
 const LEADER_IF_ANY_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a registration waits for the receiving replica to apply it. A follower lags the leader
-/// by at most one heartbeat.
+/// How long a follower that forwarded a node registration waits to apply that registration before
+/// it responds. A follower lags the leader by at most one heartbeat.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The upper limit on the timeout that a caller can request.
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(300);
@@ -153,8 +154,8 @@ impl Inner {
         let registers = call.route.registers() && call.context.principal.role().is_none();
         let handled = forward_to_leader(self, call).await?;
         if registers {
-            // The node's next call may reach this replica, which must already know the secret that
-            // the node just registered.
+            // Wait for this replica to apply the registration, because the node's next call may
+            // arrive here with its new secret.
             self.catch_up(handled.index).await;
         }
         Ok(handled)
@@ -202,7 +203,7 @@ impl Inner {
     ) -> Pending<T> {
         let (answer, answered) = oneshot::channel();
         self.spawner.spawn("long-call", async move {
-            // Sending fails only if the caller has disconnected.
+            // Sending the result fails only if the caller has disconnected.
             let _ = answer.send(work.await);
         });
         answered.map_err(|_| Status::unavailable("this replica is stopping")).boxed()

@@ -38,8 +38,8 @@ const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
 /// The result of one forwarding attempt.
 enum Attempt {
     Answered(Result<UnaryResponse, Status>),
-    /// The presumed leader was unreachable or no longer leads. This adds no load, so it does not
-    /// count as an attempt.
+    /// The presumed leader was unreachable or no longer leads. Such an attempt puts no load on a
+    /// leader, so it does not count toward the retry limit.
     LeaderAbsent(String),
     /// The call definitely had no effect.
     NoEffect(String),
@@ -245,7 +245,7 @@ async fn pause(api: &Api, leader_watch: &mut LeaderWatch, count: u32, deadline: 
     if clock.now() + pause >= deadline {
         return leader_watch.take_change();
     }
-    // The next attempt starts after either the timeout or a leadership change.
+    // The next attempt starts after either the backoff delay or a leadership change.
     let _ = clock.timeout(pause, leader_watch.changed()).await;
     true
 }

@@ -21,9 +21,9 @@ pub(crate) struct RegistrationLimiter(Mutex<Slots>);
 
 #[derive(Debug, Default)]
 struct Slots {
-    /// The earliest unassigned slot.
+    /// The earliest registration time that is not assigned to a node yet.
     next: Option<Instant>,
-    /// When expired slots were last removed.
+    /// When the nodes' expired registration times were last removed.
     swept: Option<Instant>,
     assigned: HashMap<String, Instant>,
 }
@@ -70,14 +70,14 @@ mod tests {
             assert_eq!(wait(node, 0), node as u128);
         }
         assert_eq!([wait(5_000, 2_000), wait(130_000, 2_000)], [3_000, 128_000]);
-        // A node whose slot has just passed may register without taking a new slot.
+        // A node whose assigned time has just passed may register without queuing again.
         assert_eq!([wait(1_000, 3_000), wait(130_001, 3_000)], [0, 127_001]);
-        // A node that missed its slot moves to the end of the queue.
+        // A node that missed its assigned registration time moves to the end of the queue.
         assert_eq!(wait(0, 70_000), 130_002 - 70_000);
     }
 
     #[test]
-    fn registration_delay_and_queue_size_are_bounded() {
+    fn node_registration_rate_limiter_bounds_its_delay_and_queue_size() {
         let now = Clock::fake(FakeClock::new(0)).now();
         let limiter = RegistrationLimiter::default();
         let longest = (0..300_000).map(|node: u32| limiter.turn(&node.to_string(), now, 100)).max();

@@ -37,9 +37,10 @@ pub struct RelayedCalls {
 }
 
 impl RelayedCalls {
-    /// Starts accepting calls. Until then, calls are rejected as having had no effect.
+    /// Starts accepting calls that followers forward. Until then, calls are rejected as having had
+    /// no effect.
     pub fn connect(&self, api: Arc<Api>) {
-        // The server is assembled only once, so a second call is ignored.
+        // Setting the API a second time is ignored, because the server is assembled only once.
         let _ = self.ready.set(api);
     }
 

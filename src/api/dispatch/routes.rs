@@ -155,7 +155,8 @@ impl Route {
         };
         match self.scope_rule {
             ScopeRule::View | ScopeRule::Node { .. } => Ok(()),
-            // Callers that are not limited to any pools pass, such as an agent that calls `WhoAmI`.
+            // The scope check passes for callers without a pool restriction, such as an agent that
+            // calls `WhoAmI`.
             _ if scope.is_all() => Ok(()),
             ScopeRule::Fleet => Err(Status::permission_denied(format!(
                 "{} is limited to pool {}, and this call affects the whole fleet",

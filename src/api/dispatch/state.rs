@@ -5,7 +5,8 @@ use super::{
     watchers::Watchers,
 };
 
-/// A replica's long polls, event streams, command deliveries and registration slots.
+/// A replica's in-memory state for agents' long polls, event streams, delivered commands and the
+/// rate limit on node registrations.
 #[derive(Default)]
 pub(crate) struct DispatchState {
     pub(crate) waiters: Arc<Waiters>,

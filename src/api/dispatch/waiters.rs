@@ -10,8 +10,8 @@ use navarch_store::{FleetStore, View};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// The maximum number of events scanned per check. If more are pending, all polls are woken
-/// instead.
+/// The maximum number of new events that are scanned to find which agents' long polls to wake. If
+/// there are more, all polls are woken.
 const EVENTS_PER_CHECK: usize = 10_000;
 /// The minimum interval between checks for new events. It bounds the extra latency of a command
 /// during a burst of changes.
@@ -38,7 +38,8 @@ pub(crate) struct Waiter {
 }
 
 impl Waiters {
-    /// Registers a poll. Call this before checking for commands, so that no command is missed.
+    /// Registers an agent's long poll. Call this before checking for commands, so that no command
+    /// is missed.
     pub(crate) fn enter(self: &Arc<Self>, node_id: &str) -> Waiter {
         let mut polls = self.lock();
         let waiting = polls
@@ -49,7 +50,8 @@ impl Waiters {
         Waiter { waiters: Arc::clone(self), node_id: node_id.to_owned(), notify }
     }
 
-    /// Wakes the polls of nodes that have a new event, until `stop` is canceled.
+    /// Wakes the long polls of nodes that have a new entry in the event log, until `stop` is
+    /// canceled.
     pub(crate) async fn run(self: Arc<Self>, store: FleetStore, stop: CancellationToken) {
         let mut views = store.paced_views(CHECK_INTERVAL);
         let mut seen = views.newest().fleet.last_event_index();

@@ -13,7 +13,8 @@ use navarch_host::Instant;
 use navarch_proto::frame;
 use tonic::Status;
 
-/// The number of encoded chunks that are cached. Watchers that keep up need only the latest few.
+/// The number of encoded chunks of the event log that are cached. Watchers that keep up need only
+/// the latest few.
 const CACHED_CHUNKS: usize = 16;
 /// The maximum number of events in a chunk.
 pub(crate) const MAX_CHUNK_EVENTS: usize = 1_000;
@@ -29,7 +30,8 @@ const INTERVAL_PER_WATCHER: Duration = Duration::from_micros(100);
 const BYTES_PER_SECOND: u64 = 32 << 20;
 /// The longest time that the rate limit delays a watcher.
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
-/// The burst allowance after an idle period, expressed as time at the full rate.
+/// The burst that the event watchers' rate limit allows after an idle period, expressed as time at
+/// the full rate.
 const BURST: Duration = Duration::from_secs(1);
 
 /// The chunk cache and rate limit shared by all event log watchers on this replica.
@@ -213,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn poll_interval_grows_with_the_number_of_watchers() {
+    fn event_log_poll_interval_grows_with_the_number_of_watchers() {
         let watchers = Arc::<Watchers>::default();
         let one = watchers.enter();
         assert_eq!(watchers.rest(), MIN_POLL_INTERVAL);

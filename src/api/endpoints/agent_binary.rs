@@ -24,7 +24,7 @@ const BINARY_PATH: &str = "/proc/self/exe";
 /// The maximum number of concurrent downloads, so that a new fleet cannot saturate the group's
 /// network.
 const MAX_DOWNLOADS: usize = 8;
-/// The size of each read, in bytes.
+/// The size of each chunk that is read from the binary, in bytes.
 const CHUNK: usize = 256 * 1_024;
 
 struct BinaryServer {

@@ -30,7 +30,8 @@ pub(crate) async fn publish_vitals(
     clock: &Clock,
     settings: &OnceLock<SecuritySettings>,
 ) {
-    /// The publishing interval, which equals the interval at which replicas poll each other.
+    /// How often this replica publishes its disk usage and certificate expiry. The replicas poll
+    /// each other at the same interval.
     const INTERVAL: Duration = Duration::from_secs(5);
     loop {
         let settings = settings.get();

@@ -12,8 +12,8 @@ use prometheus_client::{
 
 const STATES: [&str; 6] = ["schedulable", "spare", "cordoned", "draining", "unhealthy", "silent"];
 const XID_WINDOW_MS: u64 = 3_600_000;
-/// The highest XID with its own label value. Higher XIDs share the value `other`, so that agents
-/// cannot create unlimited series.
+/// The highest XID (NVIDIA error code) with its own label value. Higher XIDs share the value
+/// `other`, so that agents cannot create unlimited series.
 const HIGHEST_XID: u32 = 255;
 
 type ByPool = Family<[(&'static str, String); 2], Gauge>;

@@ -33,8 +33,8 @@ struct ShadowLabels {
 }
 
 impl HealthSeries {
-    /// Counts the rules that failed to evaluate, and the rules that matched in shadow mode, for a
-    /// committed health verdict.
+    /// Counts the health rules that failed to evaluate or that matched in shadow (dry-run) mode,
+    /// for a committed health report.
     pub(crate) fn record(&self, verdict: &Verdict) {
         for failure in &verdict.failures {
             let labels = RuleLabels { rule: self.label(&failure.rule) };

@@ -1,4 +1,5 @@
-//! Metrics for conditions, holds, operations and rollouts. Only the leader exports them.
+//! Metrics for node conditions, holds (reasons why a node is unschedulable), operations such as
+//! repairs, and rollouts. Only the leader exports them.
 
 use navarch_fleet::{FleetState, LogTime, MemberState};
 use prometheus_client::{
@@ -56,7 +57,8 @@ fn register_rollouts(registry: &mut Registry, fleet: &FleetState) {
     registry.register("rollout_nodes", "Nodes of current rollouts, by state", nodes);
 }
 
-/// Registers the counts of current operations, conditions and holds.
+/// Registers the counts of current node operations, node conditions and holds (reasons why a node
+/// is unschedulable).
 pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime) {
     if !fleet.has_operations() {
         return;
@@ -81,8 +83,8 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
         }
     }
     let mut gate = fleet.gate(now);
-    // Scan all nodes, because the index of tracked nodes omits spares and nodes with only
-    // advisories.
+    // Scan all nodes, because the fleet's index omits spare nodes and nodes whose conditions are
+    // only warnings.
     for node in fleet.nodes() {
         let pool = || super::gpu_series::pool_label(fleet, node).to_owned();
         for one in fleet.conditions_info(node, now) {
@@ -97,7 +99,15 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
             operations.get_or_create(&OperationLabels { pool: pool(), cause, step, state }).inc();
         }
     }
-    registry.register("operations", "Current operations, by cause, step and state", operations);
+    registry.register(
+        "operations",
+        "Current node operations, such as repairs, by cause, step and state",
+        operations,
+    );
     registry.register("node_conditions", "Conditions of nodes, by class", conditions);
-    registry.register("node_holds", "Holds that make nodes unschedulable, by owner", holds);
+    registry.register(
+        "node_holds",
+        "Reasons why nodes are unschedulable, by owner, such as an operator or a node condition",
+        holds,
+    );
 }

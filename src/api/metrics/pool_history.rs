@@ -1,5 +1,6 @@
-//! Pool history for the last 24 hours, sampled by this replica. It is not replicated, but is saved in
-//! the data directory. A missing or damaged file only empties the charts.
+//! Each pool's size, target and GPU utilization for the last 24 hours, sampled by this replica. It
+//! is not replicated, but is saved in the data directory. A missing or damaged file only empties
+//! the web UI's charts.
 
 use std::{
     collections::BTreeMap,

@@ -25,7 +25,8 @@ use crate::{
     errors::from_rejection,
 };
 
-/// The feature level from which a single log entry both adopts a machine and changes the target.
+/// The feature level from which a single log entry both adopts a machine into a pool and changes
+/// the pool's target size.
 const LEVEL: u32 = 2;
 
 pub(crate) async fn adopt_instance(
@@ -54,8 +55,8 @@ pub(crate) async fn adopt_instance(
     let tags = tags(cluster_id(&call.api, &fleet), &fleet, instance);
     within(&call, provider.set_labels(id, &tags)).await.map_err(|error| {
         let outcome = format!(
-            "the machine was added to pool {pool}, but it would not be found after a snapshot \
-             restore until it is tagged; run the command again"
+            "the machine was added to pool {pool}, but without its tags Navarch would not find \
+             it after a snapshot restore; run the command again"
         );
         not_tagged(&request, &error, &outcome)
     })?;
@@ -63,8 +64,8 @@ pub(crate) async fn adopt_instance(
     Ok(Answer { message: AdoptInstanceResponse { instance }, index })
 }
 
-/// Validates the request, tags the machine with its provider, and records it in the log. Returns
-/// the index of the log entry.
+/// Validates the request, tags the machine with its provider's name, and records the machine in the
+/// Raft log. Returns the index of the log entry.
 async fn record(
     call: &Call,
     request: &AdoptInstanceRequest,
@@ -94,8 +95,9 @@ async fn record(
     let adopt = AdoptMachine { region, zone, instance_type, price_per_hour, ..adopt };
     let author = call.operator_once("AdoptInstance", request);
     let committed = call.propose(Kind::AdoptMachine(adopt), &author).await?;
-    // Below feature level 2, the target change needs a separate log entry. That is safe only in
-    // adopt mode (after a restore), where nothing is scaled down.
+    // Below feature level 2, changing the pool's target size needs a second log entry. That is safe
+    // only during the pause after a snapshot restore, when the pool cannot be scaled down between
+    // the two entries.
     if level < LEVEL && fleet.pool(pool).is_some_and(|pool| pool.target != target) {
         let reason = format!("machine {id} was adopted");
         let scale = ScalePool { pool: pool.clone(), target, reason, ..ScalePool::default() };

@@ -3,10 +3,11 @@ use navarch_proto::api::AdoptMode;
 
 use crate::call::Api;
 
-/// The maximum number of node ids in a response.
+/// The maximum number of unregistered agents whose node ids a response lists.
 const MAX_IDS: usize = 20;
 
-/// Returns the adopt mode status of a restored fleet, or `None` if it is not in adopt mode.
+/// Returns the status of adopt mode (the pause in launches and terminations after a snapshot
+/// restore), or `None` if the fleet is not in that mode.
 pub(super) fn adopt_mode(api: &Api, fleet: &FleetState) -> Option<AdoptMode> {
     let adoption = fleet.adoption()?;
     let (unknown_agents, unknown_agent_ids) = unknown_agents(api, fleet);
@@ -35,7 +36,8 @@ pub(super) fn unknown_agents(api: &Api, fleet: &FleetState) -> (u32, Vec<String>
     (count, ids)
 }
 
-/// Returns why the group launches and terminates nothing, if it is in adopt mode or superseded.
+/// Returns why launches and terminations are suspended, if they are: the fleet was restored from a
+/// snapshot and not yet resumed, or a restored replica group has taken it over.
 pub(super) fn suspension(fleet: &FleetState) -> Option<String> {
     let adopting = "the fleet is in adopt mode after a snapshot restore: no instances are launched \
         or terminated";

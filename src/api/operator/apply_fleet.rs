@@ -109,7 +109,7 @@ async fn attempt(
     Ok(Answer { message: ApplyFleetResponse { applied: true, ..message }, index: committed.index })
 }
 
-/// Returns the changes of `revision` if an earlier attempt of this call created it.
+/// Returns the changes of configuration `revision` if an earlier attempt of this call created it.
 fn earlier_changes(call: &Call, fleet: &FleetState, revision: u64) -> Option<Vec<String>> {
     let (_, earlier) = fleet
         .spec_history()
@@ -181,7 +181,7 @@ pub(super) fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &P
         let paid = running.find(|one| *one.market == *market && one.price_per_hour > 0.0);
         navarch_config::price(provider, native, market).or(paid.map(|one| one.price_per_hour))
     };
-    let cost = price().map_or("its price is not known yet".to_owned(), |price| {
+    let cost = price().map_or("the price of its machines is not known yet".to_owned(), |price| {
         format!(
             "about ${:.0} to ${:.0} per hour",
             price * f64::from(min_nodes),

@@ -25,9 +25,10 @@ use crate::call::{Answer, Call};
 
 /// The `topic` of the launch request test in the response. API clients match on this text.
 const LAUNCH: &str = "buy machines";
-/// The maximum number of locations that are tested for each provider entry of a pool.
+/// The maximum number of locations in which a launch is tested, for each entry in a pool's
+/// `providers`.
 const MAX_LOCATIONS: usize = 8;
-/// The longest wait before a throttled test is repeated.
+/// The longest wait before a dry-run launch that the provider throttled is repeated.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// Checks the provider access that Navarch needs.
@@ -173,8 +174,8 @@ impl Checker<'_> {
                 regions,
             },
         };
-        // An untestable provider entry is only a warning if the pool may not need it now: the pool
-        // has other provider entries, or the entry's reservation has not started yet.
+        // If launches at one of a pool's providers cannot be tested, that is only a warning when
+        // the pool has other providers or its reservation has not started yet.
         match pool.providers.len() > 1 || is_awaited {
             true => checks.warn(LAUNCH, of_pool(&format!("not tested, because {why}"))),
             false => checks.fail(LAUNCH, of_pool(&why)),

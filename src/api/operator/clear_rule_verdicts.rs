@@ -6,7 +6,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Clears the unhealthy verdicts that one rule or check has set.
+/// Clears the unhealthy statuses that one health rule or check has set on nodes.
 pub(crate) async fn clear_rule_verdicts(
     call: Call,
     request: ClearRuleVerdictsRequest,

@@ -10,7 +10,8 @@ use tonic::Status;
 
 use crate::call::Call;
 
-/// The placeholder for a value that only admins may read. Applying it keeps the current value.
+/// The placeholder for a value that only admins may read. Applying a configuration that contains
+/// the placeholder keeps the current value.
 const HIDDEN: &str = "(hidden)";
 
 /// The provider options that the operator role may change. All others require the admin role, so
@@ -130,7 +131,8 @@ pub(super) fn require_admin_for_new_destinations(
     let issuers = |spec: &FleetSpec| spec.settings.clone().unwrap_or_default().issuers;
     if issuers(present) != issuers(wanted) {
         return Err(Status::permission_denied(
-            "only an admin may change or remove `identity`; `navarch config get` prints it",
+            "only an admin may change or remove `identity`; `navarch config get` prints the \
+             current `identity` section",
         ));
     }
     let known = destinations(present);
@@ -230,8 +232,8 @@ fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
     hosts.chain([(key.clone(), sent.clone())]).collect()
 }
 
-/// Returns all settings of a notifier except its type and timeout, so that new keys are restricted
-/// by default. Empty if there are no such settings.
+/// Returns the notifier settings that only an admin may change, if there are any. These are all
+/// except its type and timeout, so that new keys are restricted by default.
 fn notifier_destination(notifier: &NotifierSpec) -> String {
     let destination = NotifierSpec { r#type: String::new(), timeout_ms: 0, ..notifier.clone() };
     if destination == NotifierSpec::default() { String::new() } else { format!("{destination:?}") }

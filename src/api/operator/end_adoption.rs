@@ -11,13 +11,13 @@ use crate::{
     durations::relative,
 };
 
-/// The report name of the controller that lists the providers' machines in adopt mode.
+/// The name of the controller that lists the providers' machines after a snapshot restore.
 const ADOPTER: &str = "adopter";
 /// The maximum number of entries in each list of the response.
 const MAX_LINES: usize = 1_000;
 
-/// Ends adopt mode for a fleet that was restored from a snapshot. A dry run only reports the
-/// consequences.
+/// Ends adopt mode, the pause in launches and terminations after a snapshot restore. A dry run only
+/// reports the consequences.
 pub(crate) async fn end_adoption(
     call: Call,
     request: EndAdoptionRequest,
@@ -33,8 +33,9 @@ pub(crate) async fn end_adoption(
             )),
         };
     }
-    // The safety checks apply only while adopt mode is active. A retried request must still be
-    // proposed, because the first attempt may have ended adopt mode.
+    // The safety checks apply only while adopt mode (the pause after a restore) is active. If it
+    // has ended, the request is still proposed, because it may be a retry of the request that ended
+    // it.
     if view.fleet.adoption().is_some() && !message.objections.is_empty() && !request.force {
         return Err(Status::failed_precondition(format!(
             "adopt mode (the pause after a snapshot restore) should not end yet: {}; resolve \
@@ -78,8 +79,8 @@ pub(super) fn disruption(node: &Node, now: LogTime) -> Option<String> {
     (*goal != Step::Terminate).then(|| format!("{}: {goal} by operation {id} ({cause})", node.id))
 }
 
-/// Returns the reasons not to end adopt mode. Until the machines of every provider have been
-/// listed, unknown machines could keep running and incur cost.
+/// Returns the reasons not to end adopt mode (the pause after a snapshot restore). Until the
+/// machines of every provider have been listed, unknown machines could keep running and incur cost.
 fn objections(api: &Api) -> Vec<String> {
     let reports = (api.reports)();
     match reports.iter().find(|report| report.controller == ADOPTER) {

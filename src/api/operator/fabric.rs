@@ -1,5 +1,5 @@
-//! Handlers for sweeps (runs of an active check across a pool), nodes that fail repeatedly, and
-//! topology imports.
+//! Handlers for sweeps (runs of a hardware test on a pool's idle nodes), nodes that fail
+//! repeatedly, and topology imports.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,7 +18,8 @@ use tonic::Status;
 use super::get_pool::find_pool;
 use crate::call::{Answer, Call};
 
-/// Finds a sweep by id. `fleet` omits sweeps outside the caller's scope, so those are not found.
+/// Finds a sweep (a hardware test of a pool's nodes) by id. `fleet` omits sweeps outside the
+/// caller's scope, so those are not found.
 fn find(fleet: &FleetState, id: u64) -> Result<Sweep, Status> {
     fleet.sweep(id).map(|sweep| Sweep::clone(sweep)).ok_or_else(|| {
         Status::not_found(format!("there is no {}; see `navarch check list`", sweep_name(id)))
@@ -34,7 +35,7 @@ fn check_filter(fleet: &FleetState, pool: &str) -> Result<(), Status> {
     }
 }
 
-/// Starts a sweep, which runs an active check on a pool's nodes.
+/// Starts a sweep, which runs a hardware test (active check) on a pool's idle nodes.
 pub(crate) async fn start_sweep(
     call: Call,
     request: StartSweepRequest,
@@ -53,7 +54,8 @@ pub(crate) async fn start_sweep(
     Ok(Answer { message: StartSweepResponse { sweep }, index: committed.index })
 }
 
-/// Lists sweeps of active checks, newest first, without their individual check runs.
+/// Lists sweeps (hardware tests of a pool's nodes), newest first, without their individual check
+/// runs.
 pub(crate) async fn list_sweeps(
     call: Call,
     request: ListSweepsRequest,
@@ -65,7 +67,7 @@ pub(crate) async fn list_sweeps(
     Ok(Answer { message: ListSweepsResponse { sweeps }, index: view.index })
 }
 
-/// Returns one sweep of an active check, with its individual check runs.
+/// Returns one sweep (a hardware test of a pool's nodes), with its individual check runs.
 pub(crate) async fn get_sweep(
     call: Call,
     request: GetSweepRequest,
@@ -75,7 +77,7 @@ pub(crate) async fn get_sweep(
     Ok(Answer { message: GetSweepResponse { sweep }, index: view.index })
 }
 
-/// Cancels a sweep of an active check.
+/// Cancels a sweep (a hardware test of a pool's nodes).
 pub(crate) async fn cancel_sweep(
     call: Call,
     request: CancelSweepRequest,
@@ -105,7 +107,8 @@ pub(crate) async fn list_suspects(
     Ok(Answer { message: ListSuspectsResponse { suspects: suspects.collect() }, index: view.index })
 }
 
-/// Records the switch paths of nodes. Nothing is recorded if any entry is invalid.
+/// Records the chain of network switches above each node. Nothing is recorded if any entry is
+/// invalid.
 pub(crate) async fn import_topology(
     call: Call,
     request: ImportTopologyRequest,

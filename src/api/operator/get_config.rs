@@ -19,7 +19,7 @@ pub(crate) async fn get_config(
     let (view, sees_all) = (call.view().await?, call.context.principal.scope().is_all());
     if request.revision > 0 && !sees_all {
         return Err(Status::permission_denied(
-            "only an operator of all pools may read earlier revisions",
+            "only an operator of all pools may read earlier revisions of the configuration",
         ));
     }
     let mut spec = revision(&view.fleet, request.revision)?;
@@ -31,7 +31,8 @@ pub(crate) async fn get_config(
     }
     let message = if sees_all && request.pools.is_empty() {
         let yaml = export(&spec).write();
-        // An earlier release may have stored a configuration that this release's parser rejects.
+        // Parse the exported configuration again and warn of errors, because this release may
+        // reject what an earlier release stored.
         let warnings = match navarch_config::parse_fleet(&yaml, "") {
             Ok(again) => navarch_config::diff(&spec, &again),
             Err(error) => vec![error.to_string()],

@@ -129,8 +129,8 @@ fn needing_attention(api: &Api, view: &View, now: LogTime) -> GetFleetStatusResp
     }
 }
 
-/// Describes the rules that recently failed to evaluate, each with its error and node. If the whole
-/// policy does not compile, that is listed first.
+/// Describes the health rules that recently failed to evaluate, each with its error and node. If
+/// the whole policy does not compile, that is listed first.
 fn failing_rules(api: &Api, fleet: &FleetState) -> Vec<String> {
     let unusable = api.health_evaluator.problem(fleet).map(|problem| {
         let revision = fleet.policy_revision();

@@ -162,7 +162,7 @@ async fn existing_node_can_still_use_the_shared_token_after_its_pool_enables_joi
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn apply_output_includes_spares_in_pool_size_and_reports_that_a_pause_blocks_a_rollout() {
+async fn config_apply_output_counts_spare_nodes_and_warns_that_a_paused_pool_blocks_a_rollout() {
     let (store, mut wanted) = (fleet(), spec(""));
     let pool = &mut wanted.pools[0];
     (pool.min_nodes, pool.max_nodes, pool.spares) = (0, 8, 2);
@@ -207,7 +207,7 @@ async fn status_and_pool_explanation_name_a_node_whose_heartbeat_is_overdue() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn reason_for_a_pool_target_states_its_age_if_it_quotes_old_metrics() {
+async fn scaling_decision_based_on_old_metrics_is_shown_with_its_age() {
     use navarch_proto::fleet::{DecisionInputs, SetPoolTarget};
 
     for (utilization, expected) in [(Some(50.0), "as of 3 h ago: busy"), (None, "busy")] {
@@ -229,7 +229,7 @@ async fn reason_for_a_pool_target_states_its_age_if_it_quotes_old_metrics() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drained_instance_is_not_terminated_before_the_deadline_if_its_scheduler_reports_work() {
+async fn instance_with_jobs_in_its_scheduler_cannot_be_terminated_before_the_drain_deadline() {
     use navarch_proto::fleet::{DrainNode, FinishDrain};
 
     let (store, liveness, node_id) = (fleet(), Liveness::default(), "m1".to_owned());

@@ -9,8 +9,8 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Lists all possible breakers, starting with the fleet breaker. There can be many topology
-/// domains, so their breakers are listed only if they have stored state.
+/// Lists all possible circuit breakers, starting with the fleet breaker. There can be many switch
+/// and NVLink domains, so their breakers are listed only if they have stored state.
 pub(crate) async fn list_breakers(
     call: Call,
     _: ListBreakersRequest,

@@ -5,7 +5,7 @@ use navarch_proto::{api::MaintenanceInfo, timestamp::to_unix_ms};
 /// forgotten it.
 const REPORT_AFTER_MS: u64 = 86_400_000;
 
-/// Returns the nodes that have been in maintenance for more than 24 hours, oldest hold first.
+/// Returns the nodes that have been in maintenance for more than 24 hours, longest first.
 pub(super) fn long_maintenance(fleet: &FleetState, now: LogTime) -> Vec<MaintenanceInfo> {
     let held = fleet.nodes().filter(|node| node.maintenance_since().is_some());
     let mut all: Vec<_> = held.filter_map(|node| of_node(fleet, node, now)).collect();

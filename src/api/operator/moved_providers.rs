@@ -64,7 +64,10 @@ fn dropped_region(
             "provider {name} may no longer find or terminate its machines in {region} ({count})"
         ),
         remedy: match kept.is_empty() {
-            true => "keep the region, or apply with --force if it is the replicas' AWS_REGION",
+            true => {
+                "keep the region in the configuration, or apply with --force if the replicas' \
+                 AWS_REGION names that region"
+            }
             false => {
                 "keep the region until its machines are terminated, or apply with --force to \
                  abandon them"

@@ -1,5 +1,5 @@
 //! Reports the operations and terminations that start when a configuration ends a provider's
-//! observe mode.
+//! observe mode, in which its machines are only monitored.
 
 use navarch_fleet::{FleetState, Gate, Instance, InstanceState, Step};
 use navarch_proto::{
@@ -7,8 +7,9 @@ use navarch_proto::{
     fleet::{FleetSpec, ProviderSpec},
 };
 
-/// Returns the operations that can proceed once their provider leaves observe mode. Preflight
-/// checks are excluded, because observe mode does not block them.
+/// Returns the node operations, such as repairs, that can proceed once their provider leaves
+/// observe (read-only) mode. Preflight checks are excluded, because observe mode does not block
+/// them.
 pub(super) fn released_operations(
     fleet: &FleetState,
     wanted: &FleetSpec,
@@ -21,8 +22,9 @@ pub(super) fn released_operations(
     released.map(|(_, operation)| fleet.operation_info(operation, gate)).collect()
 }
 
-/// Returns a line for each machine that was marked for termination but still exists because of
-/// observe mode. Release 0.2.0 marks machines for termination even in that mode.
+/// Returns a line for each machine that was marked for termination but still exists because its
+/// provider is in observe (read-only) mode. Release 0.2.0 marks machines for termination even in
+/// that mode.
 pub(super) fn pending_terminations(fleet: &FleetState, wanted: &FleetSpec) -> Vec<String> {
     let is_marked = |one: &Instance| match one.state {
         InstanceState::Failed => one.may_have_machine(),

@@ -1,4 +1,4 @@
-//! Lists, reads, cancels and retries operations.
+//! Lists, reads, cancels and retries node operations, such as repairs and replacements.
 
 use std::cmp::Reverse;
 
@@ -98,17 +98,17 @@ pub(crate) async fn cancel_operation(
     let cancel = CancelOperation { operation_id: id.0, reason: request.reason, by_operator: true };
     let before = info(&call, &call.local_view(), id);
     let committed = call.propose(Kind::CancelOperation(cancel), &author).await?;
-    // Canceling an active check deletes its operation record, so the response is built from the
-    // record as it was before the cancellation.
+    // Canceling a hardware test (active check) deletes its operation record, so the response is
+    // built from the record as it was before the cancellation.
     let operation = info(&call, &call.local_view(), id).or_else(|| {
         let (state, message) =
-            ("canceled".to_owned(), "the check ended without a result".to_owned());
+            ("canceled".to_owned(), "the node's hardware check ended without a result".to_owned());
         Some(OperationInfo { state, message, step: String::new(), steps: Vec::new(), ..before? })
     });
     Ok(Answer { message: CancelOperationResponse { operation }, index: committed.index })
 }
 
-/// Retries a step that could not run, or starts a failed operation again.
+/// Retries a node operation's step that could not run, or starts a failed operation again.
 pub(crate) async fn retry_operation(
     call: Call,
     request: RetryOperationRequest,

@@ -10,7 +10,7 @@ use tonic::Status;
 use super::list_breakers::{named, wire_scope};
 use crate::call::{Answer, Call};
 
-/// Forces a breaker open or closed for a limited time.
+/// Forces a circuit breaker open or closed for a limited time.
 pub(crate) async fn override_breaker(
     call: Call,
     request: OverrideBreakerRequest,
@@ -32,7 +32,8 @@ pub(crate) async fn override_breaker(
     Ok(Answer { message: OverrideBreakerResponse { breaker }, index: committed.index })
 }
 
-/// Removes a breaker's override.
+/// Removes an operator's override of a circuit breaker, which then opens and closes automatically
+/// again.
 pub(crate) async fn reset_breaker(
     call: Call,
     request: ResetBreakerRequest,

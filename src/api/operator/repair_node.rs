@@ -16,8 +16,8 @@ use super::{
 };
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
-/// Starts a repair. Below feature level 2 there are no operations, so this records an unhealthy
-/// verdict on the operator's behalf.
+/// Starts a node repair. Below feature level 2, a repair cannot be requested directly, so the node
+/// is marked unhealthy on the operator's behalf.
 pub(crate) async fn repair_node(
     call: Call,
     request: RepairNodeRequest,
@@ -140,7 +140,8 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
              first"
         ));
     }
-    // From feature level 2 on, the repair is accepted and waits until the fleet is resumed.
+    // While the fleet is suspended, such as after a snapshot restore, a repair is rejected below
+    // feature level 2. From level 2 on, it is accepted and waits until the fleet is resumed.
     if let Some(why) = super::adopt_mode::suspension(fleet).filter(|_| !fleet.has_operations()) {
         return Err(format!("no repair can start: {why}"));
     }

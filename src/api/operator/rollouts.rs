@@ -24,8 +24,9 @@ pub(crate) async fn start_rollout(
     let (view, now) = (call.view().await?, call.now());
     let key = call.request_key("StartRollout", &request);
     let is_busy = |node: &Node| call.api.liveness.is_busy(&view.fleet, node, now.as_ms());
-    // A retry would conflict with the rollout that its first attempt started, so it proposes a
-    // placeholder. Any proposal with the same idempotency key returns the first attempt's outcome.
+    // A retried request would conflict with the rollout that its first attempt started, so a
+    // placeholder is proposed instead of a new rollout. Any proposal with the same idempotency key
+    // returns the first attempt's outcome.
     let (proposal, plan) = match call.api.store.view().fleet.remembers(&key) {
         true => (StartRollout::default(), None),
         false => {

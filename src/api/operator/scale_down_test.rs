@@ -1,4 +1,5 @@
-//! Tests that `pool scale`, `explain pool` and the end of adopt mode predict what really happens.
+//! Tests that `pool scale`, `explain pool` and `snapshot end-adoption` correctly predict which
+//! machines are terminated.
 
 use navarch_fleet::LogTime;
 use navarch_proto::{
@@ -61,7 +62,7 @@ fn restore(store: &FleetStore) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_warns_if_it_is_blocked_or_if_the_scheduler_may_choose_other_machines() {
+async fn scale_down_preview_warns_if_blocked_or_if_different_machines_may_be_terminated() {
     let (store, liveness) = (fleet(), Liveness::default());
     assert_eq!(scaled_to_one(&store, &liveness), (vec!["m1".to_owned()], String::new()));
     let warning = || scaled_to_one(&store, &liveness).1;
@@ -86,7 +87,7 @@ async fn scale_down_warns_if_it_is_blocked_or_if_the_scheduler_may_choose_other_
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_removes_no_healthy_machine_while_another_operation_is_removing_one() {
+async fn scale_down_removes_no_healthy_machine_if_another_machine_is_already_being_removed() {
     let (store, liveness) = (above_target(""), Liveness::default());
     assert_eq!(explained(&store, &liveness), "1 will be terminated");
     let operation_id = request(&store, "m2", "operator", "replace");
@@ -99,7 +100,7 @@ async fn scale_down_removes_no_healthy_machine_while_another_operation_is_removi
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_after_snapshot_restore_waits_for_a_node_without_heartbeats_and_names_it() {
+async fn scale_down_after_snapshot_restore_reports_the_node_whose_heartbeat_it_waits_for() {
     let (store, liveness) = (above_target(""), Liveness::default());
     restore(&store);
     accept(&store, Kind::EndAdoption(EndAdoption {}));
@@ -143,7 +144,7 @@ async fn preview_of_resuming_after_a_restore_lists_overdue_drains_and_pending_te
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn preview_of_resuming_after_a_restore_shrinks_no_paused_or_observe_only_pool() {
+async fn post_restore_dry_run_predicts_no_terminations_in_paused_or_observe_only_pools() {
     let (observed, paused) = (above_target(", mode: observe"), above_target(""));
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
     accept(&paused, Kind::PausePool(pause));

@@ -87,8 +87,8 @@ fn removal_caveat(fleet: &FleetState, name: &str, plan: &ScaleDownPlan<'_>) -> O
         let provider = &one.provider;
         Some(format!("provider {provider} is in observe mode, in which nothing is terminated"))
     } else {
-        let text = "other machines may be chosen, because machines that the scheduler reports as \
-            idle are removed first";
+        let text = "other machines may be chosen for termination, because machines that the \
+                    scheduler reports as idle are removed first";
         fleet.notifier_of(Some(&pool.name))?.is_scheduler().then(|| text.to_owned())
     }
 }
@@ -116,7 +116,7 @@ fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime)
             navarch_scaling::LaunchHold::CostBudgetSpent { pool: name.clone(), dollars }
                 .to_string(),
         ),
-        _ if pool.paused => Some(format!("it is paused; run `navarch pool resume {name}`")),
+        _ if pool.paused => Some(format!("the pool is paused; run `navarch pool resume {name}`")),
         _ if spec.providers.iter().all(|entry| observes(&entry.name)) => {
             Some("its providers are in observe mode".to_owned())
         }

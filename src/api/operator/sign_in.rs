@@ -1,5 +1,5 @@
-//! Single sign-on. A provider's ID token is exchanged for a session, which the group can revoke and
-//! which works while the provider is down.
+//! Single sign-on. An identity provider's ID token is exchanged for a session, which the group can
+//! revoke and which works while the provider is down.
 
 use navarch_fleet::FleetState;
 use navarch_identity::{IdentityProviders, Progress, User};
@@ -124,7 +124,8 @@ fn issuer<'a>(fleet: &'a FleetState, name: &str) -> Result<&'a Issuer, Status> {
         (all, _) => all.iter().find(|one| one.name == name).ok_or_else(|| {
             let names: Vec<_> = all.iter().map(|one| one.name.as_str()).collect();
             Status::invalid_argument(format!(
-                "the issuer is missing or unknown; name one of these issuers: {}",
+                "the sign-in request names no known identity provider; name one of these \
+                 issuers: {}",
                 names.join(", ")
             ))
         }),

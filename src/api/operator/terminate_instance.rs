@@ -44,9 +44,9 @@ pub(crate) async fn terminate_instance(
     Ok(Answer { message: TerminateInstanceResponse { instance }, index: committed.index })
 }
 
-/// Approves the termination of orphaned machines that the leader put on hold because it found too
-/// many. The orphans controller then drains and terminates them, and names the caller in the
-/// events.
+/// Approves the termination of orphaned machines (tagged for this cluster, but without an instance
+/// record), which the leader suspends if it finds too many. The orphans controller then drains and
+/// terminates them, and names the caller in the events.
 pub(crate) async fn terminate_orphans(
     call: Call,
     request: TerminateOrphansRequest,

@@ -121,9 +121,9 @@ struct Watch {
 }
 
 impl Watch {
-    /// Waits until `take` returns something. Fails if the watcher has fallen behind the event log's
-    /// retention. Holds no fleet state between calls, because a stalled client would keep it in
-    /// memory.
+    /// Waits until `take` returns new events. Fails if the watcher has fallen behind the event
+    /// log's retention. Holds no fleet state between calls, because a stalled client would keep it
+    /// in memory.
     async fn next<T>(
         &mut self,
         take: impl Fn(&mut Self, &FleetState) -> Result<Option<(usize, T)>, Status>,

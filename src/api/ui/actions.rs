@@ -50,7 +50,7 @@ pub(super) struct ActionForm {
     /// The request id, generated with the form so that a repeated submission is idempotent.
     request: String,
     sure: String,
-    /// The ids of the faults that the operator has confirmed.
+    /// The ids of the faults despite which the operator has agreed to uncordon the node.
     confirmed: String,
     nodes: Option<u32>,
     /// The id of the operation to cancel or retry.
@@ -74,8 +74,8 @@ pub(super) async fn of_node(
                     return Ok(Some(page));
                 }
                 if form.confirmed.is_empty() {
-                    // A new unhealthy verdict could arrive between the fault check and the command.
-                    // It must not be cleared without the operator's confirmation.
+                    // The node could be marked unhealthy just after it was checked for faults. The
+                    // uncordon must not clear that status without the operator's confirmation.
                     parameters.insert("keep_verdict".to_owned(), "true".to_owned());
                 }
                 NodeCommandType::Uncordon
@@ -157,8 +157,9 @@ async fn of_operation(ui: &Ui, principal: &Principal, form: &ActionForm) -> Resu
     done.map(drop)
 }
 
-/// Returns the confirmation page if the node has a fault that the form does not confirm. The read
-/// is linearizable, because the fault may be newer than the page and than this replica's state.
+/// Returns a page that asks to confirm an uncordon, if the node has a fault that the operator has
+/// not acknowledged. The read is linearizable, because the fault may be newer than the page and
+/// than this replica's state.
 async fn unconfirmed(
     ui: &Ui,
     principal: &Principal,
@@ -169,7 +170,7 @@ async fn unconfirmed(
     let view = ui.api.store.linearizable_view(ui.api.clock().now() + CALL_TIMEOUT).await;
     view.map_err(|error| from_read(&error))?;
     let ctx = PageContext::new(&ui.api, principal.clone());
-    // An unknown or terminated node needs no confirmation, because the command rejects it.
+    // An unknown or terminated node needs no confirmation, because the uncordon fails anyway.
     let node = ctx.fleet.node(node_id).filter(|node| !node.is_gone());
     let node = node.filter(|node| !Faults::of(node).are_confirmed_by(&form.confirmed));
     Ok(node.map(|node| confirmation(&ctx, node, &form.reason)))
@@ -257,8 +258,8 @@ pub(super) async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Res
     if let Err(status) = done {
         return failed(&status);
     }
-    // A follower may not have applied the change yet, and the next page must show it. The error is
-    // ignored because the change is already committed.
+    // Wait for this replica to apply the change, because the next page must show it. A failed wait
+    // is ignored, because the change is already committed.
     let _ = ui.api.store.linearizable_view(ui.api.clock().now() + CALL_TIMEOUT).await;
     Redirect::to(page).into_response()
 }

@@ -33,8 +33,8 @@ pub(super) fn script_url() -> &'static str {
 }
 
 pub(super) async fn serve(Path(file): Path<String>) -> Response {
-    // Any hash is accepted, because during an upgrade the page may come from a replica with
-    // different assets.
+    // Any content hash in the URL is accepted, because during an upgrade the page may come from a
+    // replica with different assets.
     let (kind, text) = match file.as_str() {
         file if file.starts_with("style") => ("text/css; charset=utf-8", STYLE),
         file if file.starts_with("page") => ("text/javascript; charset=utf-8", SCRIPT),

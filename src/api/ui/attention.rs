@@ -93,9 +93,10 @@ fn of_pool(ctx: &PageContext, pool: &Pool) -> Vec<Problem> {
         if budget.at_percent.iter().any(|mark| percent >= f64::from(*mark)) {
             let (spent, limit) = (money(spent), money(limit));
             let why = format!(
-                "it has spent {percent} % of its cost budget for this month: {spent} of {limit}"
+                "the pool has spent {percent} % of its cost budget for this month: {spent} of \
+                 {limit}"
             );
-            problems.push(problem("has reached a budget threshold", None, &why));
+            problems.push(problem("has reached a cost budget threshold", None, &why));
         }
     }
     problems
@@ -192,7 +193,8 @@ fn of_alerts(ctx: &PageContext, listed: &[Problem]) -> Vec<Problem> {
     problems
 }
 
-/// Returns a redundancy problem unless all voters are known to be live.
+/// Returns a warning about reduced fault tolerance, unless all voting replicas are known to be
+/// live.
 fn of_group(group: &ListReplicasResponse) -> Option<Problem> {
     (!Redundancy::of(group).is_complete()).then(|| Problem {
         square: None,

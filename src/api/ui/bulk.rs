@@ -145,7 +145,9 @@ impl Bulk {
         let is_faulty =
             self.ctx.fleet.node(id).is_some_and(|node| !Faults::of(node).are_confirmed_by(""));
         if is_faulty && self.command() == Some(NodeCommandType::Uncordon) {
-            return Err(format!("{id}: it has a fault; uncordon it on its own page"));
+            return Err(format!(
+                "{id}: it has a fault; open the node's page to review the fault and uncordon it"
+            ));
         }
         Ok(())
     }

@@ -30,7 +30,8 @@ pub(super) async fn show(
         call(&ui, &principal, &format!("{OPERATOR}/GetConfig"), "", &GetConfigRequest::default())
             .await;
     let config: GetConfigResponse = config.map_err(|status| failed(&status))?;
-    // The linearizable `GetConfig` call above has brought this replica's state up to date.
+    // Reading local state is safe here, because the linearizable `GetConfig` call has brought this
+    // replica's state up to date.
     let ctx = ui.page_context(&headers, &uri)?;
     let history: Vec<_> =
         ctx.fleet.spec_history().rev().filter_map(|(_, one)| one.info.as_ref()).collect();

@@ -79,7 +79,7 @@ pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Mark
                 @if node.health.latched { " A fault that is still reported is ignored, and counts again only if it clears and then recurs." }
                 @if let Some(operation) = node.operation() {
                     " Operation " (operation.id) " is canceled."
-                    @if operation.started_at.is_some() && operation.step().is_some_and(Step::ends_work) { " Its current step has started, and can still end jobs on the node." }
+                    @if operation.started_at.is_some() && operation.step().is_some_and(Step::ends_work) { " The operation's current step has started, and can still end jobs on the node." }
                 }
                 @if node.is_lost() { " The node stays lost until it sends a heartbeat, so its machine can still be restarted or replaced." }
             } @else if node.health.latched { " Uncordoning also clears the unhealthy status, which returns only if the fault \

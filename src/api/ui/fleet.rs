@@ -23,7 +23,8 @@ pub(super) struct FleetParams {
     pub(super) find: String,
 }
 
-/// Node or instance ids with their status squares, grouped by zone.
+/// Node or instance ids with their status squares (the colored cells of the fleet map), grouped by
+/// zone.
 type Zones = BTreeMap<String, Vec<(String, Square)>>;
 
 pub(super) fn fleet(
@@ -100,7 +101,7 @@ fn key_metrics(ctx: &PageContext) -> Markup {
             } } } }
             div { dt { "Cost per hour" } dd { b { (money(hourly_cost)) }
                 @if unpriced > 0 { " " span class="faint" { (crate::unpriced::left_out(unpriced)) } } } }
-            div { dt { "Cost this month" } dd { b { (money(spent)) } " " span title="If the current cost per hour continues" { "heading for " (money(spent + hourly_cost * hours_left)) } } }
+            div { dt { "Cost this month" } dd { b { (money(spent)) } " " span title="Projected total for the month at the current cost per hour" { "heading for " (money(spent + hourly_cost * hours_left)) } } }
         }
     }
 }

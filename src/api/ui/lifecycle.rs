@@ -1,4 +1,5 @@
-//! The cards of a node's page that show its conditions, its holds and its operation.
+//! The cards of a node's page that show its conditions, why it is unschedulable, and its repair or
+//! other operation.
 
 use maud::{Markup, html};
 use navarch_fleet::{Cause, Node, Operation, OperationState};
@@ -11,8 +12,8 @@ use super::{
 };
 use crate::operator::{condition_findings, operation_findings};
 
-/// Renders the cards for a node's conditions, holds and operation, with the same text as `navarch
-/// explain node`.
+/// Renders the cards for a node's conditions, holds (reasons why it is unschedulable) and current
+/// operation, with the same text as `navarch explain node`.
 pub(super) fn cards(ctx: &PageContext, node: &Node) -> Markup {
     if !ctx.fleet.has_operations() {
         return Markup::default();
@@ -26,8 +27,8 @@ pub(super) fn cards(ctx: &PageContext, node: &Node) -> Markup {
         }
         section class="card" id="operation" data-live {
             header { h2 { "Operation" } }
-            // The steps have their own live-updating element, because live updates skip the
-            // enclosing section while its form is in use.
+            // The operation's steps are refreshed as a separate element, because the page's
+            // auto-refresh skips a section whose form is in use.
             div id="steps" data-live { (list(&operation)) }
             (actions(ctx, node))
         }
@@ -63,7 +64,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
             div class="more" { (action_form(ctx, "cancel", &url, &html! {
                 (id)
                 label { "Reason for canceling" input name="reason" required maxlength="500" autocomplete="off"; }
-                @if !matches!(operation.cause, Cause::Operator | Cause::Planned | Cause::Check) { p { "Canceling puts the node into maintenance." } }
+                @if !matches!(operation.cause, Cause::Operator | Cause::Planned | Cause::Check) { p { "Canceling puts the node into maintenance, which suspends automatic repairs." } }
                 button name="do" value="cancel" { "Cancel " (operation.id) }
             })) }
         }

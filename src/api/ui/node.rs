@@ -18,8 +18,8 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
     let pool = node.pool.as_ref().map(|pool| pool.as_str());
     let main = html! {
         div class="head of-one" id="head" data-live {
-            // The node's state has its own live-updating element, because live updates skip the
-            // enclosing `head` element while its form is in use.
+            // The node's state is refreshed as a separate element, because the page's auto-refresh
+            // skips the enclosing section while its form is in use.
             div id="state" data-live {
                 nav class="crumbs" aria-label="Breadcrumb" {
                     a href="/ui/" { "Fleet" }
@@ -75,8 +75,8 @@ fn condition(ctx: &PageContext, node: &Node, square: Square) -> Markup {
     }
 }
 
-/// Shows the verdict that the node's last uncordon cleared. A fault such as an XID is reported only
-/// once, so later healthy reports do not prove that it is gone.
+/// Shows the health failure that the node's last uncordon cleared. A fault such as an XID is
+/// reported only once, so later healthy reports do not prove that it is gone.
 fn cleared_verdict(ctx: &PageContext, node: &Node) -> Markup {
     let (subject, scope) = (format!("node/{}", node.id), ctx.principal.scope());
     let uncordons = ctx.fleet.events_since(0, usize::MAX).filter(|event| {
@@ -99,7 +99,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
     let id = node.id.as_str();
     let is_active = matches!(node.administrative, SchedulingState::Active) && !node.health.latched;
     // Offer a cordon even if a fault or an operation has already cordoned the node, because an
-    // operator's cordon puts the node into maintenance.
+    // operator's cordon puts the node into maintenance, which suspends automatic repairs.
     let can_hold =
         ctx.fleet.has_operations() && node.operator_hold().is_none() && node.spare_since.is_none();
     let checks = node

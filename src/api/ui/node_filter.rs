@@ -135,7 +135,8 @@ fn has_words(node: &Node, square: Square, words: &[&str]) -> bool {
     texts.extend(labels.iter().map(String::as_str).filter(|label| !label.starts_with("navarch.")));
     texts.extend(inventory.gpus.iter().flat_map(|gpu| [gpu.name.as_str(), &gpu.driver_version]));
     let text = texts.join("\n").to_lowercase();
-    // Instance IDs and GPU UUIDs are random, so a short search word would match most of them.
+    // Instance IDs and GPU UUIDs are not searched for short words, which would match most of these
+    // random strings.
     let is_id = |word: &str| {
         word.len() >= 8
             && (instance.contains(word)

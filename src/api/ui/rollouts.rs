@@ -44,8 +44,8 @@ fn card(ctx: &PageContext, rollout: &Rollout) -> Markup {
                 h2 { "Rollout " (info.id) ": " (untrusted(&info.action)) }
                 span class=(if is_stopped { "pill warn" } else { "pill" }) { (info.state) }
             }
-            // The progress has its own live-updating element, because live updates skip the
-            // enclosing section while its form is in use.
+            // The rollout's progress is refreshed as a separate element, because the page's
+            // auto-refresh skips a section whose form is in use.
             div id=(format!("progress-{}", info.id)) data-live {
                 dl class="facts" {
                     dt { "Progress" }

@@ -1,4 +1,5 @@
-//! Describes faults and events in sentences. Stored reasons cannot change, so they are reworded here.
+//! Describes faults and events in sentences. The reason texts in the replicated state must stay the
+//! same across releases, so they are reworded for display.
 
 use std::time::Duration;
 
@@ -95,7 +96,8 @@ fn fault(reason: &str) -> Option<String> {
     let mut parts = head.split(", ");
     let rule = parts.next().filter(|rule| !rule.contains(' '))?;
     let source = parts.find(|part| part.starts_with("GPU ")).unwrap_or("the machine");
-    // Text after a semicolon was appended by Navarch, so it stays outside the quotation marks.
+    // Only the reported error message is quoted. Navarch appended any text after a semicolon, so
+    // that part stays outside the quotation marks.
     let (message, after) = message.split_at(message.find("; ").unwrap_or(message.len()));
     Some(format!(
         "{before}{source} reported “{}” (rule {rule}){after}",

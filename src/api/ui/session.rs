@@ -96,8 +96,8 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, secure: &str, plain: &str) -> O
     let pairs: Vec<_> = pairs.collect();
     let named =
         |wanted: &str| pairs.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
-    // The plain cookie is accepted only on loopback, because another host in the same domain could
-    // set it.
+    // The cookie without the `__Host-` prefix is accepted only on loopback, because another host in
+    // the same domain could set it.
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     named(secure).or_else(|| named(plain).filter(|_| is_loopback_origin(&format!("http://{host}"))))
 }

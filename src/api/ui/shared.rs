@@ -42,9 +42,9 @@ struct CachedPage {
 }
 
 impl SharedPages {
-    /// Returns the page at `path`, from the cache if it is recent enough. A live update is never
-    /// older than the page that the browser already shows, and a fresh load includes the caller's
-    /// earlier changes.
+    /// Returns the page at `path`, from the cache if it is recent enough. An auto-refresh never
+    /// gets an older page than the one that the browser already shows, and a fresh load includes
+    /// the caller's earlier changes.
     pub(super) async fn get(
         &self,
         ui: &Ui,
@@ -58,7 +58,7 @@ impl SharedPages {
         if let Some(cached) = self.find(&ctx, path, shown) {
             return Ok(cached);
         }
-        let _turn = self.rendering.lock().await;
+        let _guard = self.rendering.lock().await;
         if let Some(cached) = self.find(&ctx, path, shown) {
             return Ok(cached);
         }

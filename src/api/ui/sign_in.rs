@@ -56,7 +56,7 @@ pub(super) fn form(ui: &Ui, to: &str, wrong: &str) -> Markup {
                 // Password managers expect a username field next to the password.
                 input type="text" name="username" autocomplete="username" value="navarch" hidden;
                 label { (if issuers.is_empty() { "Token" } else { "Or use a token" }) input type="password" name="token" required autofocus[issuers.is_empty()] autocomplete="current-password" spellcheck="false" aria-describedby="hint"; }
-                p id="hint" { "An admin can create a token with " code { "navarch token create" } ". It keeps you signed in for 12 hours." }
+                p id="hint" { "An admin can create a token with " code { "navarch token create" } ". You stay signed in for 12 hours." }
                 button class=[issuers.is_empty().then_some("main")] { "Sign in" }
             }
         }

@@ -48,8 +48,9 @@ struct Site {
 }
 
 impl Site {
-    /// Determines the site from the request. Only loopback hosts may use plain HTTP. For other
-    /// hosts, a proxy must provide TLS if the replica does not.
+    /// Determines from the request the address at which the browser reaches this replica. Only
+    /// loopback hosts may use plain HTTP. For other hosts, a proxy must provide TLS if the replica
+    /// does not.
     fn of(ui: &Ui, uri: &Uri, headers: &HeaderMap) -> Self {
         let host = uri
             .authority()

@@ -14,7 +14,7 @@ use super::{
     square::{Square, is_booting},
 };
 
-/// The maximum number of nodes that an incident links to.
+/// The maximum number of nodes that are linked from the notice of a switch or NVLink domain outage.
 const MAX_LINKED: usize = 5;
 
 /// Returns the status squares of a pool's nodes and booting instances, grouped by location.
@@ -60,20 +60,22 @@ pub(super) fn facts(node: &Node) -> Markup {
     }
 }
 
-/// A domain whose breaker has opened because its nodes fail together.
+/// A switch or NVLink domain whose circuit breaker has opened because its nodes fail together.
 pub(super) struct Incident {
     pub(super) domain: String,
     pub(super) since: Option<LogTime>,
     pub(super) why: Markup,
 }
 
-/// Returns the incidents, and removes the nodes that they cover from `troubled`.
+/// Returns the outages of switches and NVLink domains, and removes the affected nodes from
+/// `troubled`.
 pub(super) fn incidents(
     ctx: &PageContext,
     troubled: &mut Vec<(Square, &Arc<Node>)>,
 ) -> Vec<Incident> {
     let shown = ctx.fleet.breakers_to_show(ctx.now);
-    // A breaker that is open only by an override has no reason, and is not an incident.
+    // A circuit breaker that is open only because an operator forced it has an empty reason, and is
+    // not shown as an outage.
     let tripped = shown.filter(|one| {
         one.scope == BreakerScope::Domain.as_str() && one.open && !one.reason.is_empty()
     });

@@ -19,7 +19,7 @@ use crate::{
 
 /// Maximum number of agents. Each agent has its own threads and connections.
 const MAX_AGENTS: usize = 4_000;
-/// Maximum number of faults in flight.
+/// Maximum number of injected GPU faults that may await detection at the same time.
 const FAULTS: usize = 64;
 /// Interval between checks of a node's status.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
@@ -75,8 +75,8 @@ impl FaultsArguments {
                 let (watch, options, clock) = (watch.clone(), Arc::clone(&options), clock.clone());
                 let log = log(&folder, number);
                 async move {
-                    // A failed write is ignored here and shows up as a fault that is never
-                    // detected.
+                    // A failed write to the kernel log is ignored here and shows up as a fault that
+                    // is never detected.
                     let _ = OpenOptions::new()
                         .append(true)
                         .open(log)

@@ -148,7 +148,7 @@ async fn register_with(load: &Load, nodes: u64, clients: &NodeClients) -> Result
     };
     setup.open_loop::<RegisterNode>(burst, request).await;
     if setup.stopped() {
-        return Err(Failure::refused("stopped before all nodes were registered"));
+        return Err(Failure::refused("the benchmark was stopped before all nodes were registered"));
     }
     match setup.measure().examples().into_values().next() {
         None => Ok(()),

@@ -49,9 +49,10 @@ pub(crate) enum BenchCommand {
     /// Inject GPU faults into real agents and measure the time until each node is unschedulable;
     /// the nodes are not cleaned up
     Faults(faults::FaultsArguments),
-    /// Benchmark the leader's controllers on a steady-state fleet, in process and without a group
+    /// Benchmark the leader's controllers on a steady-state fleet, in process and without running
+    /// replicas
     Controllers(controllers::ControllersArguments),
-    /// Benchmark node secret verification, in process and without a group
+    /// Benchmark node secret verification, in process and without running replicas
     Credentials(credentials::CredentialsArguments),
     /// Benchmark a health policy on each kind of event, and the most expensive allowed policies on
     /// a worst-case event

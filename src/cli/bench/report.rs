@@ -7,7 +7,7 @@ use crate::{
     output::{Format, Printer},
 };
 
-/// A benchmark result, in the format that the CLI contract specifies.
+/// A benchmark result, in the documented output format.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Report {
     /// Name of the benchmark, such as `writes` or `heartbeats`.

@@ -39,7 +39,7 @@ fn check_id_is_parsed_from_a_bare_number_or_a_name_like_check_3() {
 }
 
 #[test]
-fn check_command_succeeds_only_if_it_finishes_with_a_passing_node_and_no_faulty_node() {
+fn hardware_check_succeeds_only_if_it_finishes_with_a_passing_node_and_no_faulty_node() {
     use CheckVerdict::{Faulty, Passed, Unknown};
     use SweepState::{Canceled, Finished, Stopped};
     for (state, verdicts, expected) in [
@@ -55,7 +55,7 @@ fn check_command_succeeds_only_if_it_finishes_with_a_passing_node_and_no_faulty_
 }
 
 #[test]
-fn check_output_lists_each_node_without_a_verdict_and_the_reason() {
+fn hardware_check_output_lists_each_node_with_an_inconclusive_result_and_the_reason() {
     use CheckVerdict::{Faulty, Passed, Unknown, Unspecified};
     let sweep = sweep(SweepState::Canceled, &[Unknown, Passed, Unspecified, Faulty, Unknown]);
     let expected = [
@@ -74,7 +74,7 @@ fn check_output_shows_how_early_a_burn_in_test_ended() {
 }
 
 #[test]
-fn check_progress_line_counts_running_and_ended_runs_and_nodes_per_verdict() {
+fn hardware_check_progress_counts_running_and_finished_tests_and_nodes_by_result() {
     let mut sweep = sweep(SweepState::Running, &[CheckVerdict::Passed, CheckVerdict::Unspecified]);
     sweep.runs = vec![slow_run(), CheckRun { state: CheckRunState::Running.into(), ..slow_run() }];
     assert_eq!(

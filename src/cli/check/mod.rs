@@ -32,8 +32,8 @@ use super::{
 /// `navarch check ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum CheckCommand {
-    /// Run an active check on a pool's idle nodes and wait for the verdicts; exits with 1 if a node
-    /// is faulty, if no node passed, or if the check ended early
+    /// Run a hardware test (active check) on a pool's idle nodes and wait for the verdicts; exits
+    /// with 1 if a node is faulty, if no node passed, or if the check ended early
     Run(RunArguments),
     /// List running and recent checks, newest first
     List {
@@ -41,7 +41,8 @@ pub(crate) enum CheckCommand {
         #[arg(long)]
         pool: Option<String>,
     },
-    /// Show a check's verdicts and the runs that did not pass; `-o wide` shows all runs
+    /// Show a check's verdict for each node, and the runs that did not pass; `-o wide` shows all
+    /// runs
     #[command(alias = "get")]
     Status {
         /// Check ID, such as check-3 [default: the newest]
@@ -51,7 +52,7 @@ pub(crate) enum CheckCommand {
         #[arg(long, value_name = "FILE")]
         report: Option<PathBuf>,
     },
-    /// End a check and release its nodes; the verdicts so far remain
+    /// End a check and release its nodes; the results so far are kept
     Cancel {
         /// Check ID, such as check-3
         #[arg(value_parser = parse_id)]
@@ -119,11 +120,13 @@ async fn fetch(id: u64, client: &Client, invocation: &Invocation) -> Result<Swee
 }
 
 fn present(sweep: Option<Sweep>) -> Result<Sweep, Failure> {
-    sweep.ok_or_else(|| Failure::refused("the response contains no check"))
+    sweep.ok_or_else(|| {
+        Failure::refused("the server's response does not contain the requested check")
+    })
 }
 
-/// Prints an active check's nodes and runs. Tables omit the runs that passed, except with `-o
-/// wide`.
+/// Prints a hardware check's result for each node, and its test runs. Tables omit the runs that
+/// passed, except with `-o wide`.
 fn print(sweep: &Sweep, invocation: &mut Invocation) -> Result<(), Failure> {
     let printer = &mut invocation.printer;
     printer.one(sweep)?;

@@ -1,4 +1,5 @@
-//! The report is one HTML file that loads nothing and runs no script, so that it can be mailed.
+//! Writes a hardware check's results as one HTML file that loads no resources and runs no script,
+//! so that it can be mailed.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -117,7 +118,7 @@ fn summary(sweep: &Sweep, machines: &Machines) -> String {
     }
     pairs.push(("Machine details as of", time(Some(from_unix_ms(machines.read_ms)))));
     let method = match check.nodes {
-        1 => "Each run measures one idle machine.",
+        1 => "Each test run measures one idle machine.",
         _ => {
             "Each run measures a pair of idle machines. A machine is reported as faulty only after \
              it has failed with three different partners."

@@ -30,7 +30,7 @@ pub(crate) struct RunArguments {
     /// Pool whose nodes are checked
     #[arg(long, value_name = "NAME")]
     pool: String,
-    /// One of the pool's active_checks [default: its only one]
+    /// Name of the check, from the pool's active_checks [default: the pool's only check]
     #[arg(long, value_name = "NAME")]
     check: Option<String>,
     /// Only check this node; may be repeated [default: all nodes of the pool]
@@ -102,7 +102,7 @@ impl RunArguments {
     }
 }
 
-/// Shows the progress of a sweep (an active check across a pool) until it ends.
+/// Shows the progress of a sweep (a hardware test across a pool) until it ends.
 async fn wait(
     mut sweep: Sweep,
     progress: &Progress,
@@ -166,7 +166,7 @@ pub(super) fn without_verdict(sweep: &Sweep) -> Vec<String> {
 }
 
 /// Returns a note if a burn-in was shorter than requested, which happens when no check run succeeds
-/// in one pass over the nodes, or the sweep has reached its limit of runs.
+/// in one pass over the nodes, or the burn-in has reached its limit of runs.
 pub(super) fn shortfall(sweep: &Sweep) -> Option<String> {
     let left_ms = to_unix_ms(&sweep.until?).saturating_sub(to_unix_ms(&sweep.finished_at?));
     (left_ms >= 1_000).then(|| format!("the burn-in ended {} early", age::humanize(left_ms)))
@@ -180,7 +180,7 @@ fn names(ids: &[&str]) -> String {
     }
 }
 
-/// Returns the command's result for a finished sweep of active checks.
+/// Returns whether `navarch check run` succeeds or fails, given the results of the finished check.
 pub(super) fn outcome(sweep: &Sweep) -> Result<(), Failure> {
     let with = |verdict: CheckVerdict| -> Vec<&str> {
         let nodes = sweep.nodes.iter().filter(|node| node.verdict() == verdict);

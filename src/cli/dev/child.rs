@@ -122,7 +122,8 @@ impl Supervisor {
         if ended.is_none() {
             drop(input);
             if self.clock.timeout(STOP_GRACE, child.wait()).await.is_err() {
-                // An error is ignored, because dropping the handle kills the process again.
+                // A failure to kill the process is ignored, because dropping the handle kills the
+                // process again.
                 let _ = child.kill().await;
             }
         }
@@ -142,7 +143,7 @@ impl Supervisor {
 
     fn remove_pid(&self) {
         if let Some(path) = &self.pid_file {
-            // The file may already have been removed along with its directory.
+            // The PID file may already have been removed along with its directory.
             let _ = fs::remove_file(path);
         }
     }

@@ -24,7 +24,7 @@ const EVENT_CAPACITY: usize = 64;
 const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Timeout of one poll.
+/// Timeout of one status request to the local replicas.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The supervised processes of a local group.

@@ -70,7 +70,10 @@ impl InjectArguments {
         if !plan.replicas.iter().any(|replica| process(plan, replica).is_some()) {
             return Err(Failure::new(
                 FailureKind::Unreachable,
-                format!("the group in {} is not running", plan.directory.display()),
+                format!(
+                    "the `navarch dev` replica group in {} is not running",
+                    plan.directory.display()
+                ),
             )
             .help("start it with `navarch dev`"));
         }

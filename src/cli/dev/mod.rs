@@ -148,7 +148,9 @@ fn write_configurations(plan: &Plan, base: &Yaml, folder: &Path) -> Result<(), F
     for replica in &plan.replicas {
         let path = plan.config_file(replica);
         let text = plan.configuration(replica, base, folder).write();
-        let text = format!("# Written at each start of the group.\n{text}");
+        let text = format!(
+            "# Generated file: overwritten each time the local replica group starts.\n{text}"
+        );
         fs::write(&path, text).map_err(|error| {
             Failure::refused(format!("cannot write {}: {error}", path.display()))
         })?;

@@ -156,7 +156,8 @@ impl Plan {
         format!("{HOST}:{}", self.cloud_port)
     }
 
-    /// Returns the path of the fake cloud's ledger.
+    /// Returns the path of the fake cloud's ledger, the file that records every request and its
+    /// effect.
     pub(super) fn ledger(&self) -> PathBuf {
         self.directory.join("fake-cloud.jsonl")
     }
@@ -190,7 +191,7 @@ impl Plan {
         }
         let before = yaml.get("cluster").cloned();
         yaml.set("cluster", self.cluster(replica));
-        // Host-independent cluster settings are preserved.
+        // The user's `cluster` settings are kept if they do not depend on the host.
         for key in ["timings", "snapshot_every"] {
             if let Some(value) = before.as_ref().and_then(|cluster| cluster.get(key)) {
                 yaml.map_mut("cluster").set(key, value.clone());

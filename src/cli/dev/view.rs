@@ -69,8 +69,8 @@ impl View {
             Some(screen) => {
                 self.drawn = true;
                 let recent: Vec<_> = self.messages.iter().map(String::as_str).collect();
-                // The controller table would push the messages off a small terminal.
-                // `navarch status` still shows it.
+                // The table of controllers is omitted, because it would push the recent messages
+                // off a small terminal. `navarch status` still shows it.
                 let mut shown = overview.clone();
                 shown.fleet.controllers.clear();
                 let status = shown.render(now_ms, false, screen);

@@ -165,7 +165,7 @@ pub(crate) async fn logout(invocation: &mut Invocation) -> Result<(), Failure> {
     invocation.settings.token = saved::read(&invocation.settings.endpoints);
     if invocation.settings.token.is_none() {
         return invocation.printer.result(
-            "no session is saved for these replicas",
+            "no sign-in session is saved for these replicas",
             "",
             &json!({"signed_out": false}),
         );

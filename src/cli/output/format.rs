@@ -37,8 +37,8 @@ impl From<FormatChoice> for Format {
             FormatChoice::Wide => Self::Wide,
             FormatChoice::Json => Self::Json,
             FormatChoice::Yaml => Self::Yaml,
-            // For both names and CSV, a command prints one line per record, without totals or
-            // summaries.
+            // CSV is treated like `-o name`, because both print one line per record, without totals
+            // or summaries.
             FormatChoice::Name | FormatChoice::Csv => Self::Name,
         }
     }

@@ -1,5 +1,5 @@
-/// Maps the topics of findings and provider checks to the clearer labels that text output shows.
-/// JSON output keeps the original topics, because scripts match on them.
+/// Maps the `topic` values of `navarch explain` and `navarch provider check` to the clearer labels
+/// that text output shows. JSON output keeps the original topics, because scripts match on them.
 const LABELS: [(&str, &str); 8] = [
     ("buy machines", "launch machines"),
     ("is replaced by", "replaced by"),
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn event_topic_purchases_is_displayed_as_launches_and_other_topics_are_unchanged() {
+    fn explain_output_relabels_purchases_as_launches_and_keeps_unmapped_labels() {
         assert_eq!(topic_label("purchases"), "launches");
         assert_eq!(topic_label("breaker"), "breaker");
     }

@@ -121,7 +121,9 @@ async fn list(
 }
 
 fn present(rollout: Option<api::RolloutInfo>) -> Result<api::RolloutInfo, Failure> {
-    rollout.ok_or_else(|| Failure::refused("the response contains no rollout"))
+    rollout.ok_or_else(|| {
+        Failure::refused("the server's response does not contain the requested rollout")
+    })
 }
 
 /// Describes what a rollout's new state means for its nodes.

@@ -63,7 +63,8 @@ pub(crate) struct StartArguments {
     /// always terminates first [default: launch first if the pool has room]
     #[arg(long, value_name = "N|N%", value_parser = parse_surge)]
     max_surge: Option<String>,
-    /// Pause after this many failed nodes; a failed canary always pauses [default: 2]
+    /// Pause after this many failed nodes; a failure of the first node (the canary) always pauses
+    /// the rollout [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     max_failures: Option<u32>,
     /// End the jobs that remain this long after a node's drain has started [default: wait for them]
@@ -198,14 +199,14 @@ async fn select(
     Ok(())
 }
 
-/// Returns the plan of a request, without starting anything.
+/// Returns the plan of a requested rollout, without starting anything.
 pub(crate) async fn request_plan(
     request: &StartRolloutRequest,
     invocation: &Invocation,
 ) -> Result<RolloutPlan, Failure> {
     let request = StartRolloutRequest { dry_run: true, ..request.clone() };
     let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
-    answer.plan.ok_or_else(|| Failure::refused("the response contains no plan"))
+    answer.plan.ok_or_else(|| Failure::refused("the server's response contains no rollout plan"))
 }
 
 /// Formats a plan with its first `limit` nodes.
@@ -235,7 +236,8 @@ pub(crate) fn plan_text(plan: &RolloutPlan, limit: usize, screen: Screen) -> Str
         ("Action", Cell::from(plan.action.as_str())),
         (
             "Pace",
-            format!("a canary, then {at_once} at a time; --max-unavailable is {limit}").into(),
+            format!("one canary node, then {at_once} at a time; --max-unavailable is {limit}")
+                .into(),
         ),
         ("Duration", duration.into()),
         ("Cost", cost.into()),

@@ -1,4 +1,5 @@
-//! Sweeps of active checks, their nodes and runs, and suspect nodes.
+//! Table rows for hardware checks of a pool, their nodes and test runs, and for nodes that fail
+//! repeatedly.
 
 use navarch_fleet::sweep_name;
 use navarch_proto::api::{
@@ -152,7 +153,8 @@ pub(crate) fn check_name(sweep: &Sweep) -> &str {
     sweep.check.as_ref().map_or("", |check| &check.name)
 }
 
-/// Returns a sweep's nodes: first the faulty ones, then those without a verdict, then the others.
+/// Returns the nodes of a hardware check: first the faulty ones, then those without a verdict, then
+/// the others.
 pub(crate) fn members(sweep: &Sweep) -> Vec<SweepNode> {
     let mut nodes = sweep.nodes.clone();
     for node in nodes.iter_mut().filter(|_| sweep.state() != SweepState::Running) {

@@ -164,7 +164,8 @@ fn condition_line(condition: &NodeCondition, now_ms: u64) -> Cell {
     format!("{class} ({}): {message}", facts.join(", ")).into()
 }
 
-/// Formats a hold, such as `operator ada, for 5m, expires in 3h: new cables`.
+/// Formats a reason why a node is unschedulable, such as `operator ada, for 5m, expires in 3h: new
+/// cables`.
 fn hold_line(hold: &NodeHold, now_ms: u64) -> Cell {
     let mut facts = vec![format!("{} {}", hold.owner, hold.name).trim_end().to_owned()];
     facts.extend(hold.since.map(|at| format!("for {}", age::age(Some(&at), now_ms))));
@@ -190,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_with_an_uncleared_fault_is_unhealthy_although_its_last_report_passed() {
+    fn node_with_an_uncleared_fault_is_shown_as_unhealthy_despite_a_healthy_last_report() {
         let mut node =
             NodeInfo { health_status: HealthStatus::Healthy.into(), ..NodeInfo::default() };
         assert_eq!(health(&node).text(), "healthy");

@@ -70,7 +70,8 @@ fn cooldown(pool: &PoolInfo, now_ms: u64) -> String {
     }
 }
 
-/// Returns the Note cell: the reason the pool is blocked, or else the reason for its target.
+/// Returns the text of the pool table's Note column: the reason the pool is blocked, or else the
+/// reason for its target.
 fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
     if pool.retiring {
         let held = if pool.paused { " (paused)" } else { "" };

@@ -10,7 +10,8 @@ use crate::{
     output::{Cell, Column, Format, message, render},
 };
 
-/// Implements `navarch sim run --compare`: one run per strategy and failure rate.
+/// Implements `navarch sim run --compare`: one simulation per failure-handling strategy and failure
+/// rate.
 pub(super) async fn run(
     scenario: &Scenario,
     report: Option<PathBuf>,
@@ -49,7 +50,8 @@ pub(super) fn without_failures(scenario: &Scenario, purpose: &str) -> Failure {
         .help("run `navarch sim show a-month` for an example")
 }
 
-/// Runs the named variants of a scenario, one per core at a time, and returns their losses.
+/// Runs the named variants of a scenario, one per core at a time, and returns the GPU-hours that
+/// each one lost.
 pub(super) async fn play_all(
     variants: &[(String, &Scenario)],
     report: Option<PathBuf>,

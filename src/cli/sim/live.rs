@@ -38,8 +38,8 @@ pub(super) struct LiveArguments {
     /// Host name or address at which the replicas can reach the simulated providers on this machine
     #[arg(long, requires = "live", value_name = "HOST", default_value = "127.0.0.1")]
     cloud_host: String,
-    /// New directory in which to keep the simulated providers' ledgers and the temporary group's
-    /// files; with several scenarios, each gets a subdirectory
+    /// New directory in which to keep the simulated providers' request logs and the temporary
+    /// group's files; with several scenarios, each gets a subdirectory
     #[arg(long, requires = "live", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
 }
@@ -144,8 +144,8 @@ enum Files {
 }
 
 impl Files {
-    /// Creates a temporary directory, or uses `folder`. `folder` must be empty, because existing
-    /// ledgers would be resumed.
+    /// Creates a temporary directory, or uses `folder`. `folder` must be empty, because the
+    /// simulated providers would resume from the files of an earlier run.
     fn claim(folder: Option<PathBuf>) -> Result<Self, Failure> {
         let Some(folder) = folder else {
             let made = tempfile::Builder::new().prefix("navarch-sim-").tempdir();

@@ -49,8 +49,8 @@ pub(crate) struct RunArguments {
     /// Directory for report.json and report.html; with several scenarios, each gets a subdirectory
     #[arg(long, value_name = "DIR")]
     report: Option<PathBuf>,
-    /// Compare the GPU-hours lost to the same failures under manual handling, replacement, repair
-    /// first, and spares
+    /// Compare the GPU-hours lost to the same failures under four strategies: manual handling,
+    /// replacement, repair before replacement, and spare nodes
     #[arg(long, conflicts_with = "live")]
     compare: bool,
     /// Run with each of these numbers of spares, and print the cheapest; without numbers, tries 0,

@@ -9,7 +9,8 @@ use crate::{
     failure::Failure, file_argument::read_limited, invocation::Invocation, output::message,
 };
 
-/// With this many seeds or more, a run must cover every case in the safety gate's table of rules.
+/// With this many seeds or more, a run must cover every case of the safety rules that decide
+/// whether a node operation may proceed.
 const SEEDS_FOR_COVERAGE: u32 = 2_000;
 const MAX_SCENARIO_MIB: u64 = 4;
 
@@ -20,7 +21,7 @@ pub(crate) struct SwarmArguments {
     /// safety rules
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(1..))]
     seeds: u32,
-    /// First seed
+    /// Random seed of the first simulation
     #[arg(long, value_name = "N", default_value_t = 0)]
     first: u32,
     /// Feature level to simulate; level 1 runs the planner of release 0.2.0, which is known to
@@ -64,7 +65,7 @@ impl SwarmArguments {
         let mut text = format!("# {failed} of {seeds} seeds failed");
         if has_gate {
             let (reached, all) = (cells.len() - unreached.len(), cells.len());
-            text += &format!("; {reached} of {all} safety gate cases were covered");
+            text += &format!("; {reached} of {all} cases of the safety rules were covered");
         }
         text.extend(scenario.iter().map(|scenario| format!("\n{}", scenario.trim_end())));
         let lacks_coverage = seeds >= SEEDS_FOR_COVERAGE && !unreached.is_empty();
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fuzz_swarm_scenario_is_parsed_without_panic() {
+    fn fuzz_simulation_replay_file_is_parsed_without_panic() {
         let target = navarch_fuzz::Target::document("swarm-scenario", &["&a", "*a"]).cases(100);
         target.seed(Scenario::generate(1, HIGHEST_LEVEL).to_yaml()).check(|input| {
             let _ = Scenario::from_yaml(&String::from_utf8_lossy(input)).map(|one| one.to_yaml());

@@ -30,7 +30,8 @@ pub(crate) struct EndAdoptionArguments {
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
-    /// End adopt mode even if a provider could not be listed or a machine could not be adopted
+    /// End the pause after a restore even if a provider's machines could not be listed or a machine
+    /// could not be adopted
     #[arg(long)]
     force: bool,
 }
@@ -55,7 +56,7 @@ impl EndAdoptionArguments {
         let ended = invocation.call::<EndAdoption>(WHAT, request).await?;
         let value = message_value(MESSAGE, &ended)?;
         invocation.printer.result(
-            "the pause after the restore is over: adopt mode has ended",
+            "the restore no longer pauses launches and terminations: adopt mode has ended",
             "ended",
             &value,
         )
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn end_adoption_preview_lists_affected_pools_and_machines_and_omits_empty_sections() {
+    fn preview_of_resuming_after_a_restore_lists_pools_and_machines_and_omits_empty_sections() {
         let forecast = api::EndAdoptionResponse {
             pools: vec![api::PoolForecast {
                 name: "training".to_owned(),

@@ -32,9 +32,10 @@ pub(crate) enum SnapshotCommand {
     Save(SaveArguments),
     /// Verify a snapshot file and show its contents, offline
     Inspect(InspectArguments),
-    /// Create a new single-replica group from a snapshot, in adopt mode
+    /// Create a new single-replica group from a snapshot, with launches and terminations paused
+    /// (adopt mode)
     Restore(RestoreArguments),
-    /// End adopt mode, which resumes launches, terminations and scaling
+    /// Resume launches, terminations and scaling after a restore, which ends adopt mode
     #[command(visible_alias = "resume")]
     EndAdoption(EndAdoptionArguments),
 }

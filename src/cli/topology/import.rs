@@ -39,7 +39,8 @@ pub(super) struct ImportArguments {
 #[derive(Debug, Serialize)]
 struct Report<'a> {
     dry_run: bool,
-    /// The number of nodes whose switch path changed, or would change in a dry run.
+    /// The number of nodes whose switch path (the switches above the node) changed, or would change
+    /// in a dry run.
     changed: usize,
     switches: usize,
     adapters: usize,
@@ -61,7 +62,7 @@ struct NodeRow<'a> {
     note: String,
 }
 
-/// An adapter that belongs to no node.
+/// An InfiniBand adapter that matches no registered node.
 #[derive(Debug, Serialize)]
 struct AdapterRow<'a> {
     guid: String,
@@ -108,7 +109,8 @@ impl ImportArguments {
 }
 
 fn read(file: &Path) -> Result<Listing, Failure> {
-    let (name, bytes) = read_limited(file, MAX_LISTING_MIB, "import one fabric at a time")?;
+    let (name, bytes) =
+        read_limited(file, MAX_LISTING_MIB, "import one InfiniBand fabric at a time")?;
     // Invalid UTF-8 is tolerated, because an InfiniBand node description may contain any bytes.
     Listing::parse(&String::from_utf8_lossy(&bytes))
         .map_err(|error| Failure::usage(format!("cannot import {name}: {error}")))

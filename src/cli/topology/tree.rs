@@ -41,20 +41,21 @@ const COLUMNS: [Column; 10] = [
 struct Row<'a> {
     /// The kind of topology domain: `switch`, `nvlink` or `unknown`.
     kind: &'static str,
-    /// The name of the domain's breaker, or `None` for the nodes with an unknown location.
+    /// The name of the circuit breaker of this switch or NVLink domain, or `None` for the nodes
+    /// with an unknown location.
     name: Option<String>,
     depth: usize,
     nodes: usize,
     states: BTreeMap<&'static str, usize>,
-    /// The reason why the domain's breaker is open.
+    /// The reason why the circuit breaker of this switch or NVLink domain is open.
     open_breaker: Option<&'a str>,
     node_ids: Vec<&'a str>,
 }
 
 pub(super) async fn show(pool: &str, invocation: &mut Invocation) -> Result<(), Failure> {
     let nodes = super::nodes(pool, invocation).await?;
-    // Nodes in an unreachable failure domain keep their status, so only its breaker shows the
-    // outage.
+    // Nodes in an unreachable failure domain keep their status, so only the domain's circuit
+    // breaker shows the outage.
     let breakers = invocation.call::<ListBreakers>("list the breakers", ListBreakersRequest {});
     let breakers = breakers.await?.breakers;
     let (rows, printer) = (rows(&nodes, &breakers), &mut invocation.printer);
@@ -74,8 +75,8 @@ pub(super) async fn show(pool: &str, invocation: &mut Invocation) -> Result<(), 
             printer.line(&render(&COLUMNS, &cells, wide, printer.screen()))?;
             if rows.iter().all(|row| row.name.is_none()) {
                 message(
-                    "no location is known; start the agents with --topology, or run `navarch \
-                     topology import`",
+                    "no node's location in the network is known; start the agents with \
+                     --topology, or run `navarch topology import`",
                 );
             }
             Ok(())

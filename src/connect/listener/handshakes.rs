@@ -7,28 +7,29 @@ use tokio::{io::Interest, net::TcpStream, sync::Semaphore};
 
 use super::ListenerCounts;
 
-/// The number of handshakes that start before the thread serves its other connections again.
-const PER_TURN: usize = 8;
+/// The number of TLS handshakes that start before the thread serves its other connections again.
+const PER_BATCH: usize = 8;
 /// Maximum wait for a TLS handshake to start, after which the connection is closed. Clients wait at
 /// least a second, so no handshake is spent on a client that has given up.
 const LONGEST_WAIT: Duration = Duration::from_millis(500);
 
 /// The TLS handshakes that are waiting to start on one thread.
 pub(super) struct HandshakeQueue {
-    turns: Semaphore,
+    permits: Semaphore,
     clock: Clock,
     counts: Arc<ListenerCounts>,
 }
 
 impl HandshakeQueue {
     pub(super) fn new(clock: Clock, counts: Arc<ListenerCounts>) -> Self {
-        Self { turns: Semaphore::new(PER_TURN), clock, counts }
+        Self { permits: Semaphore::new(PER_BATCH), clock, counts }
     }
 
     /// Waits until the TLS handshake may start for a client that has sent its first message. The
-    /// permit is released before the next message, so that a slow client does not block others.
+    /// client's place in the queue is freed before its next message, so that a slow client does not
+    /// block others.
     pub(super) async fn admit(&self, stream: &TcpStream) -> io::Result<()> {
-        let Ok(_turn) = self.clock.timeout(LONGEST_WAIT, self.turns.acquire()).await else {
+        let Ok(_permit) = self.clock.timeout(LONGEST_WAIT, self.permits.acquire()).await else {
             self.counts.record_refusal();
             return Err(io::Error::other("too many TLS handshakes are waiting"));
         };
@@ -57,7 +58,7 @@ mod tests {
         client.write_all(&[22]).await.unwrap();
         let (stream, _) = port.accept().await.unwrap();
 
-        let backlog = queue.turns.try_acquire_many(PER_TURN.try_into().unwrap()).unwrap();
+        let backlog = queue.permits.try_acquire_many(PER_BATCH.try_into().unwrap()).unwrap();
         let (admitted, ()) = tokio::join!(queue.admit(&stream), fake.advance(LONGEST_WAIT));
         assert!(admitted.is_err());
         drop(backlog);

@@ -47,7 +47,7 @@ impl Opening {
 pub(super) struct GuardedIo<I> {
     inner: I,
     opening: Opening,
-    /// The number of opening bytes already replayed.
+    /// How many of the bytes that were read for protocol detection have been replayed.
     replayed: usize,
     clock: Clock,
     write_timeout: Duration,
@@ -74,7 +74,7 @@ impl<I> GuardedIo<I> {
         ready!(stalled.poll_unpin(context));
         Poll::Ready(Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            format!("the client read nothing for {} s", limit.as_secs()),
+            format!("the client read no response data for {} s", limit.as_secs()),
         )))
     }
 }

@@ -37,7 +37,8 @@ impl PendingResponses {
         WatchedBody { inner: body, answer }
     }
 
-    /// Completes once a response has made no progress for `limit`, and at most twice that long.
+    /// Completes once a client has read nothing of a response for `limit`. Detection takes at most
+    /// twice that long.
     pub(super) async fn stalled(&self, limit: Duration) {
         loop {
             let oldest = self.lock().values().min().copied();

@@ -129,9 +129,9 @@ impl Listener {
         Arc::clone(&self.counts)
     }
 
-    /// Serves connections, distributed over `runtimes`, until the bridge's token is canceled. Then
-    /// closes the port, waits up to [`ListenerConfig::drain`] for in-flight calls, and aborts the
-    /// rest.
+    /// Serves connections, distributed over `runtimes`, until the shutdown token of `bridge` is
+    /// canceled. Then closes the port, waits up to [`ListenerConfig::drain`] for in-flight calls,
+    /// and aborts the rest.
     pub async fn serve(self, bridge: Bridge, clock: Clock, runtimes: Vec<Arc<dyn Spawner>>) {
         let Self { port, address, config, counts, limit } = self;
         let stopping = bridge.stopping().clone();
@@ -211,7 +211,7 @@ impl Acceptor {
             return false;
         };
         if let Err(error) = worker.take(stream, from, permit, self.cut_off.clone()) {
-            debug!(%error, "a connection could not be served");
+            debug!(%error, "cannot hand a client connection to a worker thread");
         }
         true
     }

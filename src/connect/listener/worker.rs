@@ -60,7 +60,9 @@ impl Worker {
                     () = connections.serve(stream, from) => {}
                     () = cut_off.cancelled() => {}
                 },
-                Err(error) => debug!(%error, "a connection could not be served"),
+                Err(error) => {
+                    debug!(%error, "cannot register a client connection on its worker thread");
+                }
             }
             drop(permit);
         });

@@ -1,4 +1,4 @@
-//! Describes what clears the condition of a failed check.
+//! Describes when a node's failed health check stops counting against it.
 
 use std::time::Duration;
 
@@ -21,13 +21,14 @@ pub(super) fn clears(
     let (window_ms, is_warning) =
         (Rule::of(check, pool).window_ms, class == ConditionClass::Advisory);
     let release = time(pool.release_after_ms.unwrap_or(RELEASE_AFTER_MS));
-    let hold = format!("the node is then held for up to {release} (`health.release_after`)");
+    let hold =
+        format!("the node then stays unschedulable for up to {release} (`health.release_after`)");
     let is_custom =
         check_custom_name(check).is_ok() && (repair.is_some() || class == ConditionClass::Hold);
     let is_counter = built_in(check).is_some_and(|rule| rule.window_ms > 0);
     let passes = match check {
         "card-warning" => "a day after the last such message in the kernel log".to_owned(),
-        "card-fault" => "when the card recovers or the machine reboots".to_owned(),
+        "card-fault" => "when the network card recovers or the machine reboots".to_owned(),
         "read-only" | "nvme-missing" => {
             "when the check passes, which takes a reboot if the kernel log reported the problem"
                 .to_owned()
@@ -40,7 +41,8 @@ pub(super) fn clears(
             let logged = if check == "memory-warning" { "a day" } else { "until the next boot" };
             let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
             format!(
-                "{lasts} after the counter's last increase (a message in the kernel log lasts {logged})"
+                "{lasts} after the error counter's last increase (a message in the kernel log \
+                 lasts {logged})"
             )
         }
         _ if is_counter => {
@@ -49,7 +51,8 @@ pub(super) fn clears(
         }
         _ => "when the check passes".to_owned(),
     };
-    // The `clock` check runs on the leader, which does not apply `health.release_after`.
+    // `health.release_after` does not delay a node's return to service after the `clock` check,
+    // because that check runs on the leader.
     let is_released_later = (built_in(check).is_some() && check != "clock") || is_custom;
     if is_released_later && !is_warning { format!("{passes}, and {hold}") } else { passes }
 }
@@ -66,8 +69,10 @@ mod tests {
 
     #[test]
     fn node_explanation_states_when_each_kind_of_failed_health_check_clears() {
-        let (replace, held) =
-            (Some(RepairAction::Replace), "held for up to 10 min (`health.release_after`)");
+        let (replace, held) = (
+            Some(RepairAction::Replace),
+            "unschedulable for up to 10 min (`health.release_after`)",
+        );
         for (check, kind, start, end) in [
             (
                 "port-flaps",
@@ -78,7 +83,7 @@ mod tests {
             ("port-flaps", (Hold, None), "5 min after the counter last rose", held),
             ("port-recoveries", (Advisory, None), "60 min after the counter last rose", "increase"),
             ("memory-warning", (Advisory, None), "24 h after", "lasts a day)"),
-            ("card-fault", (Fault, replace), "when the card recovers", held),
+            ("card-fault", (Fault, replace), "when the network card recovers", held),
             ("port-down", (Hold, replace), "when the check passes", held),
             ("mine", (Hold, None), "when the check passes", held),
             ("gpu-slowdown", (Advisory, None), "when the check passes", "passes"),

@@ -1,4 +1,5 @@
-//! Describes a node's conditions and holds, from feature level 2 on.
+//! Describes a node's conditions (such as GPU faults) and holds (reasons why it is unschedulable),
+//! from feature level 2 on.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +12,12 @@ use navarch_proto::{
 use super::{check_clearing, finding, relative_to};
 use crate::durations::relative;
 
-/// Returns one finding for each of the node's conditions and holds. All holds that are caused by
-/// conditions are combined into one finding.
+/// Returns one line of explanation for each of the node's conditions and holds (reasons why it is
+/// unschedulable). All holds that conditions cause share one line.
 pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
     let infos = fleet.conditions_info(node, now);
-    // The stored conditions come first. The others are derived from the scheduler and heartbeats.
+    // The list starts with the conditions that are stored on the node. The rest are derived from
+    // the workload scheduler's reports and from missing heartbeats.
     let texts = infos.iter().enumerate().map(|(index, info)| match node.conditions().get(index) {
         Some(stored) => condition(fleet, node, stored, now),
         None if info.class == "unreachable" => format!(
@@ -38,15 +40,17 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     findings
 }
 
-/// Describes the scheduling holds that a node's conditions cause. Each rule is named only once,
-/// even if it has raised conditions for several components.
+/// Describes which conditions make a node unschedulable. Each rule is named only once, even if it
+/// has raised conditions for several components.
 fn held_by(conditions: &[NodeHold]) -> Option<String> {
     let names: BTreeSet<_> = conditions.iter().map(|one| one.name.as_str()).collect();
     let names = Vec::from_iter(names).join(", ");
     match conditions.len() {
         0 => None,
-        1 => Some(format!("by condition {names}, until it clears")),
-        count => Some(format!("by {count} conditions ({names}), until they clear")),
+        1 => Some(format!("unschedulable because of condition {names}, until it clears")),
+        count => {
+            Some(format!("unschedulable because of {count} conditions ({names}), until they clear"))
+        }
     }
 }
 
@@ -74,8 +78,8 @@ pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option
 
 fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> String {
     let reports = match one.count {
-        // Advisory and hold conditions show no report count, because repeated reports of them are
-        // not recorded.
+        // Conditions that only warn or temporarily block scheduling show no report count, because
+        // repeated reports of them are not recorded.
         _ if one.class <= ConditionClass::Hold => String::new(),
         0 => ", not reported since the maintenance ended".to_owned(),
         1 => ", reported once".to_owned(),
@@ -110,7 +114,7 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
     if one.is_hold() && !one.is_unknown {
         parts.push(match one.repair {
             Some(repair) => {
-                format!("if it persists, it becomes a fault (repair: {})", repair.name())
+                format!("if the condition persists, it becomes a fault (repair: {})", repair.name())
             }
             None => "running jobs continue, and nothing is repaired or launched".to_owned(),
         });
@@ -126,11 +130,16 @@ fn confirmation(fleet: &FleetState, node: &Node, fault: &Condition, now: LogTime
     match fault.source {
         _ if fleet.is_confirmed(node, fault, now) => "confirmed".to_owned(),
         ConditionSource::Check if fault.count >= needed => {
-            "not confirmed yet, because a GPU driver gets 10 minutes to start".to_owned()
+            "the fault is not confirmed yet, because a GPU driver gets 10 minutes to start"
+                .to_owned()
         }
-        ConditionSource::Check => format!("not confirmed yet: {} of {needed} reports", fault.count),
+        ConditionSource::Check => format!(
+            "the fault is not confirmed yet: {} of {needed} reports have shown it",
+            fault.count
+        ),
         _ => format!(
-            "not confirmed yet: {} of {needed} reports, or 10 minutes",
+            "the fault is not confirmed yet: {} of {needed} health reports so far (it is also \
+             confirmed after 10 minutes)",
             node.health.unhealthy_reports
         ),
     }
@@ -151,12 +160,17 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
         (ConditionSource::Provider, _) => {
             "only if the provider postpones the termination".to_owned()
         }
-        (ConditionSource::Notice, _) => "when the notice is withdrawn or expires".to_owned(),
+        (ConditionSource::Notice, _) => {
+            "when the cloud's interruption notice is withdrawn or expires".to_owned()
+        }
         (ConditionSource::Event, ConditionClass::Advisory | ConditionClass::Hold) => {
             "with a health report that no longer has this event".to_owned()
         }
         (ConditionSource::Event, ConditionClass::Interruption) => {
-            format!("when the notice expires, or with `navarch uncordon {}`", node.id)
+            format!(
+                "when the cloud's interruption notice expires, or with `navarch uncordon {}`",
+                node.id
+            )
         }
         (ConditionSource::Event, ConditionClass::Fault) => {
             format!("after a repair that covers this fault, or with `navarch uncordon {}`", node.id)
@@ -172,9 +186,9 @@ fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String
         }
         "scheduler" => (
             "maintenance by the scheduler's administrator".to_owned(),
-            "it ends when the node is resumed in the scheduler".to_owned(),
+            "the maintenance ends when the node is resumed in the scheduler".to_owned(),
         ),
-        "operation" => return format!("by operation {name}, until it ends"),
+        "operation" => return format!("unschedulable until operation {name} ends"),
         _ => return "kept idle as a spare, until a pool needs the node".to_owned(),
     };
     let since = relative_to(one.since.as_ref(), now).map(|at| format!(", placed {at}"));

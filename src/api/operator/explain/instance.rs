@@ -19,7 +19,7 @@ pub(super) fn explain(
     let since = when(instance.state_since, now);
     let summary = format!("{} ({since}): {}", instance.state, instance.status_message);
     let machine = instance.provider_ref.as_ref().map_or_else(
-        || format!("not known yet; requested from {}", instance.provider),
+        || format!("no machine id yet; the launch was requested from {}", instance.provider),
         |reference| format!("{reference} at {}", instance.provider),
     );
     let mut location = instance.instance_type.to_string();

@@ -67,13 +67,13 @@ fn newest_events(fleet: &FleetState, subject: &str, scope: &Scope) -> Vec<FleetE
     all[skipped..].iter().map(|event| FleetEvent::clone(event)).collect()
 }
 
-/// Creates a finding. Programs match on `topic`, so a released topic must not change. The CLI maps
-/// some topics to clearer labels.
+/// Creates a finding, which is one labeled line of `navarch explain`. Programs match on `topic`, so
+/// a released topic must not change. The CLI maps some topics to clearer labels.
 fn finding(topic: &str, text: impl Into<String>) -> Finding {
     Finding { topic: topic.to_owned(), text: text.into() }
 }
 
-/// Returns a finding for each breaker in `keys` that is open or overridden.
+/// Returns a line of explanation for each circuit breaker in `keys` that is open or overridden.
 fn breakers(
     fleet: &FleetState,
     keys: impl IntoIterator<Item = BreakerKey>,

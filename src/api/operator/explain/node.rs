@@ -7,7 +7,7 @@ use tonic::Status;
 use super::{breakers, conditions, finding, operation, repair, when};
 use crate::{agent::gpu_driver, call::unknown_node};
 
-const IN_OUTAGE: &str = "unreachable together with its domain";
+const IN_OUTAGE: &str = "unreachable together with other nodes of its switch or NVLink domain";
 
 /// Explains a node's status.
 pub(super) fn explain(
@@ -38,7 +38,8 @@ pub(super) fn explain(
     findings.extend(
         alerts.map(|alert| finding("alert", format!("{}: {}", when(alert.since, now), alert.text))),
     );
-    // An event that an operator requested is skipped, because the health finding already shows it.
+    // Omit the health event if it stands for an operator's repair request, because the
+    // explanation's health line already shows that request.
     let event = node.health.event.as_deref().filter(|event| event.requested_by.is_empty());
     findings.extend(event.map(|event| finding("event", describe_event(event))));
     if fleet.has_operations() {
@@ -62,7 +63,8 @@ pub(super) fn explain(
     Ok(ExplainResponse { summary, findings, ..ExplainResponse::default() })
 }
 
-/// Returns the main reason for a node's status. An active node may still have something to report.
+/// Returns the main reason for a node's status. Even a schedulable node may have a problem to
+/// report.
 fn why(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let is_active = node.status() == NodeStatus::Active;
     let remark = || {
@@ -118,8 +120,8 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let cause: &str = if names_rule { &health.reason } else { &health.rule };
     if !cause.is_empty() {
         text += &match health.verdict {
-            // A node stays unhealthy until its verdict is cleared, even if later reports are
-            // healthy.
+            // A node stays unhealthy until that status is explicitly cleared, even if later health
+            // reports are healthy.
             HealthStatus::Healthy => {
                 format!(" in its latest report, but marked unhealthy by {cause}")
             }
@@ -132,7 +134,8 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     if !names_rule && !health.reason.is_empty() {
         text += &format!(": {}", health.reason);
     }
-    // From feature level 2, each condition's finding says what clears it.
+    // From feature level 2, the health line omits how a fault clears, because each node condition
+    // has its own line for that.
     if !health.latched || fleet.has_operations() {
         return text;
     }
@@ -214,7 +217,7 @@ fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
             format!("heartbeat timeout suspended while a circuit breaker is open; {seen}")
         }
         Liveness::Beating if is_overdue(fleet, node, now) => {
-            format!("silent, but not marked lost yet; {seen}")
+            format!("heartbeat overdue, but not marked lost yet; {seen}")
         }
         Liveness::Beating if fleet.last_seen(node.number).is_none() => seen,
         Liveness::Beating => format!("sending heartbeats; {seen}"),

@@ -1,12 +1,13 @@
-//! Describes operations, and why a broken node has none, from feature level 2 on.
+//! Describes a node's repair or other operation, or why a faulty node has none, from feature level
+//! 2 on.
 
 use navarch_fleet::{FleetState, LogTime, Node, Step};
 use navarch_proto::api::{Finding, OperationInfo, OperationStep};
 
 use super::{finding, log_time, relative_to, when};
 
-/// Returns the findings for the node's current operation. If there is none, returns the reason for
-/// that and the result of the last operation.
+/// Explains the node's current operation, such as a repair. If there is none, returns the reason
+/// for that and the result of the last operation.
 pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
     let mut gate = fleet.gate(now);
     let Some(operation) = node.operation() else {
@@ -39,11 +40,12 @@ fn finished(step: &OperationStep, now: LogTime) -> String {
     format!("{} {state} {at}{separator}{}", step.name, step.message)
 }
 
-/// Describes what the current step does or waits for, and until when.
+/// Describes what the current step of a node operation does or waits for, and until when.
 fn current(info: &OperationInfo, now: LogTime) -> String {
     let mut parts = vec![format!("{}: {}", info.step, info.message)];
     parts.extend(
-        (info.attempts > 0).then(|| format!("attempts that could not run: {}", info.attempts)),
+        (info.attempts > 0)
+            .then(|| format!("attempts in which the step could not run: {}", info.attempts)),
     );
     parts.extend(relative_to(info.next_at.as_ref(), now).map(|at| format!("this wait ends {at}")));
     parts.extend(
@@ -91,7 +93,7 @@ fn why_no_operation(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Str
         Some(pool) if fleet.pool_spec(pool).is_some_and(|spec| !spec.auto_replace) => {
             Some(format!("auto_replace is off in pool {pool}"))
         }
-        Some(pool) => Some(format!("its instance is not running in pool {pool}")),
+        Some(pool) => Some(format!("the node's instance is not running in pool {pool}")),
     };
     let is_confirmed =
         node.is_lost() || node.faults().any(|one| fleet.is_confirmed(node, one, now));
@@ -101,6 +103,6 @@ fn why_no_operation(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Str
         (true, Some(limit)) if !fleet.needs_refresh(node, now) => {
             format!("no remaining repair is both enabled and possible on this node, and {limit}")
         }
-        (true, _) => "the leader is about to evaluate the node again".to_owned(),
+        (true, _) => "the leader is about to decide whether the node needs a repair".to_owned(),
     })
 }

@@ -174,7 +174,8 @@ fn gates(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
     findings
 }
 
-/// Returns the active cooldowns: one finding, or one per direction if they differ.
+/// Describes a pool's active scaling cooldowns, with separate lines for scale-up and scale-down if
+/// they differ.
 fn cooldowns(cooldown: Cooldown, now: LogTime) -> Vec<Finding> {
     let ways = if cooldown.is_common() {
         vec![("scaling", cooldown.up)]
@@ -283,7 +284,7 @@ fn autoscaler(pool: &Pool, autoscalers: &Autoscalers) -> Option<Finding> {
     let text = match (here, last) {
         (None, None | Some(None)) => return None,
         (Some(here), Some(Some(last))) if here == last => format!("{here} (custom)"),
-        (Some(here), None) => format!("{here} (custom), which has made no decision yet"),
+        (Some(here), None) => format!("{here} (custom), which has made no scaling decision yet"),
         (Some(here), Some(None)) => {
             format!("{here} (custom); the last decision was made by the configured strategy")
         }

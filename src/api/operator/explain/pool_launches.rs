@@ -26,7 +26,7 @@ pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
         let next = if *until > now {
             format!("the next launch is {}", when(*until, now))
         } else {
-            "the next launch there is a single trial instance".to_owned()
+            "the next launch at that location is a single trial instance".to_owned()
         };
         let hint = match fleet.instance(last.as_str()).map(|one| one.failure) {
             Some(FailureKind::NotJoined) => {
@@ -69,8 +69,8 @@ pub(super) fn backoffs(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec
             entry.name == closed.key.provider.as_str()
                 && is_launched(entry, &closed.key.instance_type)
         };
-        // A backoff caused by a quarantined GPU applies to every market, such as spot and
-        // on-demand.
+        // If launches back off because the provider returned a machine with a quarantined GPU, the
+        // backoff applies to every purchase option, such as spot and on-demand.
         let applies =
             if backoff.bad_gpu { spec.providers.iter().any(is_entry) } else { of_pool(closed) };
         applies && backoff.until > now

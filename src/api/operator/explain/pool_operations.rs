@@ -1,5 +1,5 @@
-//! Describes a pool's operations, and its machines in maintenance or observe mode, from feature
-//! level 2 on.
+//! Describes a pool's repairs and other node operations, and its machines that are in maintenance
+//! or only monitored (observe mode), from feature level 2 on.
 
 use navarch_fleet::{Cause, FleetState, LogTime, OperationState, Pool, RolloutState};
 use navarch_proto::api::{Finding, OperationInfo, RolloutInfo};
@@ -13,8 +13,8 @@ use crate::operator::scale_pool::awaited_node;
 /// The maximum number of operations that are listed.
 const MAX_OPERATIONS: usize = 10;
 
-/// Lists the pool's operations, blocked ones first, and counts its machines in maintenance or
-/// observe mode.
+/// Lists the pool's node operations, blocked ones first, and counts its machines that are in
+/// maintenance or only monitored (observe mode).
 pub(super) fn findings(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
     if !fleet.has_operations() {
         return Vec::new();

@@ -5,7 +5,7 @@ use navarch_proto::{api::Finding, fleet::PoolSpec};
 
 use super::{conditions::not_ready, finding, when};
 
-/// The maximum number of nodes that are listed for each topic.
+/// The maximum number of nodes that a pool's explanation lists as unusable, or as still draining.
 const MAX_NODES: usize = 10;
 
 /// Reports the scheduler's current demand for nodes, and the waiting jobs that are excluded from

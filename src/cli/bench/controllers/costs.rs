@@ -24,16 +24,16 @@ struct Cost {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct Line {
     controller: &'static str,
-    /// Median CPU time per pass.
+    /// Median CPU time per controller run.
     cpu_ms: f64,
-    /// Maximum CPU time per pass.
+    /// Maximum CPU time per controller run.
     cpu_ms_max: f64,
-    /// Median wall-clock time per pass.
+    /// Median wall-clock time per controller run.
     wall_ms: f64,
 }
 
 impl Costs {
-    /// Records one pass of a controller.
+    /// Records the time of one reconciliation run of a controller.
     pub(super) fn add(&mut self, controller: &'static str, wall: Duration, processor: Duration) {
         self.by_controller.entry(controller).or_default().push(Cost { wall, processor });
     }
@@ -48,7 +48,7 @@ impl Costs {
         lines
     }
 
-    /// Returns the total cost of each round. Round N consists of every controller's Nth pass.
+    /// Returns the total time of each round. Round N consists of every controller's Nth run.
     fn rounds(&self) -> Vec<Cost> {
         let mut rounds: Vec<Cost> = Vec::new();
         for costs in self.by_controller.values() {

@@ -32,7 +32,7 @@ use super::{
 
 /// Initial wall-clock time of the fleet. The exact value is irrelevant.
 const START_MS: u64 = 1_750_000_000_000;
-/// Timeout for proposals, which complete immediately in the local group.
+/// Timeout for state changes, which the benchmark's in-process store commits immediately.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// TTL of the reported pool metrics: one hour, in milliseconds.
 const METRICS_TTL_MS: u64 = 3_600_000;
@@ -165,7 +165,7 @@ impl BenchFleet {
     }
 }
 
-/// Creates an in-process leader store and returns it with its session ID.
+/// Creates an in-process leader store and returns it with the ID of its leadership session.
 pub(in crate::bench) fn local_store(clock: &Clock) -> Result<(FleetStore, u64), String> {
     let (machine, views) = FleetMachine::new();
     let group = LocalGroup::new(Box::new(machine), 1, clock.clone());
@@ -175,7 +175,7 @@ pub(in crate::bench) fn local_store(clock: &Clock) -> Result<(FleetStore, u64), 
     Ok((store, session))
 }
 
-/// Proposes a command to the local group, which commits it synchronously.
+/// Proposes a state change to the in-process store, which commits it synchronously.
 pub(in crate::bench) fn propose(
     store: &FleetStore,
     kind: Kind,

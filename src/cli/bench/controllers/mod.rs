@@ -33,7 +33,7 @@ pub(crate) struct ControllersArguments {
     /// Number of pools, cycling through the autoscaling strategies; at most 1,000
     #[arg(long, default_value_t = 1_000, value_parser = super::count)]
     pools: usize,
-    /// Number of measured passes per controller
+    /// Number of measured reconciliation runs per controller
     #[arg(long, default_value_t = 20, value_parser = super::count)]
     passes: usize,
 }
@@ -46,7 +46,7 @@ impl ControllersArguments {
         let mut fleet = BenchFleet::build(self.nodes, self.pools).map_err(refused)?;
         let took = invocation.clock.now().since(begun).as_secs_f64();
         message(&format!(
-            "{} nodes and instances in {} pools, built in {took:.1} s",
+            "built a test fleet of {} nodes and instances in {} pools in {took:.1} s",
             self.nodes, self.pools
         ));
         fleet.passes(WARM_UP, &invocation.clock).await?;

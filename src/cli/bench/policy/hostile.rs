@@ -12,7 +12,8 @@ pub(super) struct Attack {
     condition: fn(usize) -> String,
 }
 
-/// Conditions that are expensive while staying within the length and depth limits.
+/// Health rule expressions that are slow to evaluate while staying within the length and depth
+/// limits.
 pub(super) const ATTACKS: [Attack; 12] = [
     Attack {
         name: "many comparisons",
@@ -138,8 +139,9 @@ fn sum(part: &str, times: usize) -> String {
     tree(part, "+", times)
 }
 
-/// Builds a condition with `times` history queries. It uses at most 64 distinct queries, because
-/// their number is limited and repeated queries are evaluated again anyway.
+/// Builds a rule expression that queries a node's event history `times` times. Only 64 of the
+/// queries are distinct, because a policy's distinct queries are limited and a repeated query is
+/// evaluated again anyway.
 fn history_queries(times: usize) -> String {
     let query =
         |number: usize| format!("history.distinct('xid', '{}s') == 777", 1_000 + number % 64);

@@ -63,7 +63,8 @@ impl PolicyArguments {
         for attack in hostile::ATTACKS {
             let Some(policy) = attack.costliest() else {
                 message(&format!(
-                    "skipping case `{}`: its policy fails validation at every size",
+                    "skipping worst-case benchmark `{}`: its generated health policy fails \
+                     validation at every size",
                     attack.name
                 ));
                 continue;

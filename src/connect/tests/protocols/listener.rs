@@ -80,7 +80,8 @@ async fn connections_over_the_limit_are_closed_immediately() {
     assert!(ends(&mut third).await);
     drop(first);
     let [(_, client), _] = clients();
-    // The slot is freed only after the server notices that the first connection has closed.
+    // The first connection counts toward the connection limit until the server notices that it has
+    // closed.
     let freed = async {
         while !healthy(&client, &server).await {
             tokio::task::yield_now().await;

@@ -67,7 +67,7 @@ async fn connect_stream_sends_one_frame_per_event_and_an_end_frame() {
 }
 
 #[tokio::test]
-async fn stream_failure_is_reported_in_the_end_frame() {
+async fn connect_stream_failure_is_reported_in_the_end_of_stream_frame() {
     let server = Server::start(Setup::default()).await;
     let cases: [(Vec<u8>, usize, &str); 8] = [
         (framed(0, br#"{"subject":"fail"}"#), 3, "data_loss"),
