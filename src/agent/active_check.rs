@@ -7,14 +7,15 @@ use navarch_proto::api::NodeCommand;
 
 use super::{Diagnostic, command_history::Outcome, repair, shared::Shared};
 
-/// How often the agent asks whether the check has been canceled.
+/// How often the agent asks the control plane whether the running active check has been canceled.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) fn is_check(command: &NodeCommand) -> bool {
     command.parameters.get("for").is_some_and(|purpose| purpose == "check")
 }
 
-/// Validates the command's parameters. Returns the program's environment and its time limit.
+/// Validates the parameters of a command to run an active check. Returns the environment variables
+/// and the time limit for the check's program.
 fn settings(command: &NodeCommand) -> Option<(Vec<(&'static str, String)>, Duration)> {
     let parameter = |name: &str| command.parameters.get(name);
     let is_host = |host: &str| {
@@ -69,7 +70,8 @@ pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagno
             // link.
             true => Outcome::failed(format!("the active check timed out after {limit:?}")),
             false => Outcome::could_not_run(format!(
-                "the program was killed after {own_limit:?}; raise the agent's --diagnostic-timeout to the check's timeout"
+                "the active check's program was killed after {own_limit:?}; raise the agent's \
+                 --diagnostic-timeout to the check's timeout"
             )),
         }),
         () = canceled => Outcome::could_not_run("the check was canceled"),

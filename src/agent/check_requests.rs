@@ -2,9 +2,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-/// Lets other loops request a report of the health checks, and delay it after a repair.
+/// Lets the agent's loops request a report of health check results, and delays that report after a
+/// repair.
 ///
-/// The group verifies a repair with the first check results that arrive after the repair is
+/// The control plane verifies a repair with the first check results that arrive after the repair is
 /// acknowledged. Those results must therefore be sent after the health events that show whether the
 /// fault remains.
 #[derive(Default)]
@@ -34,13 +35,14 @@ impl CheckRequests {
         self.changed.notify_one();
     }
 
-    /// Returns whether a report was requested since the last call.
+    /// Returns whether an immediate health report was requested since the last call.
     pub(super) fn take_request(&self) -> bool {
         std::mem::take(&mut self.lock().is_requested)
     }
 
-    /// Requests a health report that lists only the cloud notices. It omits check results, because
-    /// every reported check failure counts toward `unhealthy_after`.
+    /// Requests a health report that lists only the cloud's interruption and maintenance notices.
+    /// The report omits check results, because every reported check failure counts toward
+    /// `unhealthy_after`.
     pub(super) fn request_notices(&self) {
         self.lock().has_notice_change = true;
         self.changed.notify_one();
@@ -51,8 +53,9 @@ impl CheckRequests {
         std::mem::take(&mut self.lock().has_notice_change)
     }
 
-    /// Delays check results until [`Self::polled_after`] is called for this repair. Returns once
-    /// any results that are already in flight have been sent.
+    /// Records a new repair, and delays health check results until [`Self::polled_after`] reports
+    /// that GPU faults were polled again. Returns once any results that are already in flight have
+    /// been sent.
     pub(super) async fn hold_for_repair(&self) {
         self.lock().repair += 1;
         drop(self.sending.lock().await);
@@ -96,7 +99,7 @@ impl CheckRequests {
         (state.polled == state.repair).then_some(state.repair)
     }
 
-    /// Waits until a report may have been requested.
+    /// Waits until a health report may have been requested. The caller must check for a request.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
     }

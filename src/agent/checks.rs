@@ -22,11 +22,11 @@ struct XidView {
     dropped: u64,
 }
 
-/// Runs every health check that the group has configured and returns the results.
+/// Runs every health check that the control plane has configured and returns the results.
 pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<HealthCheckResult> {
     let source = shared.probe.source();
-    // The driver may start or stop during sampling, so check it before and after. A driver failure
-    // must not be blamed on a GPU.
+    // Query the driver's state both before and after reading GPU metrics. The driver may start or
+    // stop in between, and a driver failure must not be blamed on a GPU.
     let fault = source.driver_fault();
     let sample = shared.probe.sample().await;
     let hung_for = shared.probe.hung_for();
@@ -46,7 +46,7 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
     let checks = settings.checks.iter().map(|name| {
         let (status, message) = match name.as_str() {
             "boot" | "nvml" if let Some(result) = &without_driver => result.clone(),
-            "boot" | "nvml" if let Some(result) = undecided(&sample, hung_for) => result,
+            "boot" | "nvml" if let Some(result) = unknown_while_slow(&sample, hung_for) => result,
             "boot" => boot(&sample, expected),
             "nvml" => driver(&sample, source.name(), expected),
             "xid" => xid(&view),
@@ -96,9 +96,9 @@ fn no_driver(kind: DriverFaultKind, down: &DriverDown) -> (HealthStatus, String)
     }
 }
 
-/// Returns the result of the `boot` and `nvml` checks while samples have timed out for less than
-/// [`DRIVER_GRACE`]. A busy driver can be slow, so a timeout alone is not a fault.
-fn undecided(
+/// Returns an `Unknown` result for the `boot` and `nvml` checks if GPU queries have been timing out
+/// for less than [`DRIVER_GRACE`]. A busy driver can be slow, so a timeout alone is not a fault.
+fn unknown_while_slow(
     sample: &Result<Vec<GpuMetrics>, GpuError>,
     hung_for: Option<Duration>,
 ) -> Option<(HealthStatus, String)> {
@@ -211,11 +211,11 @@ mod tests {
     #[case(Some(0), Some(HealthStatus::Unknown))]
     #[case(Some(599), Some(HealthStatus::Unknown))]
     #[case(Some(600), None)]
-    fn gpu_health_is_unknown_only_during_the_first_ten_minutes_of_driver_timeouts(
+    fn driver_timeouts_count_as_unknown_gpu_health_until_they_have_lasted_ten_minutes(
         #[case] hung_seconds: Option<u64>,
         #[case] status: Option<HealthStatus>,
     ) {
-        let result = undecided(&hung(), hung_seconds.map(Duration::from_secs));
+        let result = unknown_while_slow(&hung(), hung_seconds.map(Duration::from_secs));
         assert_eq!(result.map(|(status, _)| status), status);
     }
 

@@ -11,8 +11,8 @@ use super::{
 /// Interval at which the GPU source is polled for events.
 const COLLECT_EVERY: Duration = Duration::from_millis(500);
 
-/// Moves GPU events into the outbox, independently of the other loops and of the connection to the
-/// group.
+/// Moves GPU events into the outbox (the queue of unsent health events), even while the control
+/// plane is unreachable or the agent's other loops are waiting.
 struct Collector {
     counters: Counters,
     /// A batch that the outbox rejected because its write queue was full. It is retried on the next

@@ -11,10 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use super::AgentError;
 
-/// Maximum size of the command history. The group stores and delivers at most 100 commands per
-/// node.
+/// Maximum size of the command history. The control plane stores and delivers at most 100 commands
+/// per node.
 const MAX_ENTRIES: usize = 128;
-/// Maximum size in bytes of a command's output and of its error text. It matches the group's limit.
+/// Maximum size in bytes of a command's output and of its error text. It matches the control
+/// plane's limit.
 pub(super) const MAX_TEXT: usize = 64 << 10;
 
 /// The result of a node command.
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn interrupted_command_keeps_its_start_time() {
+    fn command_resumed_after_an_agent_restart_keeps_its_original_start_time() {
         let directory = tempfile::tempdir().unwrap();
         let open = || CommandHistory::open(Some(directory.path())).unwrap();
         assert_eq!(open().begin("a", 1_000).unwrap(), Duration::ZERO);
@@ -208,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn full_history_evicts_oldest_command() {
+    fn full_command_history_evicts_the_oldest_command() {
         let mut history = CommandHistory::open(None).unwrap();
         for number in 0..=MAX_ENTRIES {
             history.begin(&number.to_string(), 0).unwrap();

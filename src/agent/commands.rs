@@ -82,7 +82,8 @@ async fn execute_all(
         if let Err(error) = acknowledged {
             let id = &command.command_id;
             tracing::warn!(command = id, %error, "failed to acknowledge command; it will be redelivered");
-            // Skip the remaining commands to preserve the execution order.
+            // Stop after a failed acknowledgment, so that later commands do not run before the
+            // unacknowledged command is redelivered.
             return false;
         }
         if command.r#type() == NodeCommandType::Terminate {
@@ -138,7 +139,8 @@ async fn outcome(
     let work = Box::pin(execute(shared, command, elapsed));
     let outcome = match shared.until_stopped(work).await {
         Some(outcome) => outcome,
-        // A reboot also stops the agent, so an interrupted repair has not failed.
+        // Report no failure for an interrupted command that is safe to repeat. For example, a
+        // successful reboot also stops the agent.
         None if is_repeatable => return None,
         None => Outcome::could_not_run("the agent was stopped while running this command"),
     };
@@ -216,7 +218,7 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
     }
 }
 
-/// Reports a command's outcome to the group. A `NotFound` response counts as success.
+/// Reports a command's outcome to the control plane. A `NotFound` response counts as success.
 async fn acknowledge(
     shared: &Shared,
     command: &NodeCommand,
@@ -247,7 +249,8 @@ async fn acknowledge(
             Err(error) if error.failure() != Failure::NotFound => Err(error),
             Ok(_) | Err(_) => Ok(()),
         },
-        // The command stays queued, and the next agent process on this node acknowledges it.
+        // The agent is stopping. The unacknowledged command stays queued, and the next agent
+        // process on this node acknowledges it.
         () = end => Ok(()),
     }
 }

@@ -15,8 +15,8 @@ use super::{
 /// The node's identity and the agent's settings. [`AgentConfig::new`] provides the defaults.
 #[derive(Clone)]
 pub struct AgentConfig {
-    /// The provider's ID for the machine. The group uses it to match the node to its instance
-    /// record.
+    /// The provider's ID for the machine. The control plane uses it to match the node to its
+    /// instance record.
     pub node_id: String,
     /// Name of the provider that launched the machine. May be empty.
     pub provider: String,
@@ -76,8 +76,9 @@ impl AgentConfig {
         }
     }
 
-    /// Returns the configured labels, plus those that state the agent's pool, repairs, programs and
-    /// version. These override configured labels of the same name.
+    /// Returns the configured labels, plus built-in labels for the node's pool, its available
+    /// repairs and diagnostics, and the agent's version. Built-in labels override configured labels
+    /// of the same name.
     pub(super) fn all_labels(&self) -> BTreeMap<String, String> {
         let mut labels = self.labels.clone();
         let repairs = RepairAction::ALL.map(RepairAction::name).into_iter();
@@ -92,8 +93,8 @@ impl AgentConfig {
         let programs: Vec<_> = names.filter(|name| RepairAction::named(name).is_none()).collect();
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let runs_checks = if programs.is_empty() { "" } else { "true" }.to_owned();
-        // These labels only enable rollouts and active checks, so they are omitted if they would
-        // make the registration exceed a label limit.
+        // The labels for the agent's version and capabilities are needed only by rollouts and
+        // active checks, so omit any that would make the registration exceed a label limit.
         for (key, value) in [
             (AGENT_LABEL, version),
             (PROGRAMS_LABEL, programs.join(",")),
@@ -109,11 +110,12 @@ impl AgentConfig {
 }
 
 /// Returns client options for an agent: stick to one replica, send infrequent keepalives, and keep
-/// retrying while the group is unreachable.
+/// retrying while the control plane is unreachable.
 pub fn client_options(clock: Clock, spawner: Arc<dyn Spawner>) -> ClientOptions {
     ClientOptions {
         balance: Balance::Sticky,
-        // Longer than the default heartbeat interval, so that heartbeats make pings unnecessary.
+        // The keepalive period exceeds the default heartbeat interval, so that heartbeats make
+        // pings unnecessary.
         keepalive: Duration::from_secs(40),
         unreachable_after: None,
         ..ClientOptions::new(clock, spawner)

@@ -1,5 +1,5 @@
 //! The agent's credential. The agent authenticates with its startup token, which may be shared with
-//! other nodes, until the group accepts a per-node secret.
+//! other nodes, until the control plane accepts a per-node secret.
 
 use std::{
     io,
@@ -14,7 +14,7 @@ use tonic::Code;
 
 use super::{AgentError, secret_files::SecretFiles};
 
-/// The credential that the agent uses for its calls to the group.
+/// The credential that the agent uses for its calls to the control plane.
 pub(super) struct Credential {
     base: Client,
     /// The node ID, percent-encoded.
@@ -33,7 +33,7 @@ pub(super) struct NodeSecret {
     pub(super) client: Client,
     pub(super) hash: Vec<u8>,
     secret: String,
-    /// Whether the group has accepted this secret.
+    /// Whether the control plane has accepted this secret.
     is_accepted: bool,
 }
 
@@ -83,7 +83,8 @@ impl Credential {
         self.uses_node_secret() && error.code() == Code::Unauthenticated
     }
 
-    /// Returns the hash of the node secret to send to the group. It is empty if there is no secret.
+    /// Returns the hash of the node secret to send to the control plane. It is empty if there is no
+    /// secret.
     pub(super) fn hash(&self) -> Vec<u8> {
         self.node_secret
             .as_ref()
@@ -91,20 +92,21 @@ impl Credential {
             .unwrap_or_default()
     }
 
-    /// Switches to the node secret if the group accepted it, and to the startup token otherwise.
+    /// Switches to the node secret if the control plane accepted it, and to the startup token
+    /// otherwise.
     pub(super) fn set_secret_accepted(&self, is_accepted: bool) {
         let Some(node_secret) = &self.node_secret else { return };
         if is_accepted && let Err(error) = node_secret.files.keep_offered() {
-            // A failed rename is harmless. After a restart, the agent tries the startup token and
-            // then the same secret again.
+            // Failing to rename the secret's file is harmless. After a restart, the agent
+            // authenticates with the startup token and offers the same secret again.
             tracing::warn!(%error, "the replica group accepted the new node secret, but its file could not be renamed; the \
                  secret will be offered again after a restart");
         }
         node_secret.write(|current| current.is_accepted = is_accepted);
     }
 
-    /// Returns the previous node secrets, newest first. A group that was restored from a backup may
-    /// accept one of them.
+    /// Returns the previous node secrets, newest first. A control plane that was restored from a
+    /// backup may accept one of them.
     pub(super) fn earlier(&self) -> Vec<NodeSecret> {
         let Some(node_secret) = &self.node_secret else { return Vec::new() };
         let earlier = node_secret.files.earlier().into_iter();

@@ -129,7 +129,8 @@ fn check_outcome(mut ended: ProgramEnd) -> Outcome {
     // Truncated output cannot count as a pass, because the dropped part may report data errors.
     if ended.status.success() && ended.output.len() > MAX_CHECK_OUTPUT {
         return Outcome::could_not_run(format!(
-            "the program printed more than {} MiB; make it print less, for example with a lower NCCL_DEBUG",
+            "the active check's program printed more than {} MiB; make it print less, for example \
+             with a lower NCCL_DEBUG",
             MAX_CHECK_OUTPUT >> 20
         ));
     }
@@ -147,7 +148,8 @@ fn check_outcome(mut ended: ProgramEnd) -> Outcome {
 /// Cuts the middle out of a long output. A quarter of what is kept is from the start, and the rest
 /// is from the end.
 fn keep_both_ends(output: &mut Vec<u8>) {
-    // Leave a margin, because a cut can split a UTF-8 character, whose replacement is longer.
+    // Truncate to slightly below the size limit, because a split UTF-8 character becomes a longer
+    // replacement character.
     const MAX_KEPT_BYTES: usize = MAX_TEXT - 256;
     if output.len() > MAX_KEPT_BYTES {
         let middle = MAX_KEPT_BYTES / 4..output.len() - MAX_KEPT_BYTES / 4 * 3;
@@ -266,7 +268,8 @@ mod tests {
         let outcome = shell("env; pwd", LONG).await;
         assert!(outcome.output.contains("NAVARCH_COMMAND_ID=command-7\n"), "{}", outcome.output);
         assert!(outcome.output.ends_with("\n/\n"), "{}", outcome.output);
-        // Cargo sets many `CARGO*` variables in the test process.
+        // The diagnostic must not inherit the `CARGO*` variables that Cargo sets in the test
+        // process.
         assert!(!outcome.output.contains("CARGO"), "{}", outcome.output);
     }
 

@@ -51,9 +51,9 @@ fn outcome(answer: &str) -> Outcome {
     match last.strip_prefix(STATUS).map(str::trim) {
         Some("0") => Outcome::succeeded(output),
         Some(status) => Outcome::exited(format!("exit status {status}: {output}"), output),
-        None => {
-            Outcome::could_not_run(format!("the response ended without an exit status: {text}"))
-        }
+        None => Outcome::could_not_run(format!(
+            "the diagnostic socket's response ended without an exit status: {text}"
+        )),
     }
 }
 

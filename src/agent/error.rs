@@ -9,14 +9,14 @@ pub enum AgentError {
     /// The configuration has no node id.
     #[error("the node id is empty; set --node-id to the provider's id for this machine")]
     NoNodeId,
-    /// The group permanently rejected the node's registration.
+    /// The control plane permanently rejected the node's registration.
     #[error(
         "node {node_id} cannot register: {source}; check the node id and NAVARCH_AUTH_TOKEN or NAVARCH_AGENT_TOKEN"
     )]
     Refused {
         /// The ID of the rejected node.
         node_id: String,
-        /// The error that the group returned.
+        /// The error that the control plane returned.
         source: CallError,
     },
     /// The state directory cannot be read or written.

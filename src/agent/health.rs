@@ -15,7 +15,8 @@ use super::{
 
 /// Maximum number of events in one health report.
 const MAX_BATCH: usize = 500;
-/// Events that arrive within this time after an event are sent in the same report.
+/// How long the agent waits after a health event, so that further events are sent in the same
+/// report.
 const COALESCE: Duration = Duration::from_millis(200);
 /// Timeout for one health report. A retry sends the same events with the same request ID.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,9 +36,9 @@ struct Reporter {
     not_before: Instant,
     backoff: Backoff,
     first: bool,
-    /// Whether the last checks found a problem that the group has not acknowledged.
+    /// Whether the last checks found a problem that the control plane has not acknowledged.
     has_unsent_problem: bool,
-    /// The sequence number of the latest repair after which all health events were reported.
+    /// The sequence number of the latest repair for which all queued health events have been sent.
     repair: u64,
     recent: RecentEvents,
 }
@@ -71,7 +72,8 @@ impl Reporter {
         if shared.check_requests.take_notice_request() {
             let request =
                 ReportHealthRequest { notices: shared.notice_set(), ..Default::default() };
-            // If this report fails, the cloud notices are sent with the next health check results.
+            // If the report of the cloud's notices fails, they are sent with the next health check
+            // results.
             let _ = report(shared, request, None).await;
         }
         let released = shared.check_requests.released_repair();
@@ -104,7 +106,7 @@ impl Reporter {
             // Report unsent health problems immediately. Once heartbeats resume, the control plane
             // treats the node as healthy until it receives such a report.
             () = shared.outage.recovered() => {
-                self.pace(shared, true);
+                self.update_backoff(shared, true);
                 if self.has_unsent_problem {
                     self.due = shared.clock.now();
                 }
@@ -120,13 +122,14 @@ impl Reporter {
         if !events.is_empty() {
             let request = ReportHealthRequest { events, ..Default::default() };
             let delivered = report(shared, request, None).await.is_ok();
-            if !self.pace(shared, delivered) {
+            if !self.update_backoff(shared, delivered) {
                 return false;
             }
         }
         shared.check_requests.set_repaired_ms(None);
         let _ = shared.clock.timeout(WRITE_TIMEOUT, shared.outbox.written()).await;
-        // Allow one extra batch of events, because the first may be a retry that is not full.
+        // Send at most the batches that the queued events need, plus one, because the first batch
+        // may be a retry that is not full.
         for _ in 0..=shared.outbox.counts().0.div_ceil(MAX_BATCH) {
             if !self.report_batch(shared).await {
                 return false;
@@ -138,11 +141,12 @@ impl Reporter {
     /// Reports one batch of events. After a failure, backs off and returns `false`.
     async fn report_batch(&mut self, shared: &Shared) -> bool {
         let delivered = report_events(shared, &mut self.recent).await;
-        self.pace(shared, delivered)
+        self.update_backoff(shared, delivered)
     }
 
-    /// Sets the time of the next event report, and returns `delivered`.
-    fn pace(&mut self, shared: &Shared, delivered: bool) -> bool {
+    /// Delays the next event report by a backoff if the last report was not `delivered`, and resets
+    /// the backoff otherwise. Returns `delivered`.
+    fn update_backoff(&mut self, shared: &Shared, delivered: bool) -> bool {
         self.not_before = match delivered {
             true => {
                 self.backoff.reset();
@@ -155,8 +159,8 @@ impl Reporter {
 }
 
 /// Reports the oldest queued events. Returns `true` if they were acknowledged or the queue is
-/// empty. Events are sent without check results, because the group deduplicates a retry by request
-/// ID and would discard any new results in it.
+/// empty. Events are sent without check results, because the control plane deduplicates a retry by
+/// request ID and would discard any new results in it.
 async fn report_events(shared: &Shared, recent: &mut RecentEvents) -> bool {
     let Some(batch) = shared.outbox.batch(MAX_BATCH) else { return true };
     let request = ReportHealthRequest { events: batch.events.clone(), ..Default::default() };
@@ -257,7 +261,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn health_checks_rerun_immediately_after_an_outage_only_if_a_problem_is_unreported() {
+    async fn agent_rechecks_health_on_reconnect_only_if_it_has_an_unreported_problem() {
         let clock = Clock::fake(FakeClock::new(0));
         let shared = crate::heartbeat::tests::node(&clock, &Default::default());
         let (now, later) = (clock.now(), clock.now() + BACKOFF_RANGE.1);

@@ -24,8 +24,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Number of consecutive heartbeat failures before a warning is logged. A single failure is normal
 /// during an election.
 const WARN_AFTER_FAILURES: u32 = 3;
-/// Maximum delay of the next heartbeat after another call reported the node as unknown. The
-/// heartbeat's response determines whether the node must re-register.
+/// The agent sends a heartbeat within this time after another call fails because a replica does not
+/// know the node. The heartbeat's response determines whether the node must re-register.
 const REGISTRATION_CHECK_DELAY: Duration = Duration::from_secs(10);
 
 /// Sends heartbeats until the agent stops.
@@ -103,15 +103,15 @@ fn replica_timeout(failures: u32) -> Duration {
 /// heartbeat's timeout.
 async fn call_options(shared: &Shared, failures: u32) -> CallOptions {
     let timeout = (shared.settings().heartbeat / 10).min(PROBE_TIMEOUT);
-    // Skip the readiness probe if a short heartbeat interval would give it no more time than the
-    // heartbeat itself.
+    // Probing for a ready replica helps only if the probe's timeout exceeds the heartbeat's
+    // timeout, which is not the case with a short heartbeat interval.
     let is_ready =
         failures > 0 && timeout > LONGEST_CALL && shared.client().find_ready_replica(timeout).await;
     let attempt_timeout = if is_ready { LONGEST_CALL } else { replica_timeout(failures) };
     CallOptions { attempt_timeout, ..CallOptions::within(LONGEST_CALL) }
 }
 
-/// Sends one heartbeat and returns whether the group responded. `failures` is the number of
+/// Sends one heartbeat and returns whether the control plane responded. `failures` is the number of
 /// consecutive failures so far.
 async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -> bool {
     let options = call_options(shared, failures).await;

@@ -106,8 +106,8 @@ async fn heartbeats_follow_the_configured_interval_and_missed_heartbeats_are_not
         let number = heartbeats.borrow().len();
         heartbeats.borrow_mut().push((clock.now().since(origin).as_secs_f64(), failures));
         match number {
-            // The group is unreachable for two heartbeats, each of which times out after one
-            // second.
+            // The control plane is unreachable for two heartbeats, each of which times out after
+            // one second.
             3 | 4 => {
                 clock.sleep(LONGEST_CALL).await;
                 false
@@ -121,7 +121,8 @@ async fn heartbeats_follow_the_configured_interval_and_missed_heartbeats_are_not
                 clock.sleep(Duration::from_secs(10)).await;
                 true
             }
-            // Another call reports the node as unknown while the interval is long.
+            // During a long heartbeat interval, another call fails because a replica does not know
+            // the node.
             10 => {
                 shared.next_interval(3_600_000);
                 shared.may_be_forgotten(1, None);
@@ -173,7 +174,7 @@ async fn after_a_failed_heartbeat_the_agent_tries_every_replica_for_the_next_hea
 }
 
 /// Returns the times at which heartbeats reach the leader. The nodes start within `spread`, and the
-/// group has no leader from `begin` to `healed`.
+/// control plane has no leader from `begin` to `healed`.
 async fn arrivals(spread: Duration, (begin, healed): (Duration, Duration)) -> Vec<Instant> {
     let fake = FakeClock::settling(0, 3);
     let (clock, stop) = (Clock::fake(Arc::clone(&fake)), CancellationToken::new());
@@ -217,8 +218,9 @@ fn peak(arrivals: &[Instant], from: Instant) -> f64 {
     busiest.unwrap() as f64 * INTERVAL.as_secs_f64() / f64::from(NODES)
 }
 
-/// Heartbeats that waited for a leader arrive together with those of the next second, which doubles
-/// the rate. The threshold leaves room for random variation.
+/// Heartbeats that waited for a leader arrive together with the regular heartbeats of the next
+/// second, which doubles the rate. The limit of three times the normal rate leaves room for random
+/// variation.
 #[tokio::test(flavor = "current_thread")]
 async fn heartbeat_rate_after_outage_peaks_below_three_times_the_normal_rate() {
     let origin = Clock::fake(FakeClock::new(0)).now();

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cloud_init_instance_id_is_used_only_on_aws() {
+    fn cloud_init_instance_id_is_used_as_node_id_on_aws_but_not_on_other_clouds() {
         let data =
             |cloud: &str| format!(r#"{{"v1":{{"cloud_name":"{cloud}","instance_id":"i-0a"}}}}"#);
         assert_eq!(from_cloud_init(&data("aws")).as_deref(), Some("i-0a"));

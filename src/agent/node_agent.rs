@@ -23,7 +23,8 @@ use super::{
     state_dir::StateDir,
 };
 
-/// The per-node process that reports the node's state to the group and executes its commands.
+/// The per-node process that reports the node's state to the control plane and executes its
+/// commands.
 pub struct Agent {
     config: AgentConfig,
     client: Client,
@@ -32,12 +33,12 @@ pub struct Agent {
     notices: Option<NoticeSource>,
     dcgm: Option<PathBuf>,
     machine: Option<MachineOptions>,
-    /// See [`Agent::for_load_test`].
+    /// The secret directory and the GPU polling interval set by [`Agent::for_load_test`].
     load_test: Option<(PathBuf, Duration)>,
 }
 
 impl Agent {
-    /// Creates an agent that calls the group through `client`. Build the client with
+    /// Creates an agent that calls the control plane through `client`. Build the client with
     /// [`super::client_options`].
     pub fn new(
         config: AgentConfig,
@@ -69,15 +70,17 @@ impl Agent {
         Self { dcgm: Some(dcgmi), ..self }
     }
 
-    /// Enables the checks of the whole machine.
+    /// Enables the health checks of the machine's network ports, NVLinks, PCIe links, memory and
+    /// disks, and any custom checks.
     #[must_use]
     pub fn with_machine_checks(self, options: MachineOptions) -> Self {
         Self { machine: Some(options), ..self }
     }
 
-    /// Lets thousands of agents share a process without changing their calls. The node's secret is
-    /// kept in `secret_dir`, because a state directory needs a thread, and GPU events are collected
-    /// at most once per `local_interval`.
+    /// Reduces the agent's resource use, so that a load test can run thousands of agents in one
+    /// process with unchanged API calls. The node's secret is kept in `secret_dir`, which avoids
+    /// the writer thread of a state directory. GPU events are collected at most once per
+    /// `local_interval`.
     #[must_use]
     #[doc(hidden)]
     pub fn for_load_test(self, secret_dir: PathBuf, local_interval: Duration) -> Self {
@@ -88,8 +91,8 @@ impl Agent {
     /// In-flight calls then have at most 1.5 s to finish.
     ///
     /// # Errors
-    /// Fails if the configuration is invalid, the group permanently rejects the node, or health
-    /// events can no longer be stored.
+    /// Fails if the configuration is invalid, the control plane permanently rejects the node, or
+    /// health events can no longer be stored.
     pub async fn run(self, stop: CancellationToken) -> Result<(), AgentError> {
         self.run_boxed(stop).await
     }
@@ -117,8 +120,8 @@ impl Agent {
         let shared = self.shared(claim, stop)?;
         let serving = async {
             let served = serve(&shared, history).await;
-            // Stop the collector too, even if registration failed and the other loops never
-            // started.
+            // Stop the GPU event collector, which runs even if registration failed and the agent's
+            // other loops never started.
             shared.stop.cancel();
             served
         };

@@ -28,7 +28,8 @@ impl NoticeDates {
         Self { path, boot, dates: saved.unwrap_or_default().dates }
     }
 
-    /// Returns the date of a notice, which is `estimate_ms` if the notice is new.
+    /// Returns the saved date of a cloud interruption or maintenance notice. A new notice gets the
+    /// date `estimate_ms`.
     pub(super) fn keep(&mut self, kind: &str, estimate_ms: u64) -> u64 {
         if let Some(date_ms) = self.dates.get(kind) {
             return *date_ms;

@@ -16,7 +16,8 @@ const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// ("Handling GPU host maintenance events").
 const GCP_PREEMPTED_MS: u64 = 30_000;
 const GCP_MAINTENANCE_MS: u64 = 3_600_000;
-/// The kinds of notice, as reported in the metric `notice`. Each has its own endpoint.
+/// The kinds of cloud notice, as named in a health event's `notice` metric. Each kind has its own
+/// metadata service endpoint.
 const RECLAIM: &str = "reclaim";
 const MAINTENANCE: &str = "maintenance";
 /// Google's endpoint for advance maintenance notices. `NONE_YET` is its response if there are none.
@@ -53,13 +54,14 @@ pub(super) struct NoticeReader {
     /// The AWS IMDSv2 session token. Empty if none has been fetched or it has expired.
     token: String,
     dates: NoticeDates,
-    /// The notices of the reclaim and maintenance endpoints. `None` until the endpoint was read.
+    /// The latest notices from the metadata endpoints for interruptions and for maintenance. Each
+    /// is `None` until its endpoint has been read.
     known: [Option<Vec<Notice>>; 2],
     /// Google Cloud's advance maintenance notice, which not every machine type provides.
     upcoming: Option<Notice>,
 }
 
-/// The notices in one response, and the problems of its malformed entries.
+/// The notices in one metadata service response, and the parse errors of any malformed entries.
 #[derive(Default)]
 struct Listing {
     notices: Vec<Notice>,
@@ -179,7 +181,8 @@ impl NoticeReader {
             self.dates.withdraw(kind);
             return Ok(Listing::default());
         }
-        // Google Cloud names no time, so the notice period starts when the notice is first observed.
+        // Google Cloud's notice includes no time, so count the notice period from when the agent
+        // first observed the notice.
         let at_ms = self.dates.keep(kind, now_ms + wait_ms);
         let notice = Notice { kind, at_ms, summary: summary.to_owned(), ..Notice::default() };
         Ok(Listing { notices: vec![notice], problems: Vec::new() })

@@ -86,7 +86,8 @@ pub(super) async fn run(shared: &Shared) {
         }
         let events = current.difference(&reported).map(|notice| event(notice, now_ms)).collect();
         let batch = EventBatch { events, ..EventBatch::by(EventSource::Cloud) };
-        // If the outbox is full, the next poll finds the same notices again.
+        // If the event queue is full, the notices are not lost, because the next poll finds them
+        // again.
         if shared.outbox.try_add(batch).is_ok() {
             reported = current;
         }

@@ -12,8 +12,8 @@ use super::shared::jittered;
 /// The number of consecutive failed heartbeats that indicates an outage. One failure is normal
 /// during an election.
 const MIN_FAILURES: u32 = 2;
-/// The longest time that other calls wait for a successful heartbeat. They have longer timeouts,
-/// and may succeed although every heartbeat fails.
+/// The longest time that command polls and health reports wait for a successful heartbeat. Those
+/// calls have longer timeouts, and may succeed although every heartbeat fails.
 const MAX_WAIT: Duration = Duration::from_secs(300);
 
 /// Detects a control plane outage from consecutive heartbeat failures.

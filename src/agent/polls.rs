@@ -82,7 +82,8 @@ impl Poller {
         shared.outage.wait(&shared.clock).await;
         let (registrations, started) = (shared.settings().registrations, shared.clock.now());
         let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
-        // The first poll has a random length, so that nodes that start together spread out.
+        // The first long poll has a random duration, so that nodes that start together do not keep
+        // polling at the same time.
         let timeout = if self.successes == 0 { jittered(self.limit, 0.1) } else { self.limit };
         let options = CallOptions { tries: 1, ..CallOptions::within(timeout.max(MIN_POLL)) };
         let client = shared.client();
@@ -96,7 +97,8 @@ impl Poller {
                 self.succeeded();
                 Some(answer.message.commands)
             }
-            // The node's secret was rotated during the poll.
+            // `Aborted` means that the node's secret was rotated during the poll, which is not a
+            // failure.
             Err(error) if error.code() == Code::Aborted => Some(Vec::new()),
             Err(error) => {
                 if shared.is_unknown(&error) {

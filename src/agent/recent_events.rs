@@ -5,7 +5,7 @@ use navarch_proto::{api::HealthEvent, timestamp::to_unix_ms};
 /// The maximum number of delivered health events that are kept for resending after a repair.
 const KEPT: usize = 64;
 
-/// The latest events that the group has received.
+/// The latest events that the control plane has received.
 ///
 /// The acknowledgment of a repair clears the faults that were reported before it. A fault that
 /// returned between the repair and its acknowledgment must therefore be reported again.

@@ -15,13 +15,14 @@ use super::{
 
 /// Initial and maximum backoff after a failed registration.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-/// Timeout for one registration. It limits how many calls pile up while the group has no leader.
+/// Timeout for one registration. It limits how many calls pile up while the control plane has no
+/// leader.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum random delay before re-registering if the group did not specify one. It spreads out the
-/// fleet's registrations.
+/// Maximum random delay before re-registering if the control plane did not specify one. It spreads
+/// out the fleet's registrations.
 const MAX_JITTER: Duration = Duration::from_secs(10);
-/// Upper bound on the re-registration delay that the group specifies, so that a bad value cannot
-/// keep a node unregistered.
+/// Upper bound on the re-registration delay that the control plane specifies, so that a bad value
+/// cannot keep a node unregistered.
 const MAX_REGISTER_DELAY: Duration = Duration::from_secs(900);
 /// Interval at which the agent checks whether its last registration is outdated.
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
@@ -57,8 +58,8 @@ pub(super) async fn first(shared: &Shared) -> Result<Registered, AgentError> {
     Ok(Registered::default())
 }
 
-/// Re-registers the node whenever its registration is outdated or the group no longer knows the
-/// node.
+/// Re-registers the node whenever its registration is outdated or the control plane no longer knows
+/// the node.
 pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
     let mut last = shared.clock.now();
     loop {
@@ -68,7 +69,7 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
             () = shared.until_forgotten() => true,
             () = until_outdated(shared, &registered) => false,
         };
-        if is_forgotten && !wait_for_turn(shared, last).await {
+        if is_forgotten && !delay_registration(shared, last).await {
             return;
         }
         // When an existing registration is updated, the earlier GPU list is resent, so that a GPU
@@ -104,7 +105,7 @@ async fn until_outdated(shared: &Shared, registered: &Registered) {
 
 /// Delays re-registration, so that a node registers at most once per heartbeat interval. Returns
 /// `false` if the agent stops first.
-async fn wait_for_turn(shared: &Shared, last: Instant) -> bool {
+async fn delay_registration(shared: &Shared, last: Instant) -> bool {
     tracing::warn!(node = shared.config.node_id, "the control plane has no record of this node");
     let Settings { heartbeat: interval, register_after, .. } = shared.settings();
     let since = shared.clock.now().since(last);
@@ -115,8 +116,9 @@ async fn wait_for_turn(shared: &Shared, last: Instant) -> bool {
 
 async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut Backoff) {
     let mut wait = backoff.next_delay(rand::random());
-    // An agent that lost its secret may register once its node's heartbeats time out. It must not
-    // back off past that time, because the group restarts the machine of a lost node.
+    // An agent that lost its secret is rejected until its node's heartbeat timeout expires. Retry
+    // no later than that, because the control plane then considers the node lost and restarts the
+    // machine.
     if let Failure::Call(error) = failure
         && let Some(admitted_after) = error.retry_after()
         && error.code() == Code::AlreadyExists
@@ -136,7 +138,7 @@ fn is_final(error: &CallError) -> bool {
 /// reports.
 async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered, Failure> {
     while shared.is_resetting_gpus() {
-        // Registering during a GPU reset would report an empty GPU inventory.
+        // Delay registration during a GPU reset, because the GPU inventory would be empty.
         shared.clock.sleep(BACKOFF_RANGE.0).await;
     }
     let gpus = if known_gpus.is_empty() { describe(shared).await } else { known_gpus.to_vec() };
@@ -146,10 +148,10 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
     let credential = &shared.credential;
     let answer = match shared.client().call::<RegisterNode>(request.clone(), &options).await {
         Err(error) if credential.is_refused(&error) => {
-            match with_earlier(shared, &request, &options).await? {
+            match try_previous_secrets(shared, &request, &options).await? {
                 Some(answer) => answer,
-                // The group has no secret for this node: it was restored from an older backup, or
-                // an operator reset the secret.
+                // All node secrets were rejected, so use the startup token. The control plane was
+                // restored from an older backup, or an operator reset the secret.
                 None => {
                     credential.set_secret_accepted(false);
                     shared.client().call::<RegisterNode>(request, &options).await?
@@ -173,10 +175,10 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
     Ok(registered)
 }
 
-/// Tries to register with each previous secret, because a group that was restored from a backup
-/// expects the secret from that time. Returns `None` if all are rejected. Other failures are
+/// Tries to register with each previous secret, because a control plane that was restored from a
+/// backup expects the secret from that time. Returns `None` if all are rejected. Other failures are
 /// returned as errors, because they do not show that a secret is invalid.
-async fn with_earlier(
+async fn try_previous_secrets(
     shared: &Shared,
     request: &RegisterNodeRequest,
     options: &CallOptions,

@@ -129,8 +129,9 @@ pub(super) async fn with_gpu_check(
     outcome
 }
 
-/// Checks that the machine is still in the boot for which a reboot was requested. Without the boot
-/// IDs, the agent could not detect that the reboot has happened and would reboot again.
+/// Checks that the machine has not rebooted since the reboot command was issued, by comparing boot
+/// IDs. Fails if either ID is missing, because the agent could then reboot repeatedly for one
+/// command.
 fn check_boot_id(shared: &Shared, command: &NodeCommand) -> Result<(), String> {
     let requested = command.parameters.get("boot_id").filter(|boot| !boot.is_empty()).ok_or(
         "a reboot requires the current boot id; use `navarch node repair NODE --action reboot`, \
@@ -220,8 +221,9 @@ fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
     shared.config.expected_gpus.unwrap_or(expected) == 0
 }
 
-/// Reads the command again, once the group responds, or returns `None` if it is no longer pending.
-/// Returning the node to service cancels a repair, which must then not kill newly started workloads.
+/// Fetches the command again, retrying until the control plane responds. Returns `None` if the
+/// command is no longer pending. Returning a node to service cancels its repair, which would
+/// otherwise kill newly started workloads.
 pub(super) async fn pending(shared: &Shared, command: &NodeCommand) -> Option<NodeCommand> {
     let (id, mut has_warned) = (&command.command_id, false);
     let options = CallOptions { tries: 1, ..CallOptions::within(PENDING_CHECK_TIMEOUT) };
@@ -253,8 +255,8 @@ async fn wait_for_gpus(shared: &Shared, command: &NodeCommand) -> Result<String,
                 return Ok(format!("no GPUs are expected ({error})"));
             }
             Ok(found) => {
-                // Only a simulated GPU source succeeds with an empty GPU list, so the provider's
-                // GPU count is ignored in that case.
+                // Ignore the provider's GPU count if the query succeeded but found no GPUs, which
+                // happens only with a simulated GPU source.
                 let by_group = if found.is_empty() { 0 } else { gpus(command, "expected_gpus") };
                 let expected = shared.config.expected_gpus.unwrap_or(had.max(by_group));
                 if found.len() >= expected {

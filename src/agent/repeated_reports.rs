@@ -11,7 +11,8 @@ const SEND_EVERY: u32 = 5;
 pub(super) struct RepeatedReports(Mutex<State>);
 
 struct State {
-    /// The last report's summary, and the `health_version` with which the group acknowledged it.
+    /// The last report's summary, and the `health_version` with which the control plane
+    /// acknowledged it.
     known: Option<(ReportHealthRequest, u64)>,
     /// Counts check intervals from a random offset, so that nodes that start together report at
     /// different times.
@@ -47,7 +48,7 @@ impl RepeatedReports {
             && summary(report).is_some_and(|summary| is_outage || known == Some(&summary))
     }
 
-    /// Records the group's response to a report.
+    /// Records the control plane's response to a report.
     pub(super) fn acknowledged(&self, report: &ReportHealthRequest, health_version: u64) {
         self.lock().known = summary(report).zip((health_version != 0).then_some(health_version));
     }
@@ -63,9 +64,9 @@ impl RepeatedReports {
         self.lock().known.take_if(|(_, known)| Some(*known) == before && *known != health_version);
     }
 
-    /// Forces the next health report to be sent, even during an outage. After a registration, for
-    /// example, the control plane needs a report, but earlier heartbeat failures may still indicate
-    /// an outage.
+    /// Forces the next health report to be sent, even if recent heartbeat failures suggest a
+    /// control plane outage. For example, the control plane needs a report right after a
+    /// registration.
     pub(super) fn require_next(&self) {
         self.lock().is_required = true;
     }

@@ -48,13 +48,14 @@ pub(super) async fn run(
     program: &Diagnostic,
 ) -> Outcome {
     if let Err(why) = repair::until_idle(shared, command, Duration::ZERO).await {
-        return Outcome::could_not_run(format!("the program was not started: {why}"));
+        return Outcome::could_not_run(format!("the rollout's program was not started: {why}"));
     }
     repair::release_driver(shared).await;
     let limit = shared.config.diagnostic_timeout;
     let mut outcome = program.run(name, &shared.clock, limit, &command.command_id).await;
     outcome.could_not_run &= program_is_retried(&outcome.error);
-    // A rollout's program is not a repair, so it clears no faults.
+    // Unlike a repair, a rollout's program clears no faults, so no health events need to be resent
+    // afterward.
     shared.check_requests.set_repaired_ms(None);
     repair::resume_driver(shared);
     // Skip the GPU check if a reboot follows, because a new driver may not work until then.

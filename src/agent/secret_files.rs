@@ -8,15 +8,15 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-/// File names of the node secret, after and before the group has accepted it.
+/// The node secret's file name depends on whether the control plane has accepted the secret yet.
 const ACCEPTED: &str = "secret";
 const OFFERED: &str = "secret.new";
 /// File name of the secret that the next rotation activates.
 const NEXT: &str = "secret.next";
 /// File name of the previous secrets, one per line, newest first.
 const EARLIER: &str = "secrets.old";
-/// Number of previous secrets to keep. With daily rotation, this covers restoring the group from a
-/// month-old backup.
+/// Number of previous secrets to keep. With daily rotation, this covers restoring the control plane
+/// from a month-old backup.
 const MAX_PREVIOUS: usize = 30;
 /// Age at which a secret is rotated.
 const AGE: Duration = Duration::from_hours(24);
@@ -28,8 +28,8 @@ impl SecretFiles {
         Self(folder.to_owned())
     }
 
-    /// Returns the node secret and whether the group has accepted it. Generates a secret if there
-    /// is none.
+    /// Returns the node secret and whether the control plane has accepted it. Generates a secret if
+    /// there is none.
     pub(super) fn read_or_make(&self) -> io::Result<(String, bool)> {
         for (name, is_accepted) in [(ACCEPTED, true), (OFFERED, false)] {
             if let Some(secret) = self.read(name)? {
@@ -83,8 +83,8 @@ impl SecretFiles {
     }
 
     /// Reads a secret file. A secret truncated by a full disk is treated as missing, which is safe
-    /// because it was never sent to the group. A corrupt secret is also treated as missing, because
-    /// the group would reject it.
+    /// because it was never sent to the control plane. A corrupt secret is also treated as missing,
+    /// because the control plane would reject it.
     fn read(&self, name: &str) -> io::Result<Option<String>> {
         match fs::read(self.0.join(name)) {
             Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).trim().to_owned())

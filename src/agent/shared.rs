@@ -27,10 +27,10 @@ use super::{
     repeated_reports::RepeatedReports,
 };
 
-/// Lower bound on the heartbeat interval that the group can set.
+/// Lower bound on the heartbeat interval that the control plane can set.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
-/// Upper bound on the intervals that the group can set, so that a bad value cannot silence a node
-/// for days.
+/// Upper bound on the intervals that the control plane can set, so that a bad value cannot silence
+/// a node for days.
 const MAX_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// State shared by all of the agent's loops.
@@ -47,11 +47,12 @@ pub(super) struct Shared {
     pub(super) notices: Option<NoticeSource>,
     /// Path of `dcgmi`. `None` disables DCGM polling.
     pub(super) dcgm: Option<PathBuf>,
-    /// The checks of the whole machine. `None` disables them.
+    /// Runs the checks of network ports, PCIe links, memory and disks. `None` disables all machine
+    /// checks.
     pub(super) machine: Option<Monitor>,
     /// Cancels all of the agent's loops.
     pub(super) stop: CancellationToken,
-    /// Notified when the group confirms that the node is not registered.
+    /// Notified when the control plane confirms that the node is not registered.
     forgotten: Notify,
     /// Notified when one replica does not know the node, which may only mean that the replica is
     /// lagging.
@@ -67,7 +68,7 @@ pub(super) struct Shared {
     pub(super) outage: Outage,
     /// The minimum interval for polling local state, such as GPU events.
     pub(super) least_local_interval: Duration,
-    /// All current cloud notices. `None` until they are known.
+    /// The cloud's current interruption and maintenance notices. `None` until they have been read.
     notice_set: Mutex<Option<NoticeSet>>,
     repair_wait: Mutex<Option<String>>,
     /// The fatal error that stopped the agent, if any.
@@ -89,7 +90,7 @@ pub(super) struct Parts {
     pub(super) stop: CancellationToken,
 }
 
-/// The settings that the group sent to this node, and the node's registration state.
+/// The settings that the control plane sent to this node, and the node's registration state.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     pub(super) heartbeat: Duration,
@@ -101,11 +102,11 @@ pub(super) struct Settings {
     /// The sequence number of the latest registration that the control plane no longer recognized,
     /// or 0 if none.
     forgotten: u64,
-    /// Delay before re-registering, if the group specified one.
+    /// Delay before re-registering, if the control plane specified one.
     pub(super) register_after: Option<Duration>,
     /// Number of GPUs in the node's last registration.
     pub(super) gpus: usize,
-    /// Number of GPUs that the group expects the node to have, or 0 if unknown.
+    /// Number of GPUs that the control plane expects the node to have, or 0 if unknown.
     pub(super) expected_gpus: usize,
 }
 
@@ -162,7 +163,7 @@ impl Shared {
         }
     }
 
-    /// Returns an authenticated client for calling the group.
+    /// Returns an authenticated client for calling the control plane.
     pub(super) fn client(&self) -> Client {
         self.credential.client()
     }
@@ -190,7 +191,8 @@ impl Shared {
         self.notice_set.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Replaces the current cloud notices, and requests a report that contains them.
+    /// Stores the cloud's current interruption and maintenance notices, and requests a health
+    /// report that contains them.
     pub(super) fn set_notice_set(&self, notices: NoticeSet) {
         *self.notice_set.lock().unwrap_or_else(PoisonError::into_inner) = Some(notices);
         self.check_requests.request_notices();
@@ -213,15 +215,17 @@ impl Shared {
         }
     }
 
-    /// Applies the interval from a report's response. A value of 0 keeps the current interval.
+    /// Applies the health check interval from the response to a health report. A value of 0 keeps
+    /// the current interval.
     pub(super) fn set_health_check_interval(&self, interval_seconds: i32) {
         if interval_seconds > 0 {
             self.lock().health_check = seconds(interval_seconds);
         }
     }
 
-    /// Records that the group answered `not_found` for registration number `registrations`. `after`
-    /// is the requested delay before re-registering.
+    /// Records that the control plane no longer knows this node. `registrations` is the sequence
+    /// number of the affected registration, and `after` is the requested delay before
+    /// re-registering.
     pub(super) fn mark_unregistered(&self, registrations: u64, after: Option<Duration>) {
         let mut settings = self.lock();
         if settings.registrations == registrations && settings.forgotten != registrations {
@@ -251,8 +255,8 @@ impl Shared {
         self.registration_suspect.notified().await;
     }
 
-    /// Waits until the group reports the latest registration as unknown. Late reports about earlier
-    /// registrations are ignored.
+    /// Waits until the control plane responds that it does not know this node. Late responses to
+    /// calls made before the latest registration are ignored.
     pub(super) async fn until_forgotten(&self) {
         loop {
             self.forgotten.notified().await;

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn agent_sets_aside_existing_state_files_only_if_both_node_id_and_boot_id_have_changed() {
+    async fn agent_treats_state_files_as_another_machines_only_if_node_id_and_boot_id_changed() {
         let directory = tempfile::tempdir().unwrap();
         let state = StateDir::claim(directory.path(), &Clock::system()).await.unwrap();
         let files = NODE_FILES.map(|name| state.path().join(name));

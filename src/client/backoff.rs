@@ -3,14 +3,14 @@ use std::time::Duration;
 /// The lower bound of the delays of a [`Backoff`].
 #[derive(Clone, Copy, Debug)]
 pub enum MinDelay {
-    /// The same duration for every delay.
+    /// A constant minimum delay.
     Fixed(Duration),
-    /// A percentage of the current upper bound.
+    /// A minimum delay that is a percentage of the backoff's current upper bound.
     Percent(u32),
 }
 
-/// Exponential backoff with jitter. The jitter keeps clients that lost the group at the same time
-/// from retrying at the same time.
+/// Exponential backoff with jitter. The jitter keeps clients that lost the replica group at the
+/// same time from retrying at the same time.
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     first: Duration,
@@ -33,8 +33,9 @@ impl Backoff {
         }
     }
 
-    /// Creates the backoff between two rounds over all replicas. Each delay is between 50 ms and a
-    /// bound that doubles from 100 ms to 800 ms, every `rounds_per_step` rounds (at least 1).
+    /// Creates the backoff that a call uses after every replica has failed once (one round). Each
+    /// delay is between 50 ms and an upper bound. The bound doubles every `rounds_per_step` rounds
+    /// (at least 1), from 100 ms to 800 ms.
     pub(crate) fn between_rounds(rounds_per_step: u32) -> Self {
         let backoff = Self::new(Duration::from_millis(100), Duration::from_millis(800))
             .with_min_delay(MinDelay::Fixed(Duration::from_millis(50)));

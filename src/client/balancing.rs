@@ -29,7 +29,8 @@ const WATCH_EVENTS: Method = Method {
 const SAVE_SNAPSHOT: Method = Method {
     path: "/navarch.ReplicaService/SaveSnapshot",
     writes: false,
-    // The replica writes a large snapshot to disk before it sends the first byte.
+    // The response can be slow, because the replica writes the snapshot to disk before it sends the
+    // first byte.
     long_running: true,
     streaming: true,
 };
@@ -37,8 +38,8 @@ const SAVE_SNAPSHOT: Method = Method {
 const READINESS: Method =
     Method { path: "/readyz", writes: false, long_running: false, streaming: false };
 
-/// A client for the whole group. It tries one replica after another until one responds or the
-/// deadline passes. Clones are cheap and share connections, which are opened on first use.
+/// A client for the whole replica group. It tries one replica after another until one responds or
+/// the deadline passes. Clones are cheap and share connections, which are opened on first use.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,

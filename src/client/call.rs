@@ -161,8 +161,8 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Returns the timeout for one attempt. It doubles each round, so that a slow request can
-    /// eventually finish.
+    /// Returns the timeout for one attempt. The timeout doubles each time that all replicas have
+    /// been tried, so that a slow request can eventually finish.
     fn attempt_timeout(&self) -> Duration {
         self.options.attempt_timeout.saturating_mul(1 << self.rounds.min(8))
     }
@@ -189,7 +189,8 @@ impl<'a> Call<'a> {
             Some(status) if matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled) => {
                 return Err(TryError::Silent);
             }
-            // During a rolling upgrade, another replica may implement the method.
+            // Retry an unimplemented method on the other replicas, which may be newer during a
+            // rolling upgrade.
             Some(status) if status.code() == Code::Unimplemented && self.rounds == 0 => {
                 return Err(TryError::Unavailable(status.message().into()));
             }

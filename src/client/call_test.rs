@@ -97,7 +97,8 @@ impl Fixture {
         let options = CallOptions::within(limit);
         let call = self.client.call::<Heartbeat>(HeartbeatRequest::default(), &options);
         let time = async {
-            // Advance ten steps to reach the timeout, and one more for the ping.
+            // Advance the fake clock by ten steps to reach the call's timeout, and by one more for
+            // the ping that follows.
             for _ in 0..11 {
                 for _ in 0..20 {
                     tokio::task::yield_now().await;

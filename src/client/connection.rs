@@ -25,8 +25,8 @@ const MAX_HEADERS: u32 = 64 << 10;
 const HEADER_TABLE: u32 = 0;
 /// Upper bound on the adaptive ping timeout, unless [`Keepalive::least`] is greater.
 const MAX_PING_TIMEOUT: Duration = Duration::from_secs(8);
-/// Minimum time without any data before a connection is replaced. A call's last attempt may time
-/// out after only milliseconds.
+/// Minimum time without any data before a connection is replaced. A timeout alone is not enough,
+/// because a call's last attempt may have only milliseconds left.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
 /// Number of concurrent streams allowed until the replica announces its limit.
 const FIRST_STREAMS: usize = 256;
@@ -55,7 +55,8 @@ struct State {
     ping: Notify,
 }
 
-/// A point in time and the connection's receive count at that time.
+/// The start of a period in which nothing was received, with the connection's receive counter at
+/// that time.
 #[derive(Clone, Copy)]
 struct Silence {
     since: Instant,
@@ -190,7 +191,8 @@ impl Connection {
         spawner.spawn("client connection", async move {
             let alive = keep_alive(ping_pong, keepalive, clock, Arc::clone(&closing));
             drive(driver, alive).await;
-            // Dropping the driver has terminated all remaining streams.
+            // Mark the connection as closed. Its remaining streams ended when the HTTP/2 connection
+            // future was dropped.
             closing.closed.store(true, Ordering::Release);
         });
         Ok(Self { sender, state })
@@ -266,7 +268,8 @@ async fn keep_alive(
                 // faster.
                 slow = Some(slow.map_or(took, |before| took.max(before / 2)));
             }
-            // The connection driver reports the underlying error.
+            // The ping failed because the connection broke. Wait for the HTTP/2 connection future
+            // to report the cause.
             Ok(Err(_)) => return std::future::pending().await,
             Err(_) => return state.abandon(),
         }

@@ -58,7 +58,7 @@ pub enum ClientError {
     Tls(#[from] rustls::Error),
 }
 
-/// The reason why a call to the group failed.
+/// The reason why a call to the replica group failed.
 #[derive(Clone, Debug, Error)]
 pub enum CallError {
     /// A replica rejected the call with a non-retryable error.
@@ -147,7 +147,7 @@ pub enum Failure {
     Refused,
     /// The requested resource does not exist (exit code 3).
     NotFound,
-    /// No replica is reachable, or the group has no leader (exit code 4).
+    /// No replica is reachable, or the replica group has no leader (exit code 4).
     Unreachable,
     /// The call timed out (exit code 5).
     TimedOut,

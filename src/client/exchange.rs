@@ -71,7 +71,8 @@ pub(super) async fn readiness(
 }
 
 fn broken(in_flight: &InFlight, error: &h2::Error) -> TryError {
-    // A reset affects only one stream. Any other error means that the connection is closing.
+    // An HTTP/2 stream reset affects only one call. Any other error means that the connection is
+    // closing.
     if !error.is_reset() {
         in_flight.close_connection();
     }

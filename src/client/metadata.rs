@@ -51,7 +51,7 @@ pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata
     let mut request = Request::new(());
     *request.method_mut() = Method::POST;
     *request.version_mut() = Version::HTTP_2;
-    // The conversion cannot fail, because all URI parts are set.
+    // Building the URI cannot fail, because all of its parts are set.
     *request.uri_mut() = Uri::from_parts(parts).unwrap_or_default();
     let headers = request.headers_mut();
     headers.reserve(8);

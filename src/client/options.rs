@@ -10,9 +10,9 @@ pub enum Balance {
     /// Round-robin for reads, and the leader for writes. Suits a few clients that make many calls.
     #[default]
     EachCall,
-    /// One randomly chosen replica for all calls, avoided for at least a minute after a failure.
-    /// Suits many clients that make few calls, because each closes the connections that it has not
-    /// used for a minute.
+    /// All calls go to one randomly chosen replica. After a failure, that replica is avoided for at
+    /// least a minute. Connections that are unused for a minute are closed, which suits many
+    /// clients that make few calls.
     Sticky,
 }
 
@@ -29,9 +29,9 @@ impl Balance {
         Duration::from_secs(if self == Self::Sticky { 4 } else { 0 })
     }
 
-    /// Returns how long a replica is tried last after a failure. A busy client can retry it soon. A
-    /// client that calls every 30 seconds needs a longer cooldown, or every call would start with
-    /// the dead replica.
+    /// Returns how long other replicas are preferred after a replica fails. A busy client can retry
+    /// the failed replica soon. A client that calls every 30 seconds needs a longer cooldown, or
+    /// every call would start with the dead replica.
     pub(super) fn failure_cooldown(self) -> Duration {
         Duration::from_secs(match self {
             Self::EachCall => 1,

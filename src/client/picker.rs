@@ -4,8 +4,8 @@ use navarch_host::Instant;
 
 use super::{Balance, backoff::Backoff, replica::Replica};
 
-/// Maximum number of replicas per client, because a round tracks the tried replicas in a 64-bit
-/// mask.
+/// Maximum number of replicas per client, because a call tracks the replicas that it has tried in a
+/// 64-bit mask.
 pub(super) const MAX_REPLICAS: usize = 64;
 
 /// Sentinel index that means that no leader is known.
@@ -15,7 +15,8 @@ const NO_LEADER: usize = usize::MAX;
 pub(super) struct Picker {
     replicas: Box<[Replica]>,
     balance: Balance,
-    /// Index of the first replica of the next round. It is fixed for a sticky client.
+    /// Index of the replica that the next call tries first. It never changes with
+    /// `Balance::Sticky`.
     start: AtomicUsize,
     /// Step from one replica index to the next. Its direction is random, so that the clients of a
     /// dead replica spread over both of its neighbors.
@@ -153,7 +154,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn client_retry_round_tries_each_replica_once_and_recently_failed_ones_last(
+        fn client_tries_every_replica_before_repeating_any_and_recently_failed_replicas_last(
             count in 1_usize..=MAX_REPLICAS,
             random: usize,
             sticky: bool,

@@ -25,8 +25,8 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    /// Creates a replica that is tried last for `failure_cooldown` after a failure, and for up to
-    /// eight times as long after consecutive failures.
+    /// Creates the client's state for a replica. After a failure, other replicas are preferred for
+    /// `failure_cooldown`, and for up to eight times as long after consecutive failures.
     pub(super) fn new(
         address: Address,
         connections: usize,
@@ -92,8 +92,8 @@ impl Health {
     }
 
     fn succeeded(&self) {
-        // Check before writing: the value is almost always zero, and a load is cheaper than a store
-        // to a shared cache line.
+        // Read the cooldown before resetting it. The value is almost always zero, and a load
+        // is cheaper than a store to a shared cache line.
         if self.suspect_until_ms.load(Ordering::Relaxed) != 0 {
             self.suspect_until_ms.store(0, Ordering::Relaxed);
             self.failures.store(0, Ordering::Relaxed);

@@ -83,7 +83,9 @@ impl Slot {
                 }
             }
         };
-        dial.await.unwrap_or_else(|_| Err(TryError::Connect("the runtime has shut down".into())))
+        dial.await.unwrap_or_else(|_| {
+            Err(TryError::Connect("the client's async runtime has shut down".into()))
+        })
     }
 
     /// Connects in a separate task that outlives the triggering call. If that call's deadline
@@ -99,7 +101,8 @@ impl Slot {
             let mut state = slot.state();
             (state.connection, state.dial) = (result.as_ref().ok().cloned(), None);
             drop(state);
-            // All waiting calls may have timed out. The connection is kept for the next call.
+            // Keep the new connection for the next call, even if all calls that waited for it have
+            // timed out.
             let _ = sender.send(result);
         });
         receiver.shared()

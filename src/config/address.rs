@@ -57,7 +57,7 @@ pub enum Reach {
     Public,
 }
 
-/// Returns the reach of a URL or a `HOST:PORT` address.
+/// Classifies the host of a URL or a `HOST:PORT` address as loopback, private or public.
 pub fn reach(address: &str) -> Reach {
     let uri = address.parse::<http::Uri>().unwrap_or_default();
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);

@@ -53,7 +53,8 @@ pub(crate) fn read(parent: &Section<'_>, key: &str, limits: Limits) -> Option<Au
 
 fn read_nested(section: Section<'_>, limits: Limits, depth: usize) -> Option<Autoscaling> {
     if depth >= MAX_DEPTH {
-        let message = format!("strategies are nested more than {MAX_DEPTH} levels deep");
+        let message =
+            format!("autoscaling strategies are nested more than {MAX_DEPTH} levels deep");
         section.report.problem(&section.path, section.at.clone(), message);
         return None;
     }
@@ -141,7 +142,8 @@ fn scheduled(section: &Section<'_>, limits: Limits, depth: usize) -> Scheduled {
             section.warning(
                 "start",
                 format!(
-                    "earlier windows overlap this one for {shared} h a week, and take precedence"
+                    "earlier schedule windows overlap this one for {shared} h a week, and take \
+                     precedence"
                 ),
             );
         }

@@ -75,7 +75,7 @@ pub(super) fn read(
 /// Returns the default backup directory, such as `/var/lib/navarch-backups` for `/var/lib/navarch`.
 /// It is outside the data directory so that backups survive a reset.
 fn default_directory(data_dir: &Path) -> PathBuf {
-    // Collecting the components removes any trailing slash.
+    // Rebuilding the path from its components removes any trailing slash.
     let mut path = data_dir.components().collect::<PathBuf>().into_os_string();
     path.push("-backups");
     path.into()

@@ -64,7 +64,7 @@ pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[Provide
     }
 }
 
-/// Returns what the provider calls the pool's instance type.
+/// Returns the provider's own name for the pool's instance type.
 fn native_type<'a>(
     pool: &'a PoolSpec,
     entry: &'a PoolProvider,

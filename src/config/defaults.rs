@@ -28,9 +28,11 @@ pub(crate) struct PoolHealth {
     pub(crate) host_repair_timeout_ms: u64,
     /// The diagnostic that new machines must pass. Empty disables the check.
     pub(crate) preflight: String,
-    /// Limit on concurrent replacements, as a percentage of the target. Zero selects the default.
+    /// Limit on concurrent replacements, as a percentage of the pool's target size. Zero selects
+    /// the default.
     pub(crate) replace_at_once_percent: u32,
-    /// Limit on replacements per hour, as a percentage of the target. Zero selects the default.
+    /// Limit on replacements per hour, as a percentage of the pool's target size. Zero selects the
+    /// default.
     pub(crate) replace_per_hour_percent: u32,
     pub(crate) machine_checks: Option<MachineChecks>,
 }

@@ -166,8 +166,8 @@ fn settings_leaves(leaves: &mut Leaves, settings: &Settings) {
     leaves.put("server.standalone_repair".to_owned(), list(&settings.standalone_repairs));
     let orphans = if settings.orphans_report_only { "report" } else { "terminate" };
     leaves.put("instance_manager.orphans".to_owned(), orphans);
-    // The default is stored as an empty value, as in earlier releases that lacked this key, so that
-    // a file without the key produces no diff.
+    // Treat the default of `shared_agent_token` as unset, as in earlier releases that lacked the
+    // key, so that a file without the key produces no diff.
     let shared = if settings.shared_agent_token_refused { "refuse" } else { "" };
     leaves.put("server.shared_agent_token".to_owned(), shared);
     leaves.put("server.max_registered_nodes".to_owned(), settings.max_registered_nodes);

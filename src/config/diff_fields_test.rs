@@ -36,7 +36,8 @@ fn try_fields<T: Message + Default>(name: &str, within: fn(T) -> FleetSpec) {
     let name = format!("navarch.fleet.v1.{name}");
     let descriptor = pool.get_message_by_name(&name).unwrap_or_else(|| panic!("no {name}"));
     for field in descriptor.fields() {
-        // An entry's name is its key, and `retiring` cannot be set in a file.
+        // Skip `name`, which identifies the pool or provider, and `retiring`, which a configuration
+        // file cannot set.
         let is_key = ["PoolSpec.name", "ProviderSpec.name", "retiring"]
             .iter()
             .any(|key| field.full_name().ends_with(key));

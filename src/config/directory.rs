@@ -147,7 +147,8 @@ pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigE
             let chain = std::iter::successors(child(&root, &problem.key), |(entry, rest)| {
                 child(&entry.node, rest)
             });
-            // A top-level key such as `pools` may be in several files, so require a deeper match.
+            // Attribute an error to this file only if it matches at least two levels of the key,
+            // because a top-level key such as `pools` may be in several files.
             if let Some((entry, _)) = chain.skip(1).last() {
                 report.problem(&problem.key, entry.key_span.clone(), &problem.message);
             }

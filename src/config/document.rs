@@ -109,8 +109,8 @@ fn options() -> Options {
             max_depth: MAX_DEPTH,
             max_nodes: MAX_NODES,
             max_documents: 1,
-            // Many pools may share one anchor. The limits on YAML nodes and replayed events stop
-            // alias bombs.
+            // Do not limit the aliases per anchor, because many pools may share one anchor. The
+            // limits on the expanded document's size still stop alias bombs.
             enforce_alias_anchor_ratio: false,
             max_aliases: 20_000,
             max_anchors: 1_000,

@@ -80,7 +80,8 @@ pub(super) fn read(pool: &Section<'_>) -> Option<DriftPolicy> {
     (block.choice("action", &["replace", "none"])? == "replace").then_some(policy)
 }
 
-/// Reads `image`, `disk_gb` and `disk_type` of a pool, or of its entry for a provider.
+/// Reads `image`, `disk_gb` and `disk_type` of a pool, or of one entry in the pool's `providers`
+/// list.
 pub(super) fn read_boot_disk(section: &Section<'_>) -> Option<BootDisk> {
     let disk = BootDisk {
         image: section.text("image").unwrap_or_default(),

@@ -103,7 +103,7 @@ fn read_check(check: &Section<'_>, name: &str) -> ActiveCheck {
     if timeout_ms > MAX_TIMEOUT_MS {
         check.problem(
             "timeout",
-            format!("{} is too long; the limit is 6h", format_millis(timeout_ms)),
+            format!("a timeout of {} is too long; the limit is 6h", format_millis(timeout_ms)),
         );
     }
     let mut when = Vec::new();
@@ -112,7 +112,9 @@ fn read_check(check: &Section<'_>, name: &str) -> ActiveCheck {
             Some((_, trigger)) => when.push(i32::from(*trigger)),
             None => check.problem(
                 "when",
-                format!("`{word}` is not one of launch, repair, suspicion and weekly"),
+                format!(
+                    "the check trigger `{word}` is not one of launch, repair, suspicion and weekly"
+                ),
             ),
         }
     }
@@ -184,7 +186,8 @@ mod tests {
         assert_eq!(tuned.min_bytes_per_second, 500_000_000);
         assert_eq!((read.spares, read.spares_per_nvlink_domain), (2, true));
         assert_eq!(read.topology.unwrap().label_prefix, "navarch.dev/");
-        // Explicitly setting a key to its default must not require a higher feature level.
+        // A file that sets a key to its default must stay compatible with older replicas, so it
+        // must not require a higher feature level.
         let plain = pool("spares: {count: 1}, topology: {from_provider: true}").unwrap();
         assert_eq!(plain, pool("spares: 1").unwrap());
     }

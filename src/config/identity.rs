@@ -100,7 +100,10 @@ fn read_rule(rule: &Section<'_>) -> AccessRule {
     {
         rule.problem(
             "pools",
-            format!("expected 1 to {MAX_TOKEN_POOLS} pools; omit the key for all"),
+            format!(
+                "expected 1 to {MAX_TOKEN_POOLS} pools; omit the key to grant the role in all \
+                 pools"
+            ),
         );
     } else if role == TokenRole::Admin && !pools.is_empty() {
         rule.problem("pools", "an admin cannot be limited to pools; use `role: operator`");

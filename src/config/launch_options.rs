@@ -15,14 +15,14 @@ pub(super) const TEMPLATE_KEYS: [&str; 3] = ["id", "name", "version"];
 pub(super) const NIC_KEYS: [&str; 3] = ["subnetwork", "network", "type"];
 
 /// The allowed range of `max_run_duration`. Google allows flex-start machines to run for seven days
-/// ("About Flex-start VMs"). A node drains for the last 65 minutes, so a very short run would do no
-/// work.
+/// ("About Flex-start VMs"). Navarch starts draining a node 65 minutes before its run ends, so a
+/// very short run would do no work.
 const RUN_DURATION_MS: std::ops::RangeInclusive<u64> = 2 * 3_600_000..=7 * 86_400_000;
 
 /// The launch options that request a network which is limited to one zone.
 const WITHIN_ONE_ZONE: [&str; 4] = ["efa", "placement_group", "extra_nics", "placement_policy"];
 
-/// Reads the launch options of a pool, or of its entry for a provider.
+/// Reads the launch options of a pool, or of one entry in the pool's `providers` list.
 pub(super) fn read(section: &Section<'_>) -> BTreeMap<String, String> {
     cloud_options::read(section, &LAUNCH_OPTIONS)
 }
@@ -44,7 +44,9 @@ pub(super) fn template(section: &Section<'_>, key: &str) -> Option<String> {
         && !["$Latest", "$Default"].contains(&version)
         && !version.parse().is_ok_and(|number: u64| number > 0)
     {
-        let message = format!("`{version}` is not a version; use a number, $Latest or $Default");
+        let message = format!(
+            "`{version}` is not a version of a launch template; use a number, $Latest or $Default"
+        );
         section.problem(key, message);
     }
     Some(text)
@@ -73,8 +75,8 @@ pub(super) fn run_duration(section: &Section<'_>, key: &str) -> Option<String> {
     let duration_ms = section.duration_ms(key, Zero::Refused)?;
     if !RUN_DURATION_MS.contains(&duration_ms) {
         let message = format!(
-            "{} is not from 2h to 168h; Google allows at most seven days, and a node drains for \
-             the last 65 minutes",
+            "{} is outside the allowed run duration of 2h to 168h; Google allows at most seven \
+             days, and a node drains for the last 65 minutes of its run",
             format_millis(duration_ms)
         );
         section.problem(key, message);
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn one_provider_can_be_listed_with_several_reservations() {
+    fn pool_can_list_the_same_provider_once_per_capacity_reservation() {
         let entry = |id: &str| format!("{{name: a, market: reserved, reservation: {id}}}");
         let keys = |second| format!("providers: [{}, {}]", entry("cr-1"), entry(second));
         assert_eq!(pool(&keys("cr-2")).providers.len(), 2);
@@ -211,7 +213,10 @@ mod tests {
             ("providers: [{name: a, tags: [x]}]", "aws does not support `tags`"),
             ("provider: g, extra_nics: [{type: mrdma}]", "subnetwork"),
             ("provider: g, extra_nics: [{subnetwork: 'a, b'}]", "write one name"),
-            ("providers: [{name: g, market: flex, max_run_duration: 1h}]", "not from 2h to 168h"),
+            (
+                "providers: [{name: g, market: flex, max_run_duration: 1h}]",
+                "outside the allowed run duration of 2h to 168h",
+            ),
             ("provider: g, max_run_duration: 8h", "only to `market: flex`"),
         ] {
             let text = refusal(&file(keys));

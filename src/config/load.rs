@@ -82,7 +82,7 @@ pub struct ExtraConfig {
     pub replica_keys: Vec<String>,
 }
 
-/// Like `load`, but also returns the settings that `Config` does not contain.
+/// Reads and validates a configuration like `load`, and also returns the settings in `ExtraConfig`.
 pub fn load_whole(path: &Path) -> Result<(Config, ExtraConfig), ConfigError> {
     load_text(&read(path, MAX_FILE)?, path)
 }
@@ -99,7 +99,8 @@ pub fn read_source(path: &Path) -> Result<(String, PathBuf), ConfigError> {
     Ok((read(path, MAX_FILE)?, path.to_owned()))
 }
 
-/// Like `load_whole`, for the text that was read from `path`.
+/// Parses and validates configuration text that was already read from `path`. Returns the same
+/// result as `load_whole`.
 pub fn load_text(text: &str, path: &Path) -> Result<(Config, ExtraConfig), ConfigError> {
     let (mut config, mut extra) = parse_whole(text, &path.display().to_string())
         .map_err(|error| super::directory::in_source_file(path, &error).unwrap_or(error))?;

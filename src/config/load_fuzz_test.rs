@@ -45,7 +45,7 @@ fn fuzz_config_parser_never_panics_and_exports_what_it_accepts() {
         include_str!("../../deploy/examples/replica.yaml"),
         include_str!("../../deploy/examples/reference.yaml"),
         include_str!("../../examples/embedded/fleet.yaml"),
-        // This seed's aliases double in size on each line.
+        // This seed input is a YAML alias bomb, which doubles in size on each line.
         "a: &a [x, x]\nb: &b [*a, *a]\nc: &c [*b, *b]\nd: &d [*c, *c]\npools: *d\n",
     ];
     let target = Target::text("configuration", &WORDS).cases(600);

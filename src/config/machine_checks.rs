@@ -1,4 +1,5 @@
-//! The keys of a `health` block that configure the checks of the whole machine.
+//! The keys of a `health` block that configure the machine checks, such as those of network ports,
+//! PCIe links, memory and disks.
 
 use navarch_proto::api::{MachineCheckSettings, MachineChecks, MachineExpectations};
 use navarch_reports::machine_checks::{
@@ -86,7 +87,7 @@ fn built_in(check: &Section<'_>, name: &str, default: Rule) -> MachineCheckSetti
         ("hold_for", is_timed),
     ] {
         if check.has(key) && !applies {
-            check.problem(key, format!("`{name}` has no such setting; remove this key"));
+            check.problem(key, format!("check `{name}` has no such setting; remove this key"));
         }
     }
     let window_ms = check.duration_ms("window", Zero::Refused);

@@ -61,7 +61,8 @@ pub fn load_pools(text: &str, path: &Path, names: &[String]) -> Result<PartialFi
     Ok(PartialFile { files, ignored })
 }
 
-/// Returns `base` with the pools listed in `names` taken from `text`, and any warnings.
+/// Copies the pools listed in `names` from the configuration `text` into `base`. Returns the result
+/// and any warnings.
 pub fn with_pools(
     mut base: FleetSpec,
     text: &str,

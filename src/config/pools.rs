@@ -231,7 +231,7 @@ fn choices(section: &Section<'_>, known: &Providers) -> Vec<PoolProvider> {
         if choices.iter().any(same) {
             entry.problem(
                 "name",
-                format!("`{}` is listed twice with the same regions", choice.name),
+                format!("provider `{}` is listed twice with the same regions", choice.name),
             );
         }
         choices.push(choice);

@@ -89,7 +89,8 @@ impl miette::Diagnostic for Problems {
     }
 }
 
-/// A problem without its line and column, which are computed only if it is listed.
+/// A validation error or warning before its line and column are computed, which happens only if it
+/// is shown to the user.
 #[derive(PartialEq, Eq, Hash)]
 struct Note {
     key: String,

@@ -31,7 +31,7 @@ pub enum ProviderType {
 /// The properties of one provider type.
 pub(crate) struct Properties {
     name: &'static str,
-    /// The keys that the type reads, in addition to those that all types read.
+    /// The configuration keys of this provider type, in addition to those that all types share.
     pub(crate) keys: &'static [&'static str],
     pub(crate) required: Option<RequiredKey>,
     secret: Secret,
@@ -283,8 +283,8 @@ impl ProviderType {
         }
     }
 
-    /// Returns the URL that `server.secrets` must allow for the credential. It is empty if a
-    /// cloud's default credential goes to its default endpoint.
+    /// Returns the URL to which the provider's credential is sent, which `server.secrets` must
+    /// allow. Returns an empty string if a cloud's default credential goes to its default endpoint.
     pub(crate) fn secret_destination(self, spec: &ProviderSpec) -> &str {
         match self.properties().secret {
             Secret::ApiKey { default_url, .. }

@@ -160,7 +160,8 @@ fn read_one(section: &Section<'_>, name: &str) -> Option<ProviderSpec> {
         }
         _ => {}
     }
-    // A static provider uses `ca_file` for its BMCs, which have their own URLs.
+    // `ca_file` requires an HTTPS `url`, except for a static provider, which uses the file for its
+    // hosts' BMC URLs.
     if !spec.ca_file.is_empty() && kind != ProviderType::Static && !spec.url.starts_with("https://")
     {
         section.problem("ca_file", "needs a `url` that starts with `https://`");

@@ -101,15 +101,16 @@ impl SecretRules {
             None => (spec.token_env.as_str(), spec.url.as_str()),
         };
         self.check(variable, url)?;
-        // A proxy can read the credential if TLS is off, or if `ca_file` could make the proxy
-        // trusted.
+        // The allowlist must also permit the proxy if the proxy can read the credential: when TLS
+        // is off, or when `ca_file` could let the proxy intercept TLS.
         let is_exposed = spec.url.starts_with("http://") || !spec.ca_file.is_empty();
         let proxy = spec.options.get("proxy").filter(|_| is_exposed);
         proxy.map_or(Ok(()), |proxy| self.check(variable, proxy))?;
         spec.hosts.iter().try_for_each(|host| self.check(&host.bmc_password_env, &host.bmc_url))
     }
 
-    /// Checks a notifier. Each `${VARIABLE}` in its headers is sent to all of its URLs.
+    /// Checks that the allowlist permits sending each `${VARIABLE}` in a notifier's headers to all
+    /// of the notifier's URLs.
     pub fn check_notifier(&self, spec: &NotifierSpec) -> Result<(), String> {
         if let Some(slurm) = &spec.slurm {
             // If tokens are signed with a key file instead of read from a variable, the allowlist
@@ -131,8 +132,8 @@ impl SecretRules {
         Ok(())
     }
 
-    /// Checks the alert notifications. `secret_url` is the value of `url_env`, and never appears in
-    /// an error.
+    /// Checks the secrets that alert notifications send against the allowlist. `secret_url` is the
+    /// value of `url_env`, and never appears in an error.
     pub fn check_notifications(
         &self,
         spec: &NotificationsSpec,
@@ -149,7 +150,7 @@ impl SecretRules {
         })
     }
 
-    /// Checks the credentials for a Prometheus server.
+    /// Checks that the allowlist permits sending the configured credentials to a Prometheus server.
     pub fn check_prometheus(&self, spec: &PrometheusSpec) -> Result<(), String> {
         self.check(&spec.token_env, &spec.url)?;
         self.check(&spec.password_env, &spec.url)
@@ -169,7 +170,8 @@ impl SecretRules {
             .chain(prometheus.map(|spec| self.check_prometheus(spec)))
             .chain(notifications.map(|spec| self.check_notifications(spec, None)))
             .filter_map(Result::err)
-            // The warning is already prefixed with the key.
+            // Remove `server.secrets` from the message, because the warning is printed after that
+            // key.
             .map(|what| what.trim_start_matches("server.secrets ").to_owned())
             .collect()
     }

@@ -56,8 +56,9 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 /// Upper bound for the node count and rate limits in `server`.
 const MAX_NODES: u32 = 10_000_000;
 
-/// Minimum `interruption_lead`. A node's drain starts this long before an announced interruption,
-/// and its cordon must not come later.
+/// Minimum `interruption_lead`, which is how long before an announced interruption a node is
+/// cordoned. The drain starts this long before the interruption, and the cordon must not come
+/// later.
 const MIN_INTERRUPTION_LEAD_MS: u64 = 65 * MINUTE_MS;
 
 /// The repairs that are allowed on a standalone node, which no provider manages.
@@ -83,7 +84,8 @@ pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) 
         health_check_interval_ms: period(server, "health_check_interval").unwrap_or(MINUTE_MS),
         autoscale_interval_ms: period(server, "autoscale_interval").unwrap_or(30 * SECOND_MS),
         enabled_health_checks: health_checks(server),
-        // The default is 0, so that only a file that sets this key requires feature level 2.
+        // An omitted `boot_timeout` is stored as 0, so that the file stays compatible with replicas
+        // below feature level 2.
         boot_timeout_ms: period(manager, "boot_timeout").unwrap_or(0),
         registration_timeout_ms: period(manager, "registration_timeout").unwrap_or(10 * MINUTE_MS),
         stale_check_interval_ms: period(manager, "stale_check_interval").unwrap_or(MINUTE_MS),
@@ -105,14 +107,15 @@ pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) 
         breaker_open_percent: breaker.open_percent,
         breaker_close_percent: breaker.close_percent,
         losses_a_minute_percent: breaker.losses_a_minute_percent,
-        // The first release does not support these keys. They default to 0, so that only a file
-        // that sets them requires feature level 1.
+        // Release 0.1.0 does not support the following settings. If omitted, they are stored as 0,
+        // so that the file does not require feature level 1.
         min_ready_ms: period(manager, "min_ready_time").unwrap_or(0),
         launch_backoff_ms: period(manager, "launch_backoff").unwrap_or(0),
         shared_agent_token_refused: server
             .and_then(|server| server.choice("shared_agent_token", &["accept", "refuse"]))
             .is_some_and(|choice| choice == "refuse"),
-        // These default to 0 or empty, so that only a file that sets them requires feature level 2.
+        // If omitted, the following settings are stored as 0 or empty, so that the file stays
+        // compatible with replicas below feature level 2.
         interruption_lead_ms: server.and_then(interruption_lead_ms).unwrap_or(0),
         maintenance_limit_ms: period(server, "maintenance_limit").unwrap_or(0),
         issuers: Vec::new(),

@@ -8,7 +8,8 @@ pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
         let Some(section) =
             file.free_section("pools").and_then(|block| block.free_section(&pool.name))
         else {
-            // With `apply --pool`, the file may contain only the pool that lends its spares.
+            // This pool is not in the file, as can happen with `apply --pool`. The file may still
+            // change the pool whose spare nodes this pool uses.
             if !pool.spares_from.is_empty() && check_sharing(fleet, pool).is_err() {
                 file.problem(
                     "pools",
@@ -21,7 +22,11 @@ pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
         let least = pool.min_nodes + pool.spares;
         if pool.spares > 0 && least > pool.max_nodes {
             let (spares, max) = (pool.spares, pool.max_nodes);
-            section.problem("spares", format!("{spares} spares do not fit into `max_nodes`, which is {max}; raise it to {least}"));
+            let message = format!(
+                "`min_nodes` plus {spares} spares exceeds `max_nodes`, which is {max}; \
+                 raise it to {least}"
+            );
+            section.problem("spares", message);
         }
         if !pool.spares_from.is_empty()
             && let Err(message) = check_sharing(fleet, pool)
@@ -31,8 +36,8 @@ pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
     }
 }
 
-/// Pools that share spares exchange machines, so a machine of one pool must be able to run the jobs
-/// of the other.
+/// Checks that a pool can use the spare nodes of the pool in its `spares_from`. The two pools
+/// exchange machines, so each pool's machines must be able to run the other's jobs.
 fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     let name = &pool.spares_from;
     let lender =

@@ -194,7 +194,8 @@ impl<'a> Section<'a> {
         Some((text.to_owned(), entry.node.span.clone()))
     }
 
-    /// Reads file contents given inline under `key`. It is an error to also set a key in `others`.
+    /// Reads file contents that are given inline under `key`. Reports an error if one of the
+    /// conflicting keys in `others` is also set.
     pub(crate) fn inline_file(&self, key: &str, others: &[&str], limit: u64) -> String {
         if let Some(other) = others.iter().find(|other| self.has(key) && self.has(other)) {
             self.problem(key, format!("cannot be combined with `{other}`; keep one of them"));

@@ -143,7 +143,7 @@ fn expected_status(kind: Type, system: System, metrics: &[(&str, &str)]) -> Heal
     if hot(85.0) || links { DEGRADED } else { HEALTHY }
 }
 
-/// Covers interactions between rules, which the cases in `ROWS` do not.
+/// Covers events that match several rules, which the table of test cases in `ROWS` does not.
 #[test]
 fn built_in_health_policy_agrees_with_reference_implementation_for_all_event_types() {
     const METRIC_SETS: [&[(&str, &str)]; 16] = [

@@ -170,7 +170,8 @@ impl<'a> Estimate<'a> {
         let outer = self.bound.len();
         self.bound.push((&comprehension.iter_var, element));
         self.bound.extend(comprehension.iter_var2.as_deref().map(|name| (name, element)));
-        // The accumulator counts as empty because results are appended to it without a copy.
+        // A CEL loop's accumulator adds no copying cost, because results are appended to it in
+        // place.
         self.bound.push((&comprehension.accu_var, Size::default()));
         let (condition_ns, _) = self.walk(&comprehension.loop_cond);
         let (step_ns, step) = self.walk(&comprehension.loop_step);
@@ -200,8 +201,8 @@ fn operation(name: &str, first: Size, last: Size) -> Estimated {
     let both = first.together(last);
     let smaller = first.bytes.min(last.bytes);
     match name {
-        // An operand of the wrong type, such as a map, is copied and formatted into the error
-        // message.
+        // Arithmetic operators include a copying cost, because an operand of the wrong type, such
+        // as a map, is copied and formatted into the error message.
         operators::ADD if both.nested > 0 => (both.copy_ns().saturating_mul(3), both),
         operators::ADD => (both.copy_ns(), both),
         operators::SUBSTRACT
@@ -226,7 +227,7 @@ fn operation(name: &str, first: Size, last: Size) -> Estimated {
         "startsWith" | "endsWith" => (smaller / 4, Size::default()),
         "matches" => (both.bytes.saturating_mul(4), Size::default()),
         "int" | "uint" | "double" | "bool" => (first.bytes.saturating_mul(10), Size::default()),
-        // The longest formatted number is a float of about 310 digits.
+        // `string()` of a number fits in 400 bytes, because the longest float has about 310 digits.
         "string" => (first.bytes.saturating_add(500), first.worst(Size::text(400))),
         "bytes" | "dyn" => (first.copy_ns(), first),
         "timestamp" | "duration" => {
@@ -262,7 +263,8 @@ fn field_or_value(operand: &Expr, field: Option<&str>, whole: Size) -> Size {
         Some("metrics") if is_event(operand) => metrics(),
         Some(_) if is_event(operand) => Size::text(MAX_MESSAGE),
         _ if is_metrics => Size::text(super::bounds::MAX_METRIC_VALUE),
-        // Lists can be nested, so the element may contain every item of the whole value.
+        // Assume the worst case for any other field or element: it is as large as the value that
+        // contains it, with all nested items.
         _ => Size { items: whole.nested, ..whole },
     }
 }

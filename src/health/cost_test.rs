@@ -95,7 +95,7 @@ fn metric(value: &str) -> HealthEvent {
 
 /// An invalid sensor reading must not silently pass as a low temperature.
 #[test]
-fn comparing_a_nan_or_text_metric_fails_a_health_rule_but_comparing_infinity_does_not() {
+fn health_rule_reports_an_error_when_comparing_a_nan_or_text_metric_but_not_infinity() {
     use HealthStatus::{Degraded, Healthy};
     for (value, condition, expected) in [
         // An ordering comparison with a non-number is reported as a rule failure and does not

@@ -14,7 +14,7 @@ use super::{
 /// Name of the check result that summarizes the events of a report.
 pub const CHECK_NAME: &str = "cel_policy";
 
-/// The check or rule with the worst result so far.
+/// The health check or policy rule that has produced the worst status so far in a health report.
 pub(super) struct DecidingRule {
     pub(super) status: HealthStatus,
     pub(super) name: String,

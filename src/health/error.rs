@@ -61,7 +61,8 @@ pub enum ReportError {
     },
     /// An event has too many metrics.
     #[error(
-        "event {position} has {count} metrics, and at most {limit} are allowed: send several events"
+        "health event {position} has {count} metrics, but at most {limit} are allowed: send \
+         several events"
     )]
     TooManyMetrics {
         /// Zero-based index of the event in the report.
@@ -90,7 +91,8 @@ pub enum ReportError {
     },
     /// The total size of an event's strings is too large.
     #[error(
-        "event {position} has {bytes} bytes of text, and at most {limit} are allowed: shorten its message"
+        "health event {position} has {bytes} bytes of text, but at most {limit} are allowed: \
+         shorten its message"
     )]
     EventTooLarge {
         /// Zero-based index of the event in the report.

@@ -17,21 +17,21 @@ use super::{
 /// The accumulated results of applying a policy's rules to the events of one report.
 #[derive(Default)]
 pub(super) struct Evaluation {
-    /// The worst result so far.
+    /// The rule and event with the worst health status so far.
     pub(super) worst: Option<DecidingRule>,
-    /// Other rules that found an event unhealthy, each with the first event that requires its most
-    /// disruptive repair.
+    /// The rules other than `worst` that rated an event unhealthy. Each is stored with its event
+    /// that needs the most disruptive repair, or the first such event if there is a tie.
     pub(super) also: Vec<DecidingRule>,
     /// Evaluation failures, one entry per rule, in order of first failure.
     pub(super) failures: Vec<RuleFailure>,
-    /// Shadow rule matches, one entry per rule, in order of first match.
+    /// Matches of shadow (dry-run) rules, one entry per rule, in order of first match.
     pub(super) shadowed: Vec<ShadowedRule>,
     /// The distinct degraded and unhealthy events. `None` if the caller does not need them.
     pub(super) observations: Option<Observations>,
 }
 
 impl Evaluation {
-    /// Evaluates the next event. The event must already be in `history`.
+    /// Applies the policy's rules to the report's next event, which must already be in `history`.
     pub(super) fn evaluate(
         &mut self,
         rules: &Rules,
@@ -63,7 +63,8 @@ impl Evaluation {
         }
     }
 
-    /// Returns the result and name of the first matching rule that is not a shadow rule.
+    /// Returns the health status and name of the first matching rule, ignoring shadow (dry-run)
+    /// rules.
     fn first_match<'r>(
         &mut self,
         rules: &'r Rules,
@@ -78,7 +79,7 @@ impl Evaluation {
             context.set_variable_resolver(&answers);
         }
         if let Err(error) = rules.patterns.provide(&mut context) {
-            tracing::error!(error, "rules that use `matches` cannot be evaluated");
+            tracing::error!(error, "health rules that use `matches` cannot be evaluated");
         }
         let (mut evaluated, mut failed) = (false, rules.unusable);
         for rule in &rules.all {

@@ -91,8 +91,8 @@ fn health_report_with_several_xid_errors_selects_the_most_disruptive_of_their_re
         let events = codes.map(|code| xid(&code.to_string(), code, ""));
         assert_eq!(action(&judge("", events.into())), "reboot", "{codes:?}");
     }
-    // The fleet keeps one finding per rule, so the later report must match a different rule than
-    // the first.
+    // The fleet state stores one finding per health rule, so a later report of the same fault is
+    // kept only if it matches a different rule.
     let first = judge("", vec![xid("a", 154, "changed from 0x0 (None) to 0x1 (Reset)")]);
     let later = judge("", vec![xid("b", 154, "changed from 0x1 (Reset) to 0x2 (Reboot)")]);
     assert_eq!((action(&first), action(&later)), ("reset-gpu", "reboot"));

@@ -11,7 +11,8 @@ const MAX_FILE: usize = 64 * 1024;
 const MAX_CONDITION: usize = 4 * 1024;
 /// Maximum number of rules in a policy.
 const MAX_RULES: usize = 256;
-/// Maximum length of a rule name, in bytes. The name is written to the Raft log with every verdict.
+/// Maximum length of a rule name, in bytes. The name is written to the Raft log with every health
+/// result.
 const MAX_NAME: usize = 128;
 
 /// A parsed policy file whose conditions are not compiled yet.

@@ -72,7 +72,8 @@ impl HealthEvaluator {
         Ok((verdict, proposal))
     }
 
-    /// Returns the verdict and, from feature level 2, the observations of events and notices.
+    /// Evaluates a health report. From feature level 2, also returns the individual findings for
+    /// its events and cloud notices.
     async fn observe(
         &self,
         fleet: &FleetState,
@@ -99,7 +100,7 @@ impl HealthEvaluator {
         Ok((report_evaluation.verdict(), observations))
     }
 
-    /// The old form of [`HealthEvaluator::evaluate`].
+    /// Deprecated predecessor of [`HealthEvaluator::evaluate`].
     ///
     /// # Errors
     ///
@@ -144,11 +145,11 @@ impl HealthEvaluator {
                     problem: Some(error.to_string().into()),
                 };
                 match error {
-                    // The error is permanent, so it is cached. Recompiling for every report would
-                    // block other reports.
+                    // Cache the failure, because an invalid policy never compiles and recompiling
+                    // for every report would block other reports.
                     PolicyError::Invalid(_) => compiled.insert(fallback).clone(),
-                    // The error is not cached because spawning a thread may succeed for the next
-                    // report.
+                    // Do not cache a failure of the compiler thread, because starting it may
+                    // succeed for the next report.
                     PolicyError::Compiler(_) => fallback,
                 }
             }

@@ -61,7 +61,7 @@ async fn invalid_health_policy_rates_events_as_degraded_and_still_applies_check_
 }
 
 #[test]
-fn invalid_policy_is_compiled_once_per_revision() {
+fn invalid_health_policy_is_cached_instead_of_being_recompiled() {
     let fleet = skewed();
     let evaluator = HealthEvaluator::default();
     let first = evaluator.compiled(&fleet).policy;

@@ -21,8 +21,8 @@ pub struct ReportContext<'a> {
     pub history: Option<&'a NodeHistory>,
     /// The fleet's current time. Agent clocks are not used because they may be years off.
     pub now: LogTime,
-    /// The report's request ID, or empty if it has none. Distinguishes events that have no
-    /// timestamp.
+    /// The report's request ID, or empty if it has none. Deduplication uses the ID to distinguish
+    /// events that have no timestamp.
     pub request_id: &'a str,
 }
 
@@ -47,7 +47,7 @@ impl<'a> History<'a> {
         history
     }
 
-    /// Returns the form in which the history would store an event.
+    /// Converts a health event to an entry of the node's event history.
     pub(super) fn entry(&self, position: usize, event: &HealthEvent) -> RememberedEvent {
         RememberedEvent {
             at: self.past.now,
@@ -136,8 +136,8 @@ impl<'a> History<'a> {
         codes.len()
     }
 
-    /// Returns the time since the last matching event other than the current one, or the retention
-    /// period if there is none.
+    /// Returns the time since the previous event that matches the query, excluding the event being
+    /// evaluated. If there is none, returns the history's retention period.
     fn since_ms(&self, query: &HistoryQuery, current: RememberedEvent) -> u64 {
         let mut others = self.within(query, current).filter(|one| one.identity != current.identity);
         let last = others.next_back();
@@ -202,7 +202,8 @@ fn identity(event: &HealthEvent, request_id: &str, position: usize) -> u64 {
         hasher.update(&(bytes.len() as u64).to_le_bytes());
         hasher.update(bytes);
     };
-    // A repeated report of a fault gets the same identity as the first report.
+    // A repeated report of a fault gets the same hash as the first report, so that the fault is
+    // counted once.
     let id = event.metrics.get(REPEAT_OF).unwrap_or(&event.event_id);
     if !id.is_empty() {
         part(id.as_bytes());

@@ -131,7 +131,8 @@ fn health_event_that_the_agent_resends_is_counted_once() {
         timestamp: Some(prost_types::Timestamp { seconds, nanos: 7 }),
         ..xid(63, 0)
     };
-    // The window uses the fleet's time, so the agent's timestamps can be arbitrary.
+    // A history query's time window uses the control plane's clock, so the agent's timestamps can
+    // be arbitrary.
     for seconds in [1, 1, 253_402_300_799] {
         let again = dated(seconds);
         let fires = node.report(vec![again.clone(), again]).overall == HealthStatus::Unhealthy;
@@ -161,9 +162,10 @@ fn events_in_one_health_report_are_added_to_health_history_in_order() {
     assert_eq!(many.reported.len(), 128, "reported events are limited to the history's capacity");
 }
 
-/// A verdict that depends on the history conflicts with concurrent reports from the same node.
+/// A result that records a history revision conflicts with concurrent reports from the same node,
+/// so the revision is recorded only if a rule needs it.
 #[test]
-fn health_result_has_no_history_revision_if_no_rule_reads_past_events() {
+fn health_result_does_not_depend_on_event_history_if_no_rule_reads_past_events() {
     let built_in = Policy::compile("", 1).expect("compiles");
     assert!(!built_in.looks_back());
     let events = vec![xid(79, 0), HealthEvent::default()];

@@ -20,7 +20,8 @@ const MAX_OBSERVATIONS: usize = 32;
 #[derive(Default)]
 pub(super) struct Observations {
     found: Vec<Observation>,
-    /// Whether a cloud notice was dropped at the size limit, so that the notices are incomplete.
+    /// Whether a cloud interruption or maintenance notice was dropped because the report had too
+    /// many findings, so that the list of notices is incomplete.
     pub(super) has_dropped_notice: bool,
 }
 
@@ -94,14 +95,16 @@ fn is_same(one: &Observation, other: &Observation) -> bool {
         && one.is_reboot == other.is_reboot
 }
 
-/// Orders observations by severity, then by date (earlier is more urgent), then by repair.
+/// Returns the sort key of a health finding: its severity, then its cloud notice's date (earlier is
+/// more urgent), then how disruptive its repair is.
 fn urgency(observation: &Observation) -> impl Ord + use<> {
     let repair = observation.event.as_ref().and_then(|event| xid::repair_rank(&event.action));
     let severity = (severity(observation.status()), !observation.only_holds);
     (severity, date(observation).map(Reverse), !observation.is_reboot, repair)
 }
 
-/// Returns the date of a cloud notice, in Unix seconds.
+/// Returns the time of the interruption or maintenance that a cloud notice announces, in Unix
+/// seconds.
 fn date(observation: &Observation) -> Option<i64> {
     Some(observation.event.as_ref()?.leaves_at?.seconds)
 }

@@ -68,8 +68,8 @@ impl Patterns {
     }
 
     fn is_match(&self, pattern: &str, text: &str) -> Result<bool, ExecutionError> {
-        // The lookup cannot fail, because conditions with a non-literal pattern are rejected at
-        // compile time.
+        // Every pattern was compiled with the policy, because conditions with a non-literal pattern
+        // are rejected.
         let wrong = |message: &str| ExecutionError::function_error("matches", message);
         let compiled = self
             .compiled

@@ -145,7 +145,8 @@ impl Policy {
         self.rules.all.iter().map(|rule| rule.name.as_str())
     }
 
-    /// Returns the names of the shadow rules.
+    /// Returns the names of the shadow rules, whose matches are reported but do not affect node
+    /// health.
     pub fn shadow_rules(&self) -> impl Iterator<Item = &str> {
         self.rules.all.iter().filter(|rule| rule.shadow).map(|rule| rule.name.as_str())
     }

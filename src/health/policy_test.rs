@@ -171,7 +171,7 @@ fn most_deeply_nested_valid_health_rule_condition_does_not_overflow_the_stack() 
 }
 
 #[test]
-fn rule_evaluation_errors_are_reported_and_degrade_the_node_only_if_every_rule_has_one() {
+fn rule_evaluation_errors_are_reported_but_degrade_the_node_only_if_all_rules_fail() {
     let failing = ("event.metrics.absent > 1", "unhealthy");
     let judge = |rules: &[(&str, &str)], events: usize| {
         let policy = Policy::compile(&policy(rules), 1).expect("compiles");
@@ -289,8 +289,8 @@ fn invalid_policy_yaml_is_rejected_with_position() {
     }
 }
 
-/// Clearing one rule's verdict must not release a node that another rule found unhealthy in the
-/// same report.
+/// Every matching rule must be recorded. Otherwise clearing one rule's fault would return the node
+/// to service although another rule also found it unhealthy.
 #[test]
 fn health_evaluation_lists_every_rule_and_check_that_found_the_node_unhealthy() {
     let rules = "version: v1\nrules:\n  \

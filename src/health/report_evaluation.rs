@@ -24,8 +24,8 @@ pub(super) struct ReportEvaluation<'a> {
     evaluation: Evaluation,
     /// Index of the next event in the report.
     next: usize,
-    /// Events that were derived from the previous event in the report and have not been evaluated
-    /// yet.
+    /// The events that still have to be evaluated after splitting a 0.2.0 agent's combined DCGM
+    /// event.
     upgraded: std::vec::IntoIter<HealthEvent>,
     /// The cloud notices that have not been evaluated yet.
     notices: std::slice::Iter<'a, HealthEvent>,
@@ -52,8 +52,8 @@ impl<'a> ReportEvaluation<'a> {
         })
     }
 
-    /// Also collects observations and evaluates the report's set of cloud notices, as feature level
-    /// 2 requires. Fails if the set exceeds a size limit.
+    /// Enables the behavior of feature level 2: collecting individual findings, and evaluating the
+    /// report's list of cloud notices. Fails if that list exceeds a size limit.
     pub(super) fn observe(&mut self) -> Result<(), ReportError> {
         let notices = self.report.notices.as_ref().map_or(&[][..], |set| &set.events);
         bounds::check_events(notices)?;
@@ -62,7 +62,8 @@ impl<'a> ReportEvaluation<'a> {
         Ok(())
     }
 
-    /// Returns the observations of the events and notices, if [`Self::observe`] was called.
+    /// Returns the individual findings for the report's events and cloud notices, if
+    /// [`Self::observe`] enabled collecting them.
     pub(super) fn take_observations(&mut self) -> Option<Observations> {
         self.evaluation.observations.take()
     }
@@ -116,7 +117,7 @@ impl<'a> ReportEvaluation<'a> {
             overall,
             checks,
             events,
-            also: others(&rule, also.into_iter().chain(checked)),
+            also: other_findings(&rule, also.into_iter().chain(checked)),
             rule,
             reason: decider.map(|decider| decider.reason.clone()).unwrap_or_default(),
             event: decider.and_then(|decider| decider.event.clone()),
@@ -131,8 +132,12 @@ impl<'a> ReportEvaluation<'a> {
     }
 }
 
-/// Returns one finding per unhealthy rule or check, excluding the one named `decided`.
-fn others(decided: &str, unhealthy: impl Iterator<Item = DecidingRule>) -> Vec<HealthFinding> {
+/// Returns one finding per unhealthy rule or check, except for `decided`, which determined the
+/// report's overall status.
+fn other_findings(
+    decided: &str,
+    unhealthy: impl Iterator<Item = DecidingRule>,
+) -> Vec<HealthFinding> {
     let mut others: Vec<HealthFinding> = Vec::new();
     for decider in unhealthy {
         let is_known = decider.name == decided || others.iter().any(|one| one.rule == decider.name);

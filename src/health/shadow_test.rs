@@ -1,4 +1,5 @@
-//! Tests that shadow rules and failing rules are reported without deciding the verdict.
+//! Tests that shadow (dry-run) rules and rules with evaluation errors are reported, but do not
+//! determine the node's health.
 
 use navarch_fleet::FleetState;
 use navarch_proto::{

@@ -29,7 +29,7 @@ pub struct Verdict {
     pub policy_result: Option<HealthCheckResult>,
     /// Rules that failed to evaluate, one entry per rule.
     pub failures: Vec<RuleFailure>,
-    /// Shadow rules that matched, one entry per rule.
+    /// Shadow (dry-run) rules that matched, one entry per rule.
     pub shadowed: Vec<ShadowedRule>,
     /// The report's events that are not yet in the node's history.
     pub reported: Vec<RememberedEvent>,
@@ -52,7 +52,8 @@ impl Verdict {
     ) -> RecordVerdict {
         let remarks = self.remarks(fleet, node);
         if fleet.level() == 0 {
-            // Replicas of 0.1.0 do not store these fields, so they are cleared at feature level 0.
+            // At feature level 0, clear each event's repair action and interruption time, because
+            // replicas of 0.1.0 do not store them.
             let others = self.also.iter_mut().filter_map(|finding| finding.event.as_mut());
             self.event.iter_mut().chain(others).for_each(|event| {
                 event.action.clear();
@@ -80,7 +81,8 @@ impl Verdict {
         }
     }
 
-    /// Returns notices about failed and shadow rules, except those already in the event log.
+    /// Returns event log messages about rules that failed to evaluate and shadow (dry-run) rules
+    /// that matched, except those already logged.
     fn remarks(&self, fleet: &FleetState, node: &Node) -> Vec<RuleRemark> {
         let failed = self.failures.iter().map(|failure| {
             let text = format!("could not be evaluated: {}", failure.error);
@@ -119,7 +121,7 @@ fn to_message(event: &RememberedEvent) -> ReportedEvent {
     }
 }
 
-/// A shadow rule that matched one or more events of a report.
+/// A shadow (dry-run) rule that matched one or more events of a health report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShadowedRule {
     /// The rule's name.

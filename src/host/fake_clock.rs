@@ -8,7 +8,8 @@ use tokio::sync::oneshot;
 
 use crate::instant::Instant;
 
-/// The number of yields per step of `advance`, which bounds the chain of wakeups that can complete.
+/// How often `advance` yields to other tasks at each deadline. This limits how many tasks can wake
+/// each other in turn before time moves on.
 const YIELDS_PER_STEP: usize = 64;
 
 /// A clock that tests advance manually. Sleeping tasks wake in deadline order, each exactly at its
@@ -34,8 +35,8 @@ impl FakeClock {
         Self::settling(wall_ms, YIELDS_PER_STEP)
     }
 
-    /// Like `new`, but with a custom number of yields per step. Fewer yields speed up long, mostly
-    /// idle tests.
+    /// Like `new`, but sets how often `advance` yields to other tasks at each deadline. Fewer
+    /// yields speed up long, mostly idle tests.
     pub fn settling(wall_ms: u64, yields_per_step: usize) -> Arc<Self> {
         let state = State {
             now: Duration::ZERO,

@@ -1,18 +1,20 @@
-//! Deliberate bugs that verify that the fault-injection suite detects them. They exist only with
-//! the feature `planted-bugs`. In other builds [`is`] is constant false, so they are compiled out.
+//! Deliberate bugs for verifying that the fault-injection tests detect real defects. They exist
+//! only with the feature `planted-bugs`. In other builds [`is`] is constant false, so they are
+//! compiled out.
 
-/// The environment variable that selects the planted bug of a process.
+/// The environment variable that selects which deliberate test bug a process enables.
 pub const VARIABLE: &str = "NAVARCH_PLANTED_BUG";
 
-/// Whether this build supports planted bugs.
+/// Whether this build includes the deliberate test bugs.
 pub const POSSIBLE: bool = cfg!(feature = "planted-bugs");
 
-/// A bug that can be planted.
+/// A deliberate bug that a test build can enable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// The log acknowledges entries before syncing them.
     SkipSync,
-    /// Controller proposals are not fenced, so a controller of an older session still acts.
+    /// Controller proposals are not fenced, so a controller from an earlier leader session can
+    /// still change the state.
     DropFence,
     /// A pool counts only registered nodes, ignoring provisioning and booting instances.
     CountOnlyRegistered,
@@ -25,7 +27,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All planted bugs.
+    /// All deliberate test bugs.
     pub const ALL: [Self; 6] = [
         Self::SkipSync,
         Self::DropFence,

@@ -55,7 +55,7 @@ pub async fn run_program_with_input(
         .map_or_else(|elapsed| Ok(Err(elapsed)), |ended| ended.map(Ok))
 }
 
-/// The old form of [`run_program_with_input`].
+/// Deprecated predecessor of [`run_program_with_input`].
 ///
 /// # Errors
 ///
@@ -95,7 +95,8 @@ async fn follow(mut child: Child, input: &[u8], max_output: usize) -> io::Result
     let stdin = child.stdin.take();
     let feed = async move {
         if let Some(mut stdin) = stdin {
-            // If the process exits before reading its input, its exit status reports the problem.
+            // Ignore errors from writing to standard input. If the process exits before reading it,
+            // its exit status reports the problem.
             let _ = stdin.write_all(input).await;
         }
     };

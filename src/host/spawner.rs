@@ -141,7 +141,7 @@ impl SystemSpawner {
         let handle = owned.handle().clone();
         let (alive, ended) = oneshot::channel::<Infallible>();
         let body = move || {
-            // The receiver returns an error once the sender is dropped.
+            // Run the runtime until the spawner is dropped, which closes the channel.
             let _ = owned.block_on(ended);
             owned.shutdown_background();
         };

@@ -10,13 +10,13 @@ use nvml_wrapper_sys::bindings::{
 pub struct Fabric {
     /// The registration state: 1 is not started, 2 is in progress, and 3 is completed.
     pub state: u8,
-    /// The `nvmlReturn_t` of a completed registration.
+    /// The result code (`nvmlReturn_t`) of the GPU's fabric registration, once it has completed.
     pub status: u32,
     /// Fabric health flags, two bits each: 0 is unsupported, 1 is true, and 2 is false.
     pub health_mask: u32,
     /// Identifies the NVLink domain.
     pub cluster_uuid: [u8; 16],
-    /// Identifies the partition of the domain.
+    /// Identifies the GPU's partition within the NVLink domain.
     pub clique_id: u32,
 }
 

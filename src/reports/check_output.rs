@@ -28,16 +28,18 @@ pub enum CheckOutput {
     /// The program detected data corruption. The message includes the number of wrong values, if
     /// known.
     Wrong(String),
-    /// The output has a table or a line of JSON, but no measurement. The text says why.
+    /// The output has an nccl-tests table or a JSON result, but no usable measurement. The string
+    /// gives the reason.
     Incomplete(String),
     /// The output has neither a table nor a JSON result.
     Nothing,
 }
 
-/// Returns the result in a program's output.
+/// Parses the result of an active check from its program's output.
 ///
-/// Wrong values take precedence over everything else, and the last JSON result takes precedence
-/// over a table. A table's result is the out-of-place bus bandwidth of its largest size.
+/// Reported data corruption takes precedence over everything else, and the last JSON result takes
+/// precedence over an nccl-tests table. A table's result is the out-of-place bus bandwidth at its
+/// largest message size.
 pub fn parse(output: &str) -> CheckOutput {
     let (mut table, mut json) = (Table::default(), None);
     let lines = output.trim_start_matches('\u{feff}').lines();
@@ -77,20 +79,20 @@ fn parse_json(line: &str) -> Option<CheckOutput> {
         return None;
     }
     let Ok(fields) = serde_json::from_str::<Value>(line) else {
-        return Some(incomplete("the result line is not valid JSON"));
+        return Some(incomplete("the check's result line is not valid JSON"));
     };
     let amount = |name: &str| fields[name].as_f64().filter(|value| *value >= 0.0);
     match (&fields["wrong"], amount("wrong")) {
         (Value::Bool(true), _) => return Some(wrong_values("the check found wrong values")),
         (_, Some(count)) if count > 0.0 => return Some(counted_wrong_values(count)),
         (Value::Null | Value::Bool(false), _) | (_, Some(_)) => {}
-        _ => return Some(incomplete("`wrong` in the result line is not a count")),
+        _ => return Some(incomplete("`wrong` in the check's JSON result is not a count")),
     }
     let size = if fields["size"].is_null() { Some(0.0) } else { amount("size") };
     Some(match (amount("busbw"), size) {
         (Some(busbw), Some(size)) => measured(busbw, whole(size)),
-        (None, _) => incomplete("the result line has no numeric `busbw` field (in GB/s)"),
-        (_, None) => incomplete("`size` in the result line is not a number of bytes"),
+        (None, _) => incomplete("the check's JSON result has no numeric `busbw` field (in GB/s)"),
+        (_, None) => incomplete("`size` in the check's JSON result is not a number of bytes"),
     })
 }
 
@@ -202,7 +204,7 @@ struct Table {
     has_gap: bool,
     /// Whether the next line follows omitted output, and so may lack its beginning.
     follows_gap: bool,
-    /// The sum of the `#wrong` columns of all tables.
+    /// The number of corrupt values, summed over the `#wrong` columns of all nccl-tests tables.
     wrong: f64,
     /// Whether the summary line of any nccl-tests table reported a failure.
     has_failed: bool,
@@ -252,7 +254,8 @@ impl Table {
                 }
                 row.busbw = row.busbw.or(value(layout.busbw));
                 self.wrong += layout.wrong.and_then(value).unwrap_or(0.0);
-                // A row after a closing line belongs to another table, whose header is missing.
+                // A row after an nccl-tests summary line starts another table, whose header is
+                // missing.
                 if std::mem::take(&mut self.is_closed) {
                     self.largest = None;
                 }
@@ -265,7 +268,7 @@ impl Table {
         }
     }
 
-    /// Reads the rest of the closing line, such as ` : 0 OK`.
+    /// Parses the result at the end of an nccl-tests summary line, such as ` : 0 OK`.
     fn close(&mut self, rest: &str) {
         let verdict = rest.split_whitespace().nth(2).unwrap_or_default();
         let has_failed = verdict.starts_with("FAILED");
@@ -284,15 +287,18 @@ impl Table {
         }
         match (self.is_closed, self.largest) {
             (false, _) if self.layout.is_none() && !self.has_measurements => CheckOutput::Nothing,
-            (false, _) => incomplete("the result table is truncated: its closing line is missing"),
+            (false, _) => {
+                incomplete("the nccl-tests table is truncated: its closing line is missing")
+            }
             (true, Some(Row { size, busbw: Some(busbw) })) => measured(busbw, size),
             (true, Some(_)) => {
-                incomplete("the row of the largest message size has no bus bandwidth")
+                incomplete("the nccl-tests row of the largest message size has no bus bandwidth")
             }
             (true, None) if self.has_gap => incomplete(
-                "the output is so long that the table's last rows were dropped; lower NCCL_DEBUG",
+                "the check's output is so long that the nccl-tests table's last rows were dropped; \
+                 lower NCCL_DEBUG",
             ),
-            (true, None) => incomplete("the result table has no rows"),
+            (true, None) => incomplete("the nccl-tests table has no rows"),
         }
     }
 }

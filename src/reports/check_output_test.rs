@@ -128,7 +128,7 @@ fn truncated_check_output_is_incomplete_if_the_last_nccl_tests_row_may_be_missin
 }
 
 #[test]
-fn bandwidth_of_zero_is_not_a_measurement() {
+fn check_output_with_zero_bandwidth_is_reported_as_incomplete() {
     assert_incomplete(&table().replace("375.00", "0.00"), "one GPU");
     assert_incomplete(r#"{"busbw": 0, "wrong": 0}"#, "one GPU");
 }

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rollout_program_is_retried_only_after_a_failed_start_ex_tempfail_or_sigterm() {
+    fn rollout_program_is_retried_only_if_it_did_not_start_exited_tempfail_or_got_sigterm() {
         for (error, is_retried) in [
             ("exit status: 75", true),
             ("signal: 15 (SIGTERM)", true),

@@ -12,11 +12,11 @@ use navarch_proto::api::{HealthEvent, HealthEventType, HealthWatchSystem};
 
 /// Name of the event metric that holds DCGM's unmodified result. Agents of 0.2.0 do not set it.
 const RESULT: &str = "dcgm_result";
-/// The metric that policies act on: `failure` only for a recognized hardware failure, otherwise
-/// `warning`.
+/// Name of the event metric that health policies act on. Its value is `failure` for a recognized
+/// hardware failure, and `warning` otherwise.
 const HEALTH: &str = "dcgm_health";
-/// Maximum number of events that a replica derives from one event of a 0.2.0 agent. DCGM lists at
-/// most nine XIDs per system.
+/// Maximum number of events into which a replica splits one DCGM event from a 0.2.0 agent. DCGM
+/// lists at most nine XIDs per health system.
 const MAX_UPGRADED: usize = 16;
 /// Agents truncate messages to this many bytes.
 const MAX_MESSAGE: usize = 4 << 10;
@@ -86,7 +86,7 @@ pub struct Incident {
     pub gpu: i32,
     /// The health system as `dcgmi` names it, such as `Memory system`.
     pub system: String,
-    /// DCGM's result for the whole system, in lowercase.
+    /// DCGM's overall result for this health system, in lowercase, such as `failure`.
     pub result: String,
     /// The classification of the message.
     pub problem: Problem,
@@ -95,7 +95,8 @@ pub struct Incident {
 }
 
 impl Incident {
-    /// Returns the problems in the text that `dcgmi` prints for one system of a GPU.
+    /// Parses the incidents in the text that `dcgmi` prints for one health system of a GPU, such as
+    /// its memory.
     pub fn parse(gpu: i32, system: &str, result: &str, text: &str) -> Vec<Self> {
         let mut problems: BTreeMap<Problem, Vec<&str>> = BTreeMap::new();
         let mut links = BTreeSet::new();
@@ -185,8 +186,8 @@ fn classify(message: &str, is_failure: bool) -> Option<Problem> {
         (0..words.len()).find(|&at| starts_with(&words[at..], pattern, str::eq_ignore_ascii_case))
     };
     let has = |pattern: &str| find(pattern).is_some();
-    // DCGM 4.4.1 passes a string where its format expects the XID, and so prints an arbitrary large
-    // number.
+    // Ignore XID numbers that do not fit in 16 bits. DCGM 4.4.1 has a format string bug that prints
+    // an arbitrary large number instead of the XID.
     let number = |pattern: &str| words[find(pattern)? + 1].parse::<u16>().ok().map(u32::from);
     let by_phrase = || XID_PHRASES.iter().find(|(phrase, _)| has(phrase)).map(|(_, code)| *code);
     if let Some(code) = number("XID #").or_else(by_phrase) {
@@ -203,7 +204,7 @@ fn classify(message: &str, is_failure: bool) -> Option<Problem> {
     Some(match is_failure {
         true if has("OS in an inconsistent state") => Problem::RebootRequired,
         true if FAILURE_PHRASES.into_iter().any(has) => Problem::Failure,
-        // DCGM 4.4.1 to 4.5.3 report XID 64 as a warning with these words.
+        // DCGM 4.4.1 to 4.5.3 report XID 64 only as the warning "row remapping failed".
         false if has("row remapping failed") => Problem::Xid(64),
         _ => Problem::Warning,
     })

@@ -8,8 +8,8 @@ use super::{
 const CONSULT: &str = "Please consult the documentation for details of this XID.";
 const DIAGNOSE: &str = "Run a field diagnostic on the GPU.";
 
-/// Messages in the formats of DCGM 3.3 to 4.6, and what each means in a system whose result is
-/// "Failure".
+/// Returns sample messages of DCGM 3.3 to 4.6, each with its expected classification when DCGM's
+/// result is "Failure".
 fn samples() -> Vec<(String, Problem)> {
     let with_xid = [
         (format!("Detected XID 94 for GPU 2 {CONSULT}"), 94),
@@ -70,7 +70,8 @@ fn dcgm_health_messages_are_mapped_to_the_gpu_problems_they_describe() {
 fn concatenated_dcgm_health_messages_each_yield_their_own_gpu_problem() {
     for (first, one) in samples() {
         for (second, other) in samples() {
-            // A line break in `dcgmi` replaces the period or the comma with a space.
+            // Where `dcgmi` wraps a line, a space replaces the period or comma between two
+            // messages.
             let bare = first.trim_end_matches('.');
             let texts = [
                 format!("{first}, {second}"),
@@ -95,7 +96,7 @@ fn unrecognized_dcgm_failure_is_classified_as_a_warning() {
 }
 
 #[test]
-fn only_hardware_failures_set_dcgm_health_to_failure() {
+fn dcgm_event_is_marked_as_failure_for_hardware_faults_but_not_for_xids_or_warnings() {
     for (text, problem) in samples() {
         let event = Incident::parse(2, "Memory system", "failure", &text)[0].event();
         let expected = match problem {

@@ -73,7 +73,8 @@ impl DriverReport {
 }
 
 impl DriverDown {
-    /// Returns the message of a check on a machine that should have `expected` GPUs.
+    /// Returns the health check message for a driver that is not running, on a machine that should
+    /// have `expected` GPUs.
     pub fn message(&self, expected: usize) -> String {
         let booting = if self.is_booting { " so far (the machine has just booted)" } else { "" };
         format!("0 of {expected} expected GPUs found{booting}: {}", self.reason)

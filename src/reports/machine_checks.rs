@@ -1,5 +1,5 @@
-//! The checks of the whole machine: their names, default settings and results. `docs/checks.md`
-//! gives the source of each threshold.
+//! The names, default settings and results of the machine checks, which cover hardware such as
+//! network ports, memory and disks. `docs/checks.md` gives the source of each threshold.
 
 use navarch_proto::api::{HealthCheckResult, HealthStatus, MachineChecks};
 
@@ -151,8 +151,8 @@ impl Rule {
     }
 }
 
-/// Returns a check result without the details that mark a node as on hold (unschedulable) or
-/// request a repair.
+/// Builds a machine check result that requests no action, such as a repair or making the node
+/// unschedulable.
 pub fn result(
     check: &str,
     component: &str,

@@ -79,7 +79,8 @@ impl Scene {
         }
     }
 
-    /// Submits a proposal for a step that has no result text.
+    /// Submits a timeline step's proposal to the control plane, and returns an empty result
+    /// description.
     async fn submit(&self, kind: Kind) -> Result<String, String> {
         self.propose(kind).await.map(|_| String::new()).map_err(error_message)
     }

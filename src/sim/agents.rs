@@ -54,8 +54,8 @@ struct Agent {
     fault: NodeFault,
     /// The least disruptive repair that fixes the fault. `None` means that any repair fixes it.
     fixed_by: Option<RepairAction>,
-    /// The boot ID. If `None`, the agent reports no boot ID, so its provider is never asked for
-    /// repairs.
+    /// A boot counter that serves as the boot ID. If `None`, the agent reports no boot ID, so the
+    /// control plane never requests repairs from the machine's provider.
     boots: Option<u32>,
     /// Whether the pool's scheduler has no job on this node.
     idle: bool,

@@ -34,7 +34,7 @@ impl Configuration {
 }
 
 /// Returns the configured prices by provider and instance type. A fake cloud has one price per
-/// type, so the price of the most expensive market in use applies.
+/// type, so the most expensive purchase option in use (such as on demand or spot) applies.
 fn prices(fleet: &FleetSpec) -> BTreeMap<(String, String), f64> {
     let mut prices = BTreeMap::new();
     for pool in &fleet.pools {

@@ -31,19 +31,19 @@ pub enum SimError {
          debug"
     )]
     Ended,
-    /// The group has machines that are not simulated.
+    /// The replica group has machines that are not simulated.
     #[error("the replica group already manages a fleet, so the scenario was not run: {found}")]
     HasFleet {
-        /// Description of the group's existing resources.
+        /// Description of the replica group's existing resources.
         found: String,
     },
-    /// The group already has a configuration, but no real machines.
+    /// The replica group already has a configuration, but no real machines.
     #[error("the replica group is already configured, so nothing was changed: {found}")]
     HasConfiguration {
-        /// Description of the group's existing resources.
+        /// Description of the replica group's existing resources.
         found: String,
     },
-    /// The group has simulated machines in pools that the scenario does not have.
+    /// The replica group has simulated machines in pools that the scenario does not have.
     #[error(
         "the replica group still has machines from another scenario, so nothing was changed: \
          {found}; run that scenario once with --live --force"
@@ -52,10 +52,10 @@ pub enum SimError {
         /// Description of the pools with leftover machines.
         found: String,
     },
-    /// The client settings for the group are invalid.
+    /// The client settings for the replica group are invalid.
     #[error("cannot create a client for the replica group: {0}")]
     Client(#[from] ClientError),
-    /// A call to the group was rejected or got no response.
+    /// A call to the replica group was rejected or got no response.
     #[error("cannot {what}: {source}")]
     Call {
         /// The attempted operation, such as `list the nodes`.

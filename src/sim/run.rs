@@ -26,7 +26,7 @@ const EXCERPT: usize = 300;
 pub enum Mode {
     /// In this process, on a fake clock.
     Fast,
-    /// Against a real group, in real time.
+    /// Against a real replica group, in real time.
     Live,
 }
 
@@ -82,8 +82,8 @@ pub struct FullRun {
     /// The basic results of the run, which are the only ones that release 0.1.0 reports.
     #[serde(flatten)]
     pub run: Run,
-    /// Total cost in dollars according to the group's accounting, as shown by `navarch cost`.
-    /// `None` in live mode.
+    /// Total cost in dollars according to the replica group's accounting, as shown by `navarch
+    /// cost`. `None` in live mode.
     pub(crate) dollars_accounted: Option<f64>,
     /// The cost of failures to training jobs, or `None` if the scenario has no jobs.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -16,7 +16,7 @@ pub(super) struct Snapshot {
     pub(super) launched: u32,
     /// Total cost so far, in dollars, as recorded by the simulated clouds.
     pub(super) spending: f64,
-    /// Total cost so far according to the group's accounting. `None` in live mode.
+    /// Total cost so far according to the replica group's accounting. `None` in live mode.
     pub(super) accounted: Option<f64>,
     /// The jobs' losses from failures so far. `None` if the scenario has no jobs.
     pub(super) losses: Option<Losses>,

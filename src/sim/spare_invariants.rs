@@ -25,7 +25,8 @@ pub(super) struct SpareInvariants {
 }
 
 impl SpareInvariants {
-    /// Checks the events since the previous call.
+    /// Checks the spare node invariants against the events that were logged since the previous
+    /// call.
     pub(super) fn check(&mut self, fleet: &FleetState) {
         for event in fleet.events_since(self.event_index, usize::MAX) {
             self.follow(fleet, event);
@@ -34,8 +35,8 @@ impl SpareInvariants {
         let pools = fleet.spec().map_or(&[][..], |spec| &spec.pools).iter();
         for spec in pools.filter(|spec| spec.spares > 0 || !spec.spares_from.is_empty()) {
             let now = fleet.pool_counts(&spec.name).occupancy();
-            // A new configuration may lower the maximum below the current size, so only growth is a
-            // violation.
+            // A pool above `max_nodes` violates the invariant only if it grew, because a new
+            // configuration may lower the maximum below the current size.
             let before = self.occupancy.insert(spec.name.clone(), now).unwrap_or(0);
             if now > spec.max_nodes.max(before) {
                 self.violations

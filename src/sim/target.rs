@@ -10,7 +10,8 @@ pub(super) trait SimulationTarget: Send {
     /// passed.
     async fn pass_until(&mut self, at_ms: u64) -> Result<(), SimError>;
 
-    /// Returns for how many milliseconds nothing will happen, so that checks can be skipped.
+    /// Returns for how many milliseconds the simulated fleet will stay idle, so that assertion
+    /// checks can be skipped.
     fn idle_ms(&self) -> u64 {
         0
     }

@@ -49,7 +49,8 @@ impl TrackedAssertion {
         self.verdict.is_none() && self.times_ms()[0] <= at_ms
     }
 
-    /// Evaluates the assertion if it is open at `at_ms`.
+    /// Evaluates the assertion if its period has started by `at_ms` and its result is still
+    /// undecided.
     pub(super) fn observe(&mut self, at_ms: u64, now: &Snapshot, journal: &EventLog) {
         if !self.is_open(at_ms) {
             return;

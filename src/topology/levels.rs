@@ -20,9 +20,10 @@ type Names = BTreeMap<Guid, String>;
 /// A set of switches that forms one element of a switch path.
 struct Group {
     switches: Switches,
-    /// The number of nodes under the group.
+    /// The number of nodes below this group of switches.
     nodes: usize,
-    /// The indexes of the child groups in the level below or, for a leaf group, of its nodes.
+    /// The indexes of the switch groups one level below. For a group of leaf switches, the indexes
+    /// of its nodes.
     children: Vec<usize>,
 }
 
@@ -46,9 +47,9 @@ fn host_name(description: &str) -> &str {
     managed.map_or(description, |(name, _)| name)
 }
 
-/// Derives switch paths from `leaves`, which has each node's set of leaf switches. Maps each
-/// nonempty set to its switch path and to the leaf switches that most nodes with that path are
-/// linked to.
+/// Derives switch paths from `leaves`, which lists the leaf switches that each node is cabled to.
+/// For each nonempty set of leaf switches, returns its switch path and the expected cabling: the
+/// leaf switches of most nodes with that path.
 pub(crate) fn domains(
     listing: &Listing,
     names: &Names,
@@ -57,8 +58,8 @@ pub(crate) fn domains(
     let used: Switches = leaves.iter().flatten().copied().collect();
     let mut reached = all_leaves(listing, &used);
     let mut lowest = group(leaves.iter().map(|own| (own, 1)));
-    // Leaves without a node are included, so that paths do not depend on which racks have
-    // registered.
+    // Include leaf switches that have no registered node, so that switch paths do not depend on
+    // which racks have registered.
     let grouped: Switches = lowest.iter().flat_map(|one| &one.switches).copied().collect();
     let alone = |guid: &Guid| Group { switches: [*guid].into(), nodes: 0, children: Vec::new() };
     lowest.extend(reached.difference(&grouped).map(alone));
@@ -67,7 +68,8 @@ pub(crate) fn domains(
         let all = switches.iter().map(|guid| names[guid].as_str());
         all.min_by_key(|name| natural_order(name)).unwrap_or_default()
     };
-    // Each entry is a group's name, its number of children, and its parent in the next level.
+    // Each entry holds a switch group's name, its number of children, and the index of its parent
+    // in the level above.
     let entry = |one: &Group| (first_name(&one.switches), one.children.len(), None);
     let mut levels: Vec<Vec<(&str, usize, Option<usize>)>> = Vec::new();
     let (mut entries, mut upper) =
@@ -104,8 +106,9 @@ pub(crate) fn domains(
     domains
 }
 
-/// Returns the leaf switches, which are those with adapters. A switch that is not in `used` but
-/// links to a leaf in `used` is excluded, because it is a spine with a management server.
+/// Returns the leaf switches, which are those with host adapters attached. `used` has the leaves of
+/// the known nodes. Any other switch that links to one of those is excluded, because it is a spine
+/// with a management server attached.
 fn all_leaves(listing: &Listing, used: &Switches) -> Switches {
     let attached = listing.adapters.values().flat_map(|adapter| &adapter.leaves);
     let is_leaf =
@@ -113,7 +116,8 @@ fn all_leaves(listing: &Listing, used: &Switches) -> Switches {
     attached.collect::<BTreeSet<_>>().into_iter().filter(is_leaf).copied().collect()
 }
 
-/// Groups the switches that are one link above the groups of a level, and adds them to `reached`.
+/// Builds the next higher level of the switch tree from the switches that are one link above
+/// `level`, and adds those switches to `reached`.
 fn level_above(listing: &Listing, level: &[Group], reached: &mut Switches) -> Vec<Group> {
     let above = |one: &Group| -> Switches {
         let neighbors = one.switches.iter().flat_map(|guid| &listing.switches[guid].neighbors);

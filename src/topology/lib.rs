@@ -30,7 +30,7 @@ pub struct Member<'a> {
     pub id: &'a str,
     /// The host name, with or without its DNS domain.
     pub host_name: &'a str,
-    /// The switches from the top level to the nearest, separated by `/`.
+    /// The node's switch path, from the top-level switch down to its leaf switch, separated by `/`.
     pub path: &'a str,
     /// The name of the NVLink domain.
     pub nvlink_domain: &'a str,
@@ -56,7 +56,8 @@ fn short_host_name(name: &str) -> &str {
     name.split_once('.').map_or(name, |(short, _)| short)
 }
 
-/// Returns a key that sorts `leaf-2` before `leaf-10`, and a switch directly before those under it.
+/// Returns a sort key for a switch path. `leaf-2` sorts before `leaf-10`, and a switch sorts
+/// directly before its descendants.
 fn natural_order(path: &str) -> Vec<(String, String)> {
     let key = |name: &str| {
         let runs = name.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
@@ -69,7 +70,8 @@ fn natural_order(path: &str) -> Vec<(String, String)> {
     path.split('/').map(key).collect()
 }
 
-/// Returns members for lines of an ID, a path and an NVLink domain, where `-` means unknown.
+/// Builds test nodes from lines that each have a node ID, a switch path and an NVLink domain. `-`
+/// means unknown.
 #[cfg(test)]
 fn members<'a>(lines: &[&'a str]) -> Vec<Member<'a>> {
     let member = |line: &&'a str| {

@@ -56,8 +56,8 @@ impl Listing {
         let missing = peers.filter(|(peer, _)| !records.contains_key(peer));
         if let Some((peer, line)) = missing.min_by_key(|(_, line)| *line) {
             return Err(format!(
-                "line {line} has a link to {peer:016x}, which the listing does not describe; use \
-                 the complete output of `ibnetdiscover`"
+                "line {line} has a link to {peer:016x}, a device that the input does not describe; \
+                 use the complete output of `ibnetdiscover`"
             ));
         }
         let of_kind = |kind| records.iter().filter(move |(_, record)| record.kind == kind);
@@ -72,9 +72,11 @@ impl Listing {
             listing.switches.insert(guid, Switch { description, neighbors });
         }
         if listing.switches.is_empty() {
-            return Err("the listing has no switch; use the output of `ibnetdiscover` without \
-                        options, from a machine whose InfiniBand port is active"
-                .to_owned());
+            return Err(
+                "the input has no switch; use the output of `ibnetdiscover` without options, from \
+                 a machine whose InfiniBand port is active"
+                    .to_owned(),
+            );
         }
         let systems: BTreeSet<_> = of_kind("Switch").filter_map(|(_, one)| one.system).collect();
         for (&guid, record) in of_kind("Ca") {

@@ -13,7 +13,7 @@ use crate::{
 /// The result of matching a set of nodes against `ibnetdiscover` output.
 #[derive(Clone, Debug)]
 pub struct Import<'a> {
-    /// The result for each node, in the order of the nodes.
+    /// Each node's location, or the reason that it was not found, in input order.
     pub nodes: Vec<Result<Placement, Unmatched>>,
     /// The adapters that belong to none of the nodes.
     pub other_adapters: Vec<&'a Adapter>,
@@ -26,9 +26,11 @@ pub struct Placement {
     pub path: String,
     /// How the node's adapters were recognized.
     pub matched_by: MatchedBy,
-    /// The leaf switches that this node is not linked to, although most nodes with its path are.
+    /// Possibly missing cables: leaf switches that most nodes with the same switch path are linked
+    /// to, but this node is not.
     pub missing_leaves: Vec<String>,
-    /// The leaf switches that this node is linked to, although most nodes with its path are not.
+    /// Possibly misplaced cables: leaf switches that this node is linked to, but most nodes with
+    /// the same switch path are not.
     pub other_leaves: Vec<String>,
 }
 
@@ -56,8 +58,10 @@ impl fmt::Display for Unmatched {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::NotListed => "no adapter matches the node's GUIDs or host name",
-            Self::AmbiguousHostName => "no GUID matches, and its host name is not unique",
-            Self::NotConnected => "its adapters have no link to a switch",
+            Self::AmbiguousHostName => {
+                "no adapter has the node's GUIDs, and its host name is not unique"
+            }
+            Self::NotConnected => "the node's adapters have no link to a switch",
         })
     }
 }
@@ -65,7 +69,8 @@ impl fmt::Display for Unmatched {
 type Match<'a> = Result<(MatchedBy, Vec<&'a Adapter>), Unmatched>;
 
 impl Listing {
-    /// Finds each node's adapters, and derives the nodes' paths.
+    /// Finds each node's InfiniBand adapters in the `ibnetdiscover` output, and derives the nodes'
+    /// switch paths.
     pub fn locate(&self, members: &[Member<'_>]) -> Import<'_> {
         let matches = self.matches(members);
         let owned = matches.iter().flatten().flat_map(|(_, adapters)| adapters);

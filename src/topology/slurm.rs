@@ -35,7 +35,8 @@ pub enum NodeNames {
 pub struct Export {
     /// The contents of the file.
     pub text: String,
-    /// Slurm's names of the nodes that the file omits, because their block is too small.
+    /// The Slurm names of the nodes that the file omits, because their topology block has fewer
+    /// nodes than the smallest block size.
     pub omitted: Vec<String>,
 }
 
@@ -120,7 +121,8 @@ pub fn slurm_block(
     if largest < sizes[0] {
         let first = sizes[0];
         return Err(format!(
-            "no block has {first} nodes; use a first block size of at most {largest}"
+            "no Slurm topology block has {first} or more nodes; use a first block size of at most \
+             {largest}"
         ));
     }
     let names = Names::new(blocks.iter().filter_map(|(domain, _)| *domain));

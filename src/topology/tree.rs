@@ -11,7 +11,8 @@ pub struct Branch<'a> {
     pub domain: Option<Domain<'a>>,
     /// The number of switches above the branch.
     pub depth: usize,
-    /// The nodes in the domain, including those under lower switches.
+    /// The indexes of the nodes under this switch or in this NVLink domain, including those under
+    /// lower switches.
     pub members: Vec<usize>,
 }
 

@@ -60,11 +60,11 @@ pub(super) async fn run(shared: &Shared) {
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
     let mut monitor = Monitor::resume(shared.outbox.dcgm_state(), boot);
     let (mut failures, mut is_watching) = (0, false);
-    // After a repair, health check results wait for the next DCGM poll. This holds the repair's
-    // sequence number until then.
+    // The sequence number of a repair after which DCGM has not been polled yet. Health check
+    // results are delayed until that poll.
     let mut repair = None;
     loop {
-        // DCGM is stopped while GPUs are reset.
+        // Skip the poll during a GPU reset, because DCGM is stopped then.
         if !shared.is_resetting_gpus() {
             if !is_watching {
                 // Enable all of DCGM's health watches (`-s a`) on all GPUs (`-g 0`).
@@ -118,7 +118,8 @@ async fn poll(shared: &Shared, program: &Path, monitor: &mut Monitor) -> Result<
     };
     let events = next.poll(links, found).iter().map(event).collect();
     let dcgm = (next.state != monitor.state).then(|| next.state.clone());
-    // If the outbox is full, keep the old state, so that the next poll reports the same incidents.
+    // If the event queue is full, keep the DCGM monitor's old state, so that the next poll reports
+    // the same incidents again.
     if shared
         .outbox
         .try_add(EventBatch { events, dcgm, ..EventBatch::by(EventSource::Dcgm) })

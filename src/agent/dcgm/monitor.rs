@@ -90,9 +90,10 @@ impl Monitor {
         self.state.links_lost = lost.into_iter().collect();
     }
 
-    /// Returns whether an NVLink was up earlier in this boot, or was lost in an earlier boot and
-    /// has had time to come back. Link states are preferred to health reports, which also omit
-    /// disabled links (as with MIG).
+    /// Returns whether an NVLink should be up: it was up earlier in this boot, or it failed in an
+    /// earlier boot and has had time to come back. DCGM's link states are used if available,
+    /// because a link that its health report does not list as down may just be disabled (as with
+    /// MIG).
     fn was_up(&self, link: GpuItem) -> bool {
         match self.state.has_link_states {
             _ if !self.is_booting && self.state.links_lost.contains(&link) => true,

@@ -184,10 +184,11 @@ mod tests {
         let expected = [(EccDbe, "1".to_owned()), (EccSbe, "4".to_owned())];
         assert_eq!(reported(&mut second, &errors(14, 1)), expected);
         let kept = second.take_changed();
-        // A lower count means that the driver was reloaded, so all errors are new.
+        // An ECC error count below the saved count means that the driver was reloaded, so all
+        // errors are new.
         let mut third = Counters::resume(kept.clone(), boot("b1"));
         assert_eq!(reported(&mut third, &errors(3, 0)), [(EccSbe, "3".to_owned())]);
-        // After a reboot, all errors are new, even if the count is higher.
+        // After a reboot, all ECC errors are new, even if their count exceeds the saved count.
         let mut fourth = Counters::resume(kept, boot("b2"));
         assert_eq!(reported(&mut fourth, &errors(20, 0)), [(EccSbe, "20".to_owned())]);
         let mut fifth = Counters::resume(fourth.take_changed(), boot("b2"));

@@ -77,7 +77,7 @@ impl NvmlGpus {
         let shared = Arc::downgrade(&watch);
         let body = move || watch_library(&shared);
         if let Err(error) = spawner.thread("gpu watch", Box::new(body)) {
-            watch.ended(&format!("the watcher thread failed to start: {error}"));
+            watch.ended(&format!("the XID watcher thread failed to start: {error}"));
         }
         Self { watch }
     }

@@ -36,7 +36,8 @@ pub(super) fn processes(nvml: &Nvml, index: u32) -> Result<u32, NvmlError> {
         Ok(compute.saturating_add(device.running_graphics_processes_count()?))
     });
     match counted {
-        // A GPU that is lost or needs a reset runs no work that a repair should wait for.
+        // Report no processes for a GPU that is lost or needs a reset, so that its repair does not
+        // wait for the GPU to become idle.
         Err(NvmlError::GpuLost | NvmlError::ResetRequired) => Ok(0),
         counted => counted,
     }

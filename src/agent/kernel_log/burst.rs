@@ -4,9 +4,10 @@ use crate::{
     outbox::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
 };
 
-/// Maximum number of bursts that are tracked concurrently.
+/// Maximum number of bursts (runs of log lines about one fault) that are tracked concurrently.
 const MAX_BURSTS: usize = 1_024;
-/// Maximum number of distinct severity details reported per burst.
+/// Maximum number of distinct severity details, such as different recovery actions, that are
+/// reported from the log lines of one fault.
 const MAX_DETAILS: usize = 16;
 /// XIDs that the driver logs once for each process killed by a single fault: 45 is the cleanup
 /// after an earlier error, and 95 is an uncontained error. Source: NVIDIA's XID catalog.
@@ -30,7 +31,8 @@ pub(super) struct ErrorLine<'a> {
 pub(super) enum Novelty {
     /// The line starts a new fault.
     New,
-    /// The line updates the event with this ID, and must be evaluated by the health policy too.
+    /// The line adds to the fault that was reported with this event ID. The line is reported too,
+    /// so that the health policy evaluates it.
     Update(String),
     /// The line repeats an earlier line and is not reported.
     Duplicate,
@@ -102,8 +104,9 @@ impl Burst {
         }
         let read_gap_ms = line.read_ms.abs_diff(self.last_read_ms);
         match (&self.last_stamp, &line.stamp) {
-            // Prefer the lines' timestamps to their read times, because a backlog is read all
-            // together and a burst may be read in parts.
+            // Compare the times at which the lines were logged, if known. Read times can mislead,
+            // because a backlog is read all at once and the lines of one fault may span several
+            // reads.
             (Some(last), Some(now)) => {
                 now.is_within(last, BURST_GAP_MS) && read_gap_ms < REPEAT_AFTER_MS
             }

@@ -33,7 +33,7 @@ fn read_together(lines: impl IntoIterator<Item = String>) -> String {
 }
 
 #[test]
-fn kernel_log_lines_are_grouped_by_timestamp_in_every_log_format() {
+fn kernel_log_lines_are_grouped_into_faults_by_timestamp_in_every_log_format() {
     // The second line is part of the same fault as the first line, and the third line is a later
     // crash.
     let formats = [
@@ -58,7 +58,7 @@ fn kernel_log_lines_are_grouped_by_timestamp_in_every_log_format() {
 }
 
 #[test]
-fn lines_without_timestamp_are_grouped_by_read_time() {
+fn kernel_log_lines_without_a_timestamp_are_grouped_into_faults_by_when_they_were_read() {
     for head in ["", "kernel: ", "[  +0.000120] "] {
         let lines = [0, 200, 400, 2_000].map(|read_ms| (read_ms, xid(head, 3, 13, UNKNOWN)));
         assert_eq!(read(lines), "N--N", "{head}");
@@ -91,7 +91,7 @@ fn xid_storm_counts_as_one_fault_per_gpu() {
 }
 
 #[test]
-fn continuously_repeating_xid_error_updates_its_fault_once_per_minute() {
+fn continuously_repeating_xid_error_is_reported_again_once_per_minute() {
     let lines = (0..300).map(|step| (step * 500, xid(&at(step * 500_000), 3, 95, UNKNOWN)));
     assert_eq!(read(lines).replace('-', ""), "N00");
 }

@@ -178,8 +178,8 @@ impl Follower {
         for (position, line) in poll.lines {
             let (id, now_ms) = (id_of(&position), self.clock.wall_ms());
             let Some((fault, novelty)) = self.faults.read(&line, &id, now_ms) else { continue };
-            // Advance the position past duplicates too, or a restarted agent would report them as a
-            // new fault.
+            // Advance the saved log position past duplicate lines too, or a restarted agent would
+            // report them as a new fault.
             last = Some(position);
             if novelty != Novelty::Duplicate {
                 let mut event = self.event(fault, id, &line);
@@ -350,7 +350,7 @@ mod tests {
         until("the watch", || log.watch() == LogWatch::Watching { lost: 0 }).await;
         // A line written from user space must be ignored, even if it imitates the driver.
         node.write("11,78,12,-;NVRM: Xid (PCI:0000:65:00): 79, pretended\n");
-        // The second line of the burst must not become an event, before or after a restart.
+        // The second line about one fault must not become an event, before or after a restart.
         node.write(&fallen("65").repeat(2));
         until("the XID", || outbox.counts().0 == 1).await;
         let event = outbox.batch(10).unwrap().events.remove(0);

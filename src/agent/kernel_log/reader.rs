@@ -55,10 +55,10 @@ struct Plain {
 }
 
 impl Reader {
-    /// Opens the log and resumes at `known` if that position belongs to this log and boot. With a
-    /// position from another boot, reading starts at the beginning. Without a position, it starts
-    /// at the end. If the file was rotated in the meantime, the old file is read to its end first.
-    /// In a file, the lines before the last boot are skipped.
+    /// Opens the kernel log and resumes at the saved position `known` if that position belongs to
+    /// this log and boot. With a position from another boot, reading starts at the beginning, and
+    /// without a position, at the end. If the file was rotated in the meantime, the old file is
+    /// read to its end first. In a file, the lines before the last boot are skipped.
     pub(super) fn open(path: &Path, proc_dir: &Path, known: Option<&Position>) -> io::Result<Self> {
         let metadata = fs::metadata(path)?;
         let device = metadata.file_type().is_char_device();
@@ -198,9 +198,9 @@ impl NewRecords {
 }
 
 impl Plain {
-    /// Returns the file to read after the one that `position` refers to. After a rotation, this is
-    /// the new file once it is nonempty, because until then the logger may still write to the old
-    /// one. After a truncation, it is the same file.
+    /// Returns the log file to continue with after a rotation or truncation. After a rotation, the
+    /// new file is returned only once it is nonempty, because until then the logger may still write
+    /// to the old file. After a truncation, the same file is returned.
     fn successor(&mut self, position: &Position) -> io::Result<Option<File>> {
         let metadata = match fs::metadata(&self.path) {
             Ok(metadata) => metadata,
@@ -220,8 +220,8 @@ impl Plain {
     }
 }
 
-/// Returns the offset of the line with which the last boot after offset `from` begins. The kernel
-/// starts its log with `linux_banner` (init/version-timestamp.c).
+/// Searches a log file from offset `from`, and returns the offset of the most recent boot's first
+/// line. The kernel starts its log with `linux_banner` (init/version-timestamp.c).
 fn last_boot(mut file: &File, from: u64) -> Option<u64> {
     let mut offset = file.seek(SeekFrom::Start(from)).ok()?;
     let (mut reader, mut line, mut boot) = (BufReader::new(file), Vec::new(), None);
@@ -258,8 +258,11 @@ fn find_rotated(path: &Path, known: &Position) -> Option<File> {
     let file = found.and_then(|entry| File::open(entry.path()).ok());
     if file.is_none() {
         let path = path.display();
-        tracing::warn!(%path, "the log was rotated while the agent was down and the old file is gone; its last \
-             lines cannot be read");
+        tracing::warn!(
+            %path,
+            "the kernel log was rotated while the agent was down and the old file is gone; its \
+             last lines cannot be read"
+        );
     }
     file
 }

@@ -127,8 +127,9 @@ fn is_fabric_card(files: &mut Files, path: &Path) -> bool {
         || files.text(&path.join("device/vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG")))
 }
 
-/// Records the cards that carry the default route. They serve the machine's own traffic, so their
-/// failure already shows as missing heartbeats. Source of the formats: proc_pid_net(5).
+/// Records the network cards that carry the default route. They serve the machine's own traffic, so
+/// their failure already shows as missing heartbeats. proc_pid_net(5) describes the routing table
+/// files.
 pub(super) fn note_default_routes(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
     let mut interfaces = Vec::new();
     for (file, destination, mask, interface) in [("route", 1, 7, 0), ("ipv6_route", 0, 1, 9)] {

@@ -21,7 +21,8 @@ fn after_sequence(text: &str) -> &str {
     if let Some(parameters) = body.strip_prefix(['[', CONTROL_SEQUENCE]) {
         after_final(parameters, '?')
     } else if let Some(string) = body.strip_prefix([']', 'P', 'X', '^', '_']) {
-        // The terminator `ESC \` is removed as a sequence of its own.
+        // The string terminator `ESC \` is left in place here, and is later removed as a separate
+        // escape sequence.
         let end = string.trim_start_matches(|one| ![BELL, STRING_END, ESCAPE, '\n'].contains(&one));
         end.strip_prefix([BELL, STRING_END]).unwrap_or(end)
     } else {
@@ -29,7 +30,8 @@ fn after_sequence(text: &str) -> &str {
     }
 }
 
-/// Skips all characters in the range from space to `last`, and then the sequence's final character.
+/// Returns the text after an escape sequence, by skipping all characters in the range from space to
+/// `last` and then the sequence's final character.
 fn after_final(text: &str, last: char) -> &str {
     let end = text.trim_start_matches(|one| (' '..=last).contains(&one));
     end.strip_prefix(|one: char| one.is_ascii_graphic()).unwrap_or(end)

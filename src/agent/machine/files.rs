@@ -50,7 +50,8 @@ type Job = Box<dyn FnOnce() + Send>;
 pub(super) struct Files {
     spawner: Arc<dyn Spawner>,
     worker: Option<Sender<Job>>,
-    /// The paths whose access timed out, each with a marker that lives until the access returns.
+    /// The paths whose access timed out. Each weak reference stays alive until the hung access
+    /// returns.
     hung: BTreeMap<PathBuf, Weak<()>>,
     /// The file contents that were prefetched for the current scan.
     ahead: HashMap<OsString, Reading<String>>,
@@ -98,7 +99,7 @@ impl Files {
         let job = move || {
             for path in own.0.iter() {
                 let text = reading(read_text(path));
-                // The buffer is `None` if the caller has timed out.
+                // Stop prefetching if the caller has timed out and taken the result buffer.
                 match &mut *own.1.lock().unwrap_or_else(PoisonError::into_inner) {
                     Some(texts) => texts.push(text),
                     None => break,

@@ -43,7 +43,8 @@ fn links_of_peers(gpus: &[GpuLinks], gpu: &GpuLinks) -> Option<u32> {
     let (own, peers): (u32, Vec<u32>) = (gpu.nvlinks?, peers.collect());
     let most = *peers.iter().max()?;
     let full = peers.iter().filter(|links| **links == most).count();
-    // PCIe cards are bridged in pairs, and some may have no bridge.
+    // PCIe GPUs are joined in pairs by optional NVLink bridges, so some may have no NVLinks by
+    // design.
     let may_lack_bridge = own == 0 && (full.is_multiple_of(2) || full == 1);
     (own < most && full * 2 >= peers.len() && !may_lack_bridge).then_some(most)
 }
@@ -136,7 +137,7 @@ fn check_fabric(scan: &mut Scan<'_>, gpu: &GpuLinks, gpus: usize, (part, name): 
 }
 
 fn check_slowdown(scan: &mut Scan<'_>, gpu: &GpuLinks, (part, name): (Part<'_>, &str)) {
-    /// The number of seconds that each reading represents.
+    /// The throttling time, in seconds, that is counted for each scan that finds the GPU throttled.
     const SECONDS: u64 = super::inspector::SLOW_SCAN_MS / 1_000;
     let (rule, now_ms) = (scan.rule("gpu-slowdown"), scan.now_ms);
     let tally = scan.memory.tallies.entry(format!("{} slowdown", gpu.uuid)).or_default();

@@ -51,8 +51,8 @@ pub(super) struct Paths {
 /// The inputs of one inspection.
 pub(super) struct Round {
     pub(super) now_ms: u64,
-    /// The GPU states from the driver. Error counters are read only in a round in which this is
-    /// set.
+    /// The GPU states from the driver, for a full inspection. With `None`, the inspection skips the
+    /// GPUs and all error counters.
     pub(super) gpus: Option<Result<Vec<GpuLinks>, GpuError>>,
     pub(super) custom: Vec<Finding>,
     /// Whether a problem must last for its check's configured delays before it takes effect. This
@@ -70,7 +70,8 @@ pub(super) struct Inspector {
     ignored_cards: BTreeSet<String>,
     pci: pci::Devices,
     drives: nvme::Drives,
-    /// The files that the last fast scan and the last slow scan have read.
+    /// The files that the last scan of each kind (`SCAN_MS`, `SLOW_SCAN_MS`) read. The next scan of
+    /// that kind prefetches them.
     last_read: [Vec<PathBuf>; 2],
     slow_findings: Vec<Finding>,
     facts: Facts,
@@ -152,7 +153,8 @@ impl Inspector {
             Scan { files, memory, settings, proc_dir, now_ms: round.now_ms, findings: Vec::new() };
         let (mut drives, mounts): (_, Vec<Mount>) =
             (Vec::new(), mounts::check(&mut scan, sys.is_some()));
-        // If a container loses its sysfs mount, every device would appear to be missing.
+        // Report an empty sysfs as unknown. Otherwise every device would appear to be missing in a
+        // container that lost its sysfs mount.
         let is_gone = sys.is_some_and(|sys| scan.files.names(sys).is_ok_and(|all| all.is_empty()));
         let has_parts = !scan.memory.ports.is_empty() || !scan.memory.drives.is_empty();
         let expects = scan.configured().is_some() || scan.settings.majority.is_some();
@@ -189,7 +191,8 @@ impl Inspector {
         let Some(links) = &round.gpus else { return findings };
         match links {
             Ok(links) => gpus::check(&mut scan, links),
-            // A driver failure is already reported by the GPU health checks.
+            // Ignore a driver failure if there is no unresolved NVLink or throttling problem,
+            // because the GPU health checks already report the failure.
             Err(_) if !gpus::CHECKS.iter().any(|one| scan.memory.open.contains_key(*one)) => {}
             Err(error) => scan.note_unknown(&gpus::CHECKS, &error.to_string()),
         }
@@ -197,8 +200,8 @@ impl Inspector {
         if let Some(sys) = sys {
             port_counters::check(&mut scan, sys, cards);
             pci::check(&mut scan, sys, &mut self.pci, (cards, links));
-            // A one-time inspection also reports error totals, because it may have no baseline
-            // reading.
+            // A one-time inspection also reports memory errors since boot, because it may have no
+            // earlier counter reading to compare with.
             ram::check(&mut scan, sys, !round.waits);
         }
         mounts::check_space(&mut scan, &mounts, watches_root);

@@ -1,6 +1,6 @@
-//! Messages of the kernel log about cards, memory, drives and file systems. Sources: the kernel's
-//! `mlx5/core/health.c`, `cmd.c` and `events.c`, `nvme/host/pci.c`, `edac/edac_mc.c` and
-//! `ext4/super.c`.
+//! Recognizes kernel log messages about faults of network cards, memory, drives and file systems.
+//! Sources: the kernel's `mlx5/core/health.c`, `cmd.c` and `events.c`, `nvme/host/pci.c`,
+//! `edac/edac_mc.c` and `ext4/super.c`.
 
 use std::path::Path;
 
@@ -37,22 +37,24 @@ pub(super) fn read(scan: &mut Scan<'_>, sys: &Path, mounts: &[Mount], line: &str
     } else if line.contains("Disabling device after reset failure") {
         let name = word_after("nvme ").unwrap_or_default();
         let known = scan.memory.drives.iter().find(|(_, known)| *known == name);
-        // The kernel logs this for network volumes too. A local drive that was never seen live
-        // stays `dead` in sysfs, where `nvme-down` finds it.
+        // Count a failed NVMe reset only for a known local drive, because the kernel logs the same
+        // message for network volumes. A local drive that never worked stays `dead` in sysfs, where
+        // the `nvme-down` check finds it.
         if let Some(id) = known.map(|(id, _)| id.clone()) {
             scan.keep("nvme-missing", (&id, name), message(), UNTIL_REBOOT);
         }
     } else if line.contains("Remounting filesystem read-only") {
-        // Some kernels do not show the remount in `mountinfo`. Only watched mounts count, because
-        // an error in a job's own disk image is not a machine fault.
+        // Detect read-only remounts from the log, because some kernels do not show them in
+        // `mountinfo`. Only monitored mounts count, because an error in a job's own disk image is
+        // not a machine fault.
         let device = word_after("-fs (").map(|word| word.trim_end_matches(')'));
-        let mut is_meant = |mount: &&Mount| {
+        let mut is_affected = |mount: &&Mount| {
             let block = sys.join("dev/block").join(&mount.device);
             mount.is_watched()
                 && (mount.source.strip_prefix("/dev/") == device
                     || scan.files.link_name(&block).is_some_and(|name| Some(&*name) == device))
         };
-        if let Some(mount) = mounts.iter().find(|mount| is_meant(mount)) {
+        if let Some(mount) = mounts.iter().find(|mount| is_affected(mount)) {
             scan.keep("read-only", (&mount.device, &mount.point), message(), UNTIL_REBOOT);
         }
     } else if let Some(number) = word_after("EDAC MC").filter(|_| line.contains(" UE ")) {

@@ -24,20 +24,22 @@ pub(super) struct Memory {
     pub(super) drives: BTreeMap<String, String>,
     /// The highest value seen for each measurement, such as a link's width.
     pub(super) best: BTreeMap<String, u32>,
-    /// The device counts of an earlier boot that ended with a device missing. They remain expected
-    /// until they are reached again, so that a reboot alone does not count as a successful repair.
+    /// The expected device counts, carried over from a boot in which a device went missing. Each
+    /// applies until the machine has that many devices again, so that a reboot alone does not count
+    /// as a successful repair.
     pub(super) owed: BTreeMap<String, u32>,
     /// The local file systems that have been writable at any time since boot.
     pub(super) writable: BTreeSet<String>,
     pub(super) tallies: BTreeMap<String, Tally>,
-    /// Problems that stay active after the log message or counter increase that caused them, by
-    /// check and component.
+    /// Problems caused by a one-time event (a kernel log message or a counter increase) that stay
+    /// active afterward, by check and component.
     pub(super) lasting: BTreeMap<String, BTreeMap<String, Lasting>>,
-    /// Problems that are being reported or are waiting for their delay, by check and component.
+    /// Unresolved problems by check and component, including those that have not yet lasted long
+    /// enough to be reported.
     pub(super) open: BTreeMap<String, BTreeMap<String, Open>>,
     /// The kernel log's identity, and the position of its first unread line.
     pub(super) log_position: Option<(String, u64)>,
-    /// The last settings from the group, as an encoded `GetMachineChecksResponse`.
+    /// The last check settings from the control plane, as an encoded `GetMachineChecksResponse`.
     pub(super) settings: Vec<u8>,
 }
 

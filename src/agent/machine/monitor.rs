@@ -42,8 +42,8 @@ pub(crate) struct Monitor {
 
 #[derive(Default)]
 struct Latest {
-    /// The digest of the group's check settings for this node. 0 means that the group accepts no
-    /// machine check results.
+    /// The hash of this node's check settings on the control plane, used to detect changes. 0 means
+    /// that the control plane accepts no machine check results.
     digest: u64,
     settings: Option<GetMachineChecksResponse>,
     results: Vec<HealthCheckResult>,
@@ -99,7 +99,8 @@ impl Monitor {
         self.origin.0.saturating_add(elapsed.try_into().unwrap_or(u64::MAX))
     }
 
-    /// Records the settings digest from the group's response. Returns whether it has changed.
+    /// Records the hash of the check settings from a control plane response. Returns whether the
+    /// hash has changed.
     pub(crate) fn set_digest(&self, digest: u64) -> bool {
         std::mem::replace(&mut self.latest().digest, digest) != digest
     }
@@ -119,8 +120,8 @@ impl Monitor {
             self.inspect(shared, true).await;
         }
         let latest = self.latest();
-        // This summary lets the group clear earlier machine check failures, even if no check is
-        // enabled.
+        // Always report one passing result, so that the control plane can clear earlier machine
+        // check failures even if no check is enabled.
         let summary = result("machine", "", HealthStatus::Healthy, "the machine was inspected");
         let problems = latest.results.iter().filter(|one| one.status() != HealthStatus::Healthy);
         (problems.cloned().chain([summary]).collect(), latest.facts.clone())
@@ -181,7 +182,8 @@ impl Monitor {
         };
         let (settings, custom) = {
             let latest = self.latest();
-            // A failure from before a repair says nothing about whether the repair helped.
+            // Ignore custom check results from before the latest repair, because they do not show
+            // whether the repair helped.
             let current = latest.custom.iter().filter(|(_, (after, _))| *after == repair);
             let findings = current.map(|(name, (_, finding))| (name.clone(), finding.clone()));
             (latest.settings.clone(), findings.collect())
@@ -225,8 +227,8 @@ impl Monitor {
                     break;
                 };
                 if rule(&all, name).action == Action::Off {
-                    // Discard the old result, so that it cannot keep the node unschedulable if the
-                    // check is re-enabled.
+                    // Discard a disabled check's last result, so that the result cannot keep the
+                    // node unschedulable if the check is re-enabled.
                     runs.remove(&**name);
                     self.latest().custom.remove(name);
                     continue;

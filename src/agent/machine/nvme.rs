@@ -25,9 +25,9 @@ const NOT_LIVE: [&str; 6] =
 /// The IDs of the local drives that were live in the last scan, by name.
 pub(super) type Drives = BTreeMap<String, String>;
 
-/// Checks the local drives and returns their sysfs directories. A `known` drive is identified again
-/// only if `refreshes` is set or the drive is not live, because another device may have taken its
-/// name.
+/// Checks the local NVMe drives and returns their sysfs directories. Drive IDs are cached by name
+/// in `known`. Because another device can take over a name, an ID is read again if `refreshes` is
+/// set or the drive is not live.
 pub(super) fn check(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -82,14 +82,14 @@ pub(super) fn check(
 fn note_shortfall(scan: &mut Scan<'_>, sys: &Path, count: u32, expected: &Expected) {
     let (wanted, source) = (expected.count, expected.source);
     let known: Vec<_> = scan.memory.drives.keys().map(String::as_str).collect();
-    let (state, cause) = match wanted - count
-        <= count_passed_through(scan.files, sys, "nvme", &known)
-    {
-        true => {
-            (State::Warning, "; a drive that a virtual machine or a program uses may be the cause")
-        }
-        false => (scan.absent(), ""),
-    };
+    let (state, cause) =
+        match wanted - count <= count_passed_through(scan.files, sys, "nvme", &known) {
+            true => (
+                State::Warning,
+                "; the missing drives may be passed through to a virtual machine or a program",
+            ),
+            false => (scan.absent(), ""),
+        };
     let message =
         format!("{count} local NVMe drives were found, but {wanted} are expected, {source}{cause}");
     scan.note("nvme-missing", MACHINE, state, message);

@@ -18,7 +18,8 @@ use crate::{
     gpu::{DriverFaultKind, GpuProbe},
 };
 
-/// The state file's name. It differs from a running agent's, so that both can share a directory.
+/// The state file for one-time checks. A running agent uses a different name, so that both can
+/// share a state directory.
 const STATE_FILE: &str = "machine-check.json";
 /// The number of readings, a second apart, that are taken to confirm an unhealthy result.
 const READINGS: usize = 3;

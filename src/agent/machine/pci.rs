@@ -145,8 +145,8 @@ fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, meas
         }
         Err(_) => return,
     };
-    // If the upstream port's maximum is unknown, no maximum is assumed, because the slot may be the
-    // limit.
+    // The link's maximum is the lower of the device's and the upstream port's. If either is
+    // unknown, assume no maximum, because the slot may be what limits the link.
     let possible = own.ok().zip(parent.ok()).map_or(0, |(own, parent)| own.min(parent));
     scan.memory.owed.retain(|name, owed| *name != key || current < *owed);
     let owed = scan.memory.owed.get(&key).copied().unwrap_or(0);
@@ -158,7 +158,8 @@ fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, meas
     let (state, remark) = match measure {
         _ if current >= wanted => (State::Good, ""),
         Measure::Speed => (State::Bad, ""),
-        // Draining the node makes the GPU idle, which must not clear its link width problem.
+        // A narrow link that made the node unschedulable stays a fault after the drain leaves the
+        // GPU idle.
         Measure::Width(link, all)
             if current < earlier && (is_held || link.is_in_use == Some(true))
                 || link.is_outlier(scan, current, all) =>
@@ -169,7 +170,8 @@ fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, meas
         Measure::Width(Link { is_in_use: Some(false), .. }, _) => {
             (State::Good, " while the GPU is idle")
         }
-        // Some machines connect fewer lanes by design (aws/aws-parallelcluster-cookbook 2803).
+        // Other narrow links only get a warning, because some machines connect fewer PCIe lanes by
+        // design (aws/aws-parallelcluster-cookbook 2803).
         Measure::Width(..) => (State::Warning, ""),
     };
     scan.note(check, part, state, message + remark);

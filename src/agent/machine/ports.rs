@@ -158,7 +158,8 @@ fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
     };
     let fastest = working.rates.iter().flatten().max().copied().unwrap_or(0);
     let best = scan.memory.best("gbps", fastest);
-    // Only the fastest ports count. Slower ones serve another network, such as the storage network.
+    // Only the fastest ports count toward the expected number of fabric ports. Slower ports serve
+    // another network, such as the storage network.
     let (before, count) = (scan.memory.best("gbps of ports", 0), at_least(best));
     if best > before {
         scan.memory.best.remove("ports");
@@ -218,7 +219,7 @@ fn explain_shortfall(
     if missing - turned_off <= count_passed_through(scan.files, sys, "infiniband", &known) {
         return (
             State::Warning,
-            "; a card that a virtual machine or a container uses may be the cause",
+            "; the missing ports may be passed through to a virtual machine or a container",
         );
     }
     (scan.absent(), "")

@@ -114,8 +114,8 @@ fn failed(finding: &Finding, open: &mut Open, rule: Rule) -> HealthCheckResult {
     problem((&finding.check, &finding.component), &finding.message, action, waits)
 }
 
-/// Returns an `Unknown` result, or `None` if the problem has already cleared, so that the node's
-/// release delay keeps running.
+/// Returns an `Unknown` result for a component that could not be checked. Returns `None` if the
+/// component's problem has already cleared, so that the `release_after` timer keeps running.
 fn unknown(finding: &Finding, open: Option<&mut Open>) -> Option<HealthCheckResult> {
     if let Some(open) = open {
         open.cleared_ms.is_none().then_some(())?;
@@ -135,8 +135,8 @@ fn cleared(
         if now_ms < held.cleared_ms.get_or_insert(now_ms).saturating_add(release_ms) {
             let (after, earlier) = (span(release_ms), &held.message);
             let message = format!(
-                "no longer detected; the hold is released after {after} without a recurrence: \
-                 {earlier}"
+                "the problem is no longer detected, and stops blocking new work after {after} \
+                 without a recurrence: {earlier}"
             );
             return problem((&finding.check, &held.component), &message, Action::Hold, false);
         }

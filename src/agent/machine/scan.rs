@@ -20,7 +20,7 @@ pub(super) const DAY_MS: u64 = 86_400_000;
 pub(super) enum State {
     Good,
     Unknown,
-    /// The result is a warning, whatever the check's action.
+    /// The problem is reported only as a warning, regardless of the check's configured action.
     Warning,
     Bad,
     /// The component has not come up yet, and the machine has only just booted.
@@ -89,8 +89,8 @@ impl<'a> Scan<'a> {
         self.findings.push(Finding { check, id, component, state, message, at_ms: self.now_ms });
     }
 
-    /// Records an unknown result for checks that could not run, so that their open problems do not
-    /// clear.
+    /// Records an unknown result for checks that could not run, so that their earlier problems are
+    /// not treated as resolved.
     pub(super) fn note_unknown(&mut self, checks: &[&str], message: &str) {
         for (position, check) in checks.iter().enumerate() {
             let mut parts = self.memory.open.get(*check).cloned().unwrap_or_default();
@@ -113,8 +113,9 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Returns the expected value of the count `name`, such as `ports`. `actual` is its current
-    /// value.
+    /// Returns the expected value of a device count such as `ports`, whose current value is
+    /// `actual`. The first available source applies: the configuration, the count before the last
+    /// reboot, or the count on most nodes of the pool.
     pub(super) fn expected(
         &mut self,
         name: &str,
@@ -162,7 +163,7 @@ impl<'a> Scan<'a> {
         let lasts_ms = match action {
             Action::Off | Action::Warn => window_ms.max(WARNING_LASTS_MS),
             Action::Hold => window_ms,
-            // A problem that needs a repair never expires. The next boot clears it.
+            // A problem that needs a repair stays active until the next boot.
             Action::ResetGpu | Action::Reboot | Action::Replace => u64::MAX,
         };
         if limit.is_some_and(|limit| increase > limit.into()) {

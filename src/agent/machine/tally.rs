@@ -3,14 +3,15 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Extra time added to each window, so that an increase from a late reading still counts as recent.
+/// Extra time added to the window in which a counter's increases are summed, so that an increase
+/// still counts if the counter was read late.
 const SLACK_MS: u64 = 10_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Tally {
     /// The time and the value of the last reading.
     last: Option<(u64, u64)>,
-    /// The earliest time at which each increase can have happened, and its size.
+    /// The counter's recent increases, as pairs of earliest possible time and amount.
     increases: Vec<(u64, u64)>,
 }
 
@@ -24,7 +25,7 @@ impl Tally {
         self.forget(now_ms, keep_ms);
     }
 
-    /// Makes the next reading the baseline.
+    /// Discards the last counter reading, so that the next reading counts no increase.
     pub(super) fn restart(&mut self) {
         self.last = None;
     }

@@ -21,7 +21,8 @@ struct Machine {
 }
 
 impl Machine {
-    /// Returns an inspected machine with the active ports `a/1` and `b/1`.
+    /// Returns a test machine with the active network ports `a/1` and `b/1`, after its first
+    /// inspection.
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let mut machine =

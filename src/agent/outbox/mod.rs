@@ -58,7 +58,7 @@ impl Drop for ExitGuard {
     }
 }
 
-/// The queue of health events that the group has not acknowledged yet.
+/// The queue of health events that the control plane has not acknowledged yet.
 pub(super) struct Outbox {
     waiting: Arc<Waiting>,
     backend: OutboxBackend,
@@ -133,8 +133,8 @@ impl Outbox {
         match &self.backend {
             OutboxBackend::Memory(writer) => ingest(writer, collected),
             OutboxBackend::Disk(sender) => {
-                // Count the batch before sending it, because `written` reads the count on another
-                // thread.
+                // Increment the count of sent batches before sending, because `written` reads the
+                // count on another thread and must not miss this batch.
                 self.sent.fetch_add(1, Ordering::AcqRel);
                 sender.send(collected).map_err(|_| NotAdded::Ended)?;
             }
@@ -164,13 +164,13 @@ impl Outbox {
         self.waiting.lock().batch(limit)
     }
 
-    /// Removes the events of a batch that the group has acknowledged.
+    /// Removes the events of a batch that the control plane has acknowledged.
     pub(super) fn acknowledged(&self, batch: &Batch) {
         self.waiting.lock().acknowledged(batch);
     }
 
-    /// Halves a batch that the group rejected. If the batch has a single event, drops and returns
-    /// that event.
+    /// Halves a batch that the control plane rejected. If the batch has a single event, drops and
+    /// returns that event.
     pub(super) fn refused(&self, batch: &Batch) -> Option<HealthEvent> {
         self.waiting.lock().refused(batch)
     }

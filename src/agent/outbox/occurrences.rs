@@ -11,16 +11,17 @@ use super::event_batch::EventSource;
 /// A burst (the repeated reports of a single fault) ends when its XID is not seen for this long. A
 /// process needs longer than this to restart and crash again.
 pub(crate) const BURST_GAP_MS: u64 = 1_000;
-/// An ongoing burst is reported again at this interval, so that an ineffective repair is noticed.
+/// An XID that keeps repeating is reported again at this interval, so that an ineffective repair is
+/// noticed.
 pub(crate) const REPEAT_AFTER_MS: u64 = 60_000;
 
 /// Maximum difference between NVML's and the kernel log's timestamps for the same XID.
 const WINDOW_MS: u64 = 5_000;
-/// How long before a DCGM poll a matching XID may have occurred. DCGM's XIDs carry the poll time,
-/// which is much later if DCGM was unresponsive for a while.
+/// An XID from DCGM can duplicate an XID that another source reported up to this long before.
+/// DCGM's XIDs carry the poll time, which is much later if DCGM was unresponsive for a while.
 const BEFORE_DCGM_MS: u64 = 3_600_000;
-/// How long after a DCGM poll a matching XID may be timestamped. Lines from a log file carry the
-/// time at which they were read.
+/// An XID from DCGM can duplicate an XID that another source reports up to this long afterward,
+/// because lines from a log file carry the time at which they were read.
 const AFTER_DCGM_MS: u64 = 30_000;
 /// Maximum number of tracked occurrences. The oldest is evicted first, and its XID may then be
 /// reported twice.
@@ -78,19 +79,20 @@ impl Occurrences {
             return Some(event.clone());
         }
         if let Some(earlier) = event.metrics.get(REPEAT_OF) {
-            // The first line of this event's burst may have been merged into another source's
-            // event.
+            // This event repeats an earlier event. If that event was dropped as a duplicate of
+            // another source's event, refer to the event that was kept.
             let merged =
                 self.0.iter().find(|known| known.others.iter().any(|(_, id)| id == earlier));
             return Some(merged.map_or_else(|| event.clone(), |known| known.repeat(event)));
         }
         let id = &event.event_id;
         if !id.is_empty() && self.0.iter().any(|known| known.first.event_id == *id) {
-            // The outbox writer is retrying this event after a panic.
+            // A known event ID is not a duplicate XID: the outbox writer is retrying the event
+            // after a panic.
             return Some(event.clone());
         }
         let report = Report::of(event, source, now_ms);
-        // Only NVML events that have timestamps can be grouped into a burst.
+        // Rapid repeats of an XID are merged here only if they come from NVML and have timestamps.
         let nvml_ms = time_of(event).filter(|_| source == EventSource::Driver);
         let mut recent = self.0.iter_mut().rev();
         if let Some(known) = recent.find(|known| nvml_ms.is_some() && known.has_burst_of(&report)) {
@@ -108,8 +110,8 @@ impl Occurrences {
             known.last_nvml_ms = nvml_ms.or(known.last_nvml_ms);
         }
         if let Some(&index) = matches.first() {
-            // Keep a duplicate whose text affects the severity, because NVML reports only the XID
-            // code.
+            // Report a duplicate XID if its message affects the severity, because the first report
+            // may be from NVML, which gives only the XID code.
             return severity_detail(&event.message).map(|_| self.0[index].repeat(event));
         }
         if self.0.len() == MAX_OCCURRENCES {

@@ -61,7 +61,8 @@ fn duplicate_xids_are_detected_by_when_they_occurred_instead_of_when_they_were_r
     assert_deduplication(&[
         (KernelLog, "48", 0, 100_000, false),
         (Driver, "48", 0, 105_001, false),
-        // Reports that arrive out of order each match the closest occurrence.
+        // XID reports that arrive out of order are each merged with the XID that is closest in
+        // time.
         (KernelLog, "48", 0, 200_000, false),
         (KernelLog, "48", 0, 204_000, false),
         (Driver, "48", 0, 204_100, true),
@@ -80,7 +81,7 @@ fn xid_without_a_gpu_id_is_deduplicated_only_if_exactly_one_gpu_matches() {
     assert_deduplication(&[
         (KernelLog, "94", -1, 1_000, false),
         (Driver, "94", 5, 1_100, true),
-        // Two GPUs are candidates, so the report is not merged.
+        // Two GPUs had this XID, so a report that names no GPU is merged with neither.
         (Driver, "94", 1, 20_000, false),
         (Driver, "94", 2, 20_000, false),
         (KernelLog, "94", -1, 20_100, false),
@@ -88,7 +89,7 @@ fn xid_without_a_gpu_id_is_deduplicated_only_if_exactly_one_gpu_matches() {
         (KernelLog, "63", -1, 40_000, false),
         (KernelLog, "63", -1, 40_000, false),
         (Driver, "63", 7, 40_000, false),
-        // A match on a known GPU takes precedence.
+        // An earlier XID on the same GPU is a better match than an XID on an unknown GPU.
         (KernelLog, "31", -1, 60_000, false),
         (KernelLog, "31", 4, 61_000, false),
         (Driver, "31", 4, 60_000, true),
@@ -106,7 +107,7 @@ fn xid_without_a_gpu_id_is_deduplicated_only_if_exactly_one_gpu_matches() {
 
 /// An event is ingested twice when the outbox writer retries after a panic.
 #[test]
-fn xid_event_ingested_twice_counts_once_for_deduplication() {
+fn xid_event_retried_by_the_queue_writer_is_not_tracked_as_a_second_occurrence() {
     let event = HealthEvent { event_id: "e".to_owned(), ..xid("79", 0, 0) };
     let mut occurrences = Occurrences::default();
     assert!(!occurrences.is_second(&event, Driver, 0) && !occurrences.is_second(&event, Driver, 0));

@@ -172,7 +172,8 @@ fn ecc_counters_are_persisted_together_with_their_events() {
     }]);
     first.ingest(vec![EventBatch { counters: counters(Some(5)), ..by_driver(vec![thermal("a")]) }]);
     first.ingest(vec![log_batch(vec![xid("b")], 7)]);
-    // Drop the writer without saving, as `kill -9` would, and then force a rewrite.
+    // Drop the writer without saving, as `kill -9` would, and then force a rewrite of the queue
+    // file.
     drop(first);
     let mut second = writer(directory.path());
     assert_eq!(second.waiting().lock().counters(), counters(Some(5)));

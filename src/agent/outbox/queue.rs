@@ -22,7 +22,8 @@ pub(super) struct Queue {
     position: Option<Position>,
     counters: Option<SavedCounters>,
     dcgm: Option<DcgmState>,
-    /// Number of events dropped because of overflow, a storage failure or rejection by the group.
+    /// Number of events dropped because of overflow, a storage failure or rejection by the control
+    /// plane.
     dropped: u64,
     /// Changes that have not been written to the file yet.
     unwritten: Record,
@@ -35,7 +36,8 @@ struct Waiting {
     severity: Severity,
 }
 
-/// Events that are reported together, with the request ID by which the group deduplicates retries.
+/// Events that are reported together, with the request ID by which the control plane deduplicates
+/// retries.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Batch {
     pub(crate) request_id: String,
@@ -122,8 +124,8 @@ impl Queue {
         self.sealed = None;
     }
 
-    /// Halves a batch that the group rejected. If the batch has a single event, drops and returns
-    /// that event.
+    /// Halves a batch that the control plane rejected. If the batch has a single event, drops and
+    /// returns that event.
     pub(super) fn refused(&mut self, batch: &Batch) -> Option<HealthEvent> {
         match batch.events.as_slice() {
             [event] => {
@@ -274,7 +276,8 @@ mod tests {
         assert_eq!(ids(&tight), ["2345", "3456"]);
     }
 
-    /// The group deduplicates by request ID, so events added to a retried batch would be lost.
+    /// The control plane deduplicates by request ID, so events added to a retried batch would be
+    /// lost.
     #[test]
     fn event_batch_being_sent_does_not_change_until_the_server_acknowledges_it() {
         let mut queue = bounded(3, 1 << 20);
@@ -285,7 +288,7 @@ mod tests {
         queue.add(xids(&["d", "e"]));
         assert_eq!(ids(&queue), ["a", "b", "e"], "the batch in flight must not be evicted");
         assert_eq!(queue.batch(2).as_ref(), Some(&first));
-        // A restart does not change the batch either.
+        // The unacknowledged batch also stays the same across an agent restart.
         let mut again = Queue::of(queue.bounds, queue.snapshot());
         assert_eq!(again.batch(500).as_ref(), Some(&first));
         assert_eq!(again.dropped(), 2);

@@ -217,8 +217,8 @@ impl OutboxWriter {
         }
         let unwritten = self.waiting.lock().take_unwritten();
         if let Some(record) = unwritten {
-            // No sync is needed: losing this record only repeats a report, which the group
-            // deduplicates by ID.
+            // Skip the fsync. If a crash loses this bookkeeping record, the agent only resends a
+            // report, which the control plane deduplicates by ID.
             self.append(&[record], false);
         }
         let (length, waiting) = (self.file.as_ref().map_or(0, QueueFile::length), &self.waiting);

@@ -171,7 +171,8 @@ fn recovery(number: u32) -> Action {
         // traffic and reset; reset the bus.
         1 | 4 | 6 => Action::ResetGpu,
         2 | 7 => Action::Reboot,
-        // Peer-to-peer traffic must stop before the driver can recommend another action.
+        // NVML's recovery action 3 requires peer-to-peer traffic to stop before the driver can
+        // recommend another action, so restart the application.
         3 => Action::RestartApp,
         _ => Action::Inspect,
     }

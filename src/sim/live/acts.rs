@@ -131,8 +131,8 @@ impl LiveScene<'_> {
     }
 
     fn set_capacity_outage(&self, outage: &CapacityOutage, dry: bool) -> Result<String, SimError> {
-        // The lookup cannot fail, because the parser validates provider names and every provider
-        // has a cloud.
+        // The provider's fake cloud always exists, because the scenario parser validates provider
+        // names.
         if let Some(cloud) = self.clouds.of(&outage.provider) {
             cloud.set_capacity_outage(outage.instance_type.as_deref(), dry)?;
         }

@@ -28,7 +28,8 @@ pub(super) async fn clear(
     options: &LiveOptions,
 ) -> Result<(), SimError> {
     operator.apply(&applied.at_zero(), ApplyMode::Plain).await?;
-    // A pool that is being removed terminates its machines automatically and cannot be scaled.
+    // Skip pools that are already being removed. They terminate their machines automatically and
+    // cannot be scaled.
     for pool in operator.pools().await?.into_iter().filter(|pool| !pool.retiring) {
         let request =
             ScalePoolRequest { name: pool.name, nodes: 0, hold_ms: None, ..Default::default() };
@@ -59,7 +60,7 @@ async fn forget(operator: &Operator) -> Result<(), SimError> {
     let request = ListNodesRequest { status, labels, ..ListNodesRequest::default() };
     for node in operator.nodes(request).await? {
         let request = ForgetNodeRequest { node_id: node.node_id };
-        // The node may already be gone, because the group also removes terminated nodes
+        // The node may already be gone, because the replica group also removes terminated nodes
         // automatically.
         ignore_not_found(operator.call::<ForgetNode>("forget a node", request).await)?;
     }

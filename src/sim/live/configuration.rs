@@ -14,7 +14,7 @@ pub(super) fn is_simulated(node: &NodeInfo) -> bool {
     value.is_some_and(|value| value == "true")
 }
 
-/// A scenario's configuration, adapted for a live group.
+/// A scenario's configuration, adapted for a live replica group.
 #[derive(Clone, Debug)]
 pub(super) struct Applied {
     pub(super) yaml: Yaml,

@@ -16,7 +16,7 @@ const SHOWN: usize = 8;
 /// overwrite these without `--force`.
 const TIMING_SUFFIXES: [&str; 3] = ["_interval", "_timeout", ".window"];
 
-/// The resources that a group has before a live run.
+/// The resources that a replica group has before a live run.
 #[derive(Debug, Default)]
 pub(super) struct ExistingResources {
     pub(super) pools: Vec<PoolInfo>,
@@ -25,12 +25,13 @@ pub(super) struct ExistingResources {
     /// The changes that applying an empty configuration would make, as printed by
     /// `navarch apply --dry-run`.
     pub(super) changes: Vec<String>,
-    /// Whether the fleet was restored from a snapshot and is in adopt mode.
+    /// Whether the fleet is in adopt mode, in which it takes over existing machines after a restore
+    /// from a snapshot.
     pub(super) adopts: bool,
 }
 
 impl ExistingResources {
-    /// Reads the group's existing resources without changing anything.
+    /// Reads the replica group's existing resources without changing anything.
     pub(super) async fn of(operator: &Operator) -> Result<Self, SimError> {
         let request = ListInstancesRequest::default();
         let instances = operator.call::<ListInstances>("list the instances", request).await?;
@@ -50,8 +51,8 @@ impl ExistingResources {
     ///
     /// # Errors
     ///
-    /// Fails if the group has any resources, unless `force` is set and all machines are simulated.
-    /// Always fails in adopt mode.
+    /// Fails if the replica group has any resources, unless `force` is set and all machines are
+    /// simulated. Always fails in adopt mode.
     pub(super) fn check(&self, force: bool) -> Result<bool, SimError> {
         let real = self.instances.iter().any(|one| !one.labels.contains_key(SIMULATED))
             || !self.nodes.iter().all(is_simulated);
@@ -68,9 +69,8 @@ impl ExistingResources {
         Ok(true)
     }
 
-    /// Returns the scenario's configuration that contains every pool with machines, ignoring pools
-    /// that are being removed. A run that was killed may have left any of the scenario's
-    /// configurations applied.
+    /// Finds which of the scenario's configurations an interrupted run left applied: the one that
+    /// defines every pool that still has machines, ignoring pools that are being removed.
     ///
     /// # Errors
     ///
@@ -90,8 +90,8 @@ impl ExistingResources {
         match (foreign, all.iter().find(|config| fits(config))) {
             (None, Some(config)) => Ok(config),
             (Some(found), _) => Err(SimError::LeftOfAnother { found }),
-            // Each pool is in the scenario, but no single configuration has all of them, so another
-            // scenario created them.
+            // The scenario names every leftover pool, but none of its configurations has all of
+            // them, so another scenario must have created them.
             (None, None) => {
                 let found = listed("pool", full().map(with_machines).collect());
                 Err(SimError::LeftOfAnother { found: found.unwrap_or_default() })
@@ -142,8 +142,8 @@ fn with_machines(pool: &PoolInfo) -> String {
     }
 }
 
-/// Returns whether an instance record may have a machine. The record of a rejected launch request
-/// has none. A launch request that got no response is detected separately, because it prevents its
+/// Returns whether a machine may exist for an instance record. A rejected launch request has no
+/// machine. A launch request that got no response is detected separately, because it prevents its
 /// pool from being removed.
 fn has_machine(instance: &InstanceInfo) -> bool {
     match instance.state() {

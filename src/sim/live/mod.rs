@@ -27,13 +27,13 @@ use super::{
     scenario::Scenario,
 };
 
-/// Runs a scenario against a running group. Afterward, removes the scenario's resources unless the
-/// group is temporary.
+/// Runs a scenario against a running replica group. Afterward, removes the scenario's resources
+/// unless the replica group is temporary.
 ///
 /// # Errors
 ///
-/// Fails if the group already has a fleet or the scenario cannot run to completion. A failed
-/// assertion is not an error.
+/// Fails if the replica group already has a fleet or the scenario cannot run to completion. A
+/// failed assertion is not an error.
 pub async fn run_live(scenario: &Scenario, options: &LiveOptions) -> Result<Run, SimError> {
     let operator = Operator::new(options)?;
     let clouds = Clouds::start(scenario, options).await?;
@@ -58,8 +58,8 @@ async fn on(
     let mut scene = match LiveScene::open(operator, clouds, scenario, options).await {
         Ok(scene) => scene,
         Err(error) => {
-            // The group may have applied the configuration despite the error, and would then launch
-            // machines.
+            // The replica group may have applied the configuration despite the error, and would
+            // then launch machines.
             if error.may_have_succeeded() {
                 clean_up(operator, &first, options).await;
             }

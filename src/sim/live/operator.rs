@@ -21,7 +21,7 @@ const PAGE: u32 = 1_000;
 /// The reason recorded in the event log for a scenario's operator actions.
 pub(super) const REASON: &str = "by the scenario";
 
-/// Makes a scenario's operator API calls to a live group.
+/// Makes a scenario's operator API calls to a live replica group.
 pub(super) struct Operator {
     client: Client,
 }

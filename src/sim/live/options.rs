@@ -4,7 +4,7 @@ use navarch_client::ClientOptions;
 use secrecy::SecretString;
 use tokio_util::sync::CancellationToken;
 
-/// Options for running a scenario against a live group.
+/// Options for running a scenario against a live replica group.
 #[derive(Clone)]
 pub struct LiveOptions {
     /// Replica addresses that operators and agents call, as `host:port` or as URLs.
@@ -18,10 +18,10 @@ pub struct LiveOptions {
     pub cloud_host: String,
     /// Directory for the fake clouds' audit logs.
     pub directory: PathBuf,
-    /// Whether to replace the group's existing configuration. A group with real machines is never
-    /// changed.
+    /// Whether to replace the replica group's existing configuration. A replica group with real
+    /// machines is never changed.
     pub force: bool,
-    /// Whether the group is temporary, so that no cleanup is needed after the run.
+    /// Whether the replica group is temporary, so that no cleanup is needed after the run.
     pub ends_with_run: bool,
     /// Cancels the run.
     pub stop: CancellationToken,

@@ -20,13 +20,13 @@ use crate::{
     target::SimulationTarget,
 };
 
-/// A live group, together with the scenario's fake clouds and simulated agents.
+/// A live replica group, together with the scenario's fake clouds and simulated agents.
 pub(super) struct LiveScene<'a> {
     pub(super) operator: &'a Operator,
     pub(super) clouds: &'a Clouds,
     pub(super) clock: Clock,
     options: &'a LiveOptions,
-    /// Selects the nodes that a step applies to.
+    /// The random number generator that selects the nodes for a timeline step.
     pub(super) rng: SharedRng,
     applied: Applied,
     /// Index of the newest event before the scenario started.
@@ -65,7 +65,7 @@ impl<'a> LiveScene<'a> {
         &self.applied
     }
 
-    /// Applies a new configuration to the group.
+    /// Applies a new configuration to the replica group.
     pub(super) async fn apply(
         &mut self,
         config: &Configuration,

@@ -219,7 +219,7 @@ fn range(section: &Section<'_>, key: &str) -> Option<Range> {
     let range = Range { min: min?, max: max? };
     match range {
         Range { min: None, max: None } => {
-            section.problem(key, "the range has no limit; add `min` or `max`");
+            section.problem(key, "the assertion's range has no limit; add `min` or `max`");
             None
         }
         Range { min: Some(min), max: Some(max) } if min > max => {

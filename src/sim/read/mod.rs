@@ -30,7 +30,8 @@ use super::scenario::Scenario;
 const MAX_FILE: usize = 1024 * 1024;
 /// Maximum duration of a scenario, in days.
 const MAX_DAYS: u64 = 31;
-/// Maximum duration of a scenario with jobs, whose idle time is skipped.
+/// Maximum duration in days of a scenario with training jobs. It can be longer than other
+/// scenarios, because the simulation skips idle time.
 const MAX_DAYS_WITH_JOBS: u64 = 366;
 /// The default start time of a scenario, which is a Monday at midnight UTC.
 const DEFAULT_START: &str = "2026-03-02T00:00:00Z";
@@ -144,7 +145,10 @@ fn start(file: &Section<'_>) -> Option<u64> {
     if start_ms.is_none() {
         file.problem(
             "start",
-            format!("the value is not a time; write for example `start: {DEFAULT_START}`"),
+            format!(
+                "the scenario's start is not a timestamp; write for example `start: \
+                 {DEFAULT_START}`"
+            ),
         );
     }
     start_ms

@@ -133,7 +133,7 @@ fn inline_config_is_validated_and_real_providers_are_rejected() {
 }
 
 #[test]
-fn scenario_steps_can_reference_pools_from_later_configurations() {
+fn scenario_steps_can_reference_pools_that_a_later_apply_step_creates() {
     let rest = "\
 timeline:
   - at: 1m
@@ -161,7 +161,7 @@ fn simulating_a_production_config_uses_fake_providers_and_removes_external_endpo
 }
 
 #[test]
-fn fake_cloud_charges_the_prices_of_the_real_provider() {
+fn simulated_cloud_uses_the_prices_configured_for_the_real_provider() {
     for (real, simulated) in [("p5.48xlarge", "h100-8x"), ("new.large", "new.large")] {
         let provider = format!("{{type: aws, region: us-east-1, prices: {{{real}: 55}}}}");
         let pool = format!("{{provider: c, instance_type: {real}, image: ami-1, max_nodes: 1}}");

@@ -39,7 +39,7 @@ const DEFAULT_TTL_MS: u64 = 300_000;
 const MAX_TTL_MS: u64 = 3_600_000;
 /// Default drain deadline: one hour.
 const DRAIN_DEADLINE_MS: u64 = 3_600_000;
-/// Default hold time for a manually set target: one hour.
+/// Default time for which the autoscaler leaves a manually set pool size unchanged: one hour.
 const HOLD_MS: u64 = 3_600_000;
 
 /// Parses the `timeline` list and sorts it by time.

@@ -90,7 +90,8 @@ fn trace(
     let trace = Trace::load(&path).map_err(|message| failures.problem("trace", message)).ok()?;
     if trace.machines > pool.min_nodes as usize {
         let message = format!(
-            "the trace has faults of {} machines; raise `min_nodes` of pool {}, which is {}",
+            "the pool is too small to replay the faults of {} machines; raise `min_nodes` of \
+             pool {}, which is {}",
             trace.machines, pool.name, pool.min_nodes
         );
         failures.problem("trace", message);
@@ -114,7 +115,10 @@ fn repair_time(reservation: &Section<'_>) -> Option<RepairTime> {
     });
     let time = RepairTime { median_ms: median_ms?, mean_ms: mean_ms? };
     if time.mean_ms < time.median_ms {
-        section.problem("mean", "the mean is below the median; write at least the median");
+        section.problem(
+            "mean",
+            "the mean is below the median repair time; raise `mean` or lower `median`",
+        );
         return None;
     }
     Some(time)

@@ -31,7 +31,8 @@ impl Scene {
                 AgentMessage::Report(report) => self.report(report).await?,
             }
         }
-        // Controllers react within milliseconds, so jobs see their reaction in the same tick.
+        // Let the controllers run now, so that simulated jobs see their reaction in the same
+        // simulated second. Real controllers react within milliseconds.
         if self.workload.is_some() && self.fleet().last_event_index() != fleet.last_event_index() {
             self.time.advance(Duration::ZERO).await;
         }

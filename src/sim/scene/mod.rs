@@ -41,8 +41,8 @@ use super::{
 
 /// Interval at which simulated agents are polled, in milliseconds.
 const TICK_MS: u64 = 1_000;
-/// Number of task yields per clock step. It must cover the longest chain of wakeups in the
-/// simulation.
+/// How often the fake clock yields to other tasks before time moves on. The count must cover the
+/// longest chain of tasks that wake each other.
 const YIELDS_PER_STEP: usize = 16;
 /// Timeout for proposals. Proposals never block in a simulation.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,7 +59,7 @@ pub(super) struct Scene {
     pub(super) clouds: BTreeMap<String, Arc<Cloud>>,
     bills: Arc<CostReport>,
     judge: HealthEvaluator,
-    /// Selects the nodes that a step applies to.
+    /// The random number generator that selects the nodes for a timeline step.
     pub(super) rng: SharedRng,
     start_ms: u64,
     now_ms: u64,
@@ -125,7 +125,7 @@ impl Scene {
     fn lead(&self, context: &SharedContext, rng: SharedRng) {
         let known = self.clouds.clone();
         let build: navarch_controllers::ProviderFactory = Box::new(move |spec| {
-            let cloud = known.get(&spec.name).ok_or("there is no such simulated cloud")?;
+            let cloud = known.get(&spec.name).ok_or("the provider has no simulated cloud")?;
             Ok(Arc::clone(cloud) as Arc<dyn Provider>)
         });
         let providers = Providers::built_by(build, "simulation".to_owned(), context.clock.clone());
@@ -252,7 +252,8 @@ impl SimulationTarget for Scene {
             self.run_agent_commands().await?;
             self.invariants.check(&self.fleet());
         }
-        // Advancing by zero lets controllers react to the agents' messages before the next tick.
+        // Advancing the fake clock by zero lets controllers react to the agents' messages before
+        // time moves on.
         self.time.advance(Duration::ZERO).await;
         Ok(())
     }

@@ -13,16 +13,17 @@ use super::{
 pub(super) struct DrawnFailure {
     /// Failure time in milliseconds since the scenario started. Always a whole number of seconds.
     pub(super) at_ms: u64,
-    /// Index of the failing machine slot, numbered across all jobs. Higher indexes refer to
-    /// machines without a job.
+    /// The failing machine's position among the machines of all jobs. Positions beyond those refer
+    /// to machines without a job.
     pub(super) slot: usize,
     pub(super) kind: FailureKind,
     /// How long the provider takes to repair the host, once it has received it.
     pub(super) host_repair_ms: u64,
 }
 
-/// Assigns each machine of a trace to a random one of `slots`, and returns its outages as failures,
-/// sorted by time. `slots` must be at least the trace's number of machines.
+/// Converts a fault trace's outages to failures, sorted by time. Each machine in the trace is
+/// mapped to a random one of the `slots` simulated machines, so `slots` must be at least the
+/// trace's number of machines.
 pub(super) fn replay(
     trace: &Trace,
     slots: usize,
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn simulated_failures_match_the_public_fault_trace_in_repair_time_and_undetected_share() {
+    fn simulated_repair_times_and_share_of_undetected_faults_match_published_fleet_data() {
         let mut failures = Vec::from(a_month(10_000, 1_000));
         failures.retain(|one| one.kind.symptom != Symptom::JobCrash);
         failures.sort_by_key(|one| one.host_repair_ms);

@@ -40,7 +40,8 @@ pub(crate) struct Hardware {
 struct Fault {
     /// The least disruptive repair that fixes the machine.
     fixed_by: RepairAction,
-    /// How long the repair of the host takes. It is 0 once the provider has received the host.
+    /// How long the provider will need to repair the host. It is set to 0 once that repair has
+    /// started.
     host_repair_ms: u64,
 }
 
@@ -104,8 +105,9 @@ impl Hardware {
         self.repairs.insert(machine.to_owned(), (action, now_ms + takes_ms));
     }
 
-    /// Completes a manual repair. Returns `false` if the machine needs another host, in which case
-    /// [`Self::finish`] returns the machine once it has one.
+    /// Completes an operator's manual repair of a machine. Returns `false` if the machine must
+    /// first move to another physical host. [`Self::finish`] then reports when the move is
+    /// complete.
     pub(super) fn fix_by_hand(&mut self, machine: &str, now_ms: u64) -> bool {
         let needs_host = self.machines.contains_key(machine)
             && !self.repairs.contains_key(machine)

@@ -14,11 +14,11 @@ use super::{
 pub(super) struct Jobs {
     jobs: Vec<Job>,
     slots: Vec<Slot>,
-    /// Slots whose node has failed or is gone, oldest first.
+    /// The positions in jobs whose node has failed or is gone, oldest first.
     vacancies: Vec<Vacancy>,
     /// The time at which each spare node became a spare. Updated whenever the fleet changes.
     spares: BTreeMap<String, u64>,
-    /// The time up to which losses have been counted.
+    /// The time up to which lost GPU-hours have been counted.
     counted_ms: u64,
     pub(super) losses: Losses,
 }
@@ -35,7 +35,8 @@ struct Job {
 
 struct Slot {
     job: usize,
-    /// A failed node keeps its slot until the control plane takes it out of service.
+    /// The node at this position in the job. A failed node stays assigned until the control plane
+    /// takes it out of service.
     node: Option<String>,
 }
 
@@ -94,8 +95,9 @@ impl Jobs {
         }
     }
 
-    /// Stops the job that owns `slot`. If `breaks_machine` is set, returns the broken node: the
-    /// slot's node, or another node of the job if the slot is vacant.
+    /// Simulates a failure at machine position `slot`, which stops the job there. If
+    /// `breaks_machine` is set, returns the broken node: the node at that position, or another node
+    /// of the job if the position is vacant.
     pub(super) fn fail(&mut self, slot: usize, breaks_machine: bool) -> Option<String> {
         let job =
             self.slots.get(slot).map(|slot| slot.job).filter(|job| self.jobs[*job].gpus > 0)?;
@@ -109,8 +111,8 @@ impl Jobs {
         Some(node)
     }
 
-    /// Resets the start time of the wait for a spare, because the node's fault was only now
-    /// detected.
+    /// Records that a node's hidden fault has been found. The job's wait for a spare node is
+    /// measured from this time.
     pub(super) fn reveal(&mut self, node: &str) {
         for vacancy in self.vacancies.iter_mut().filter(|one| one.node == node) {
             vacancy.since_ms = self.counted_ms;
@@ -131,7 +133,7 @@ impl Jobs {
                 self.vacancies.push(Vacancy { slot, since_ms: self.counted_ms, node });
             }
         }
-        // A job's slot stops being vacant if its machine was repaired manually before the control
+        // A job needs no replacement for a machine that was repaired manually before the control
         // plane detected the failure.
         self.vacancies
             .retain(|one| self.slots[one.slot].node.is_none() || hardware.is_faulty(&one.node));

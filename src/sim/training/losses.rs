@@ -76,8 +76,8 @@ pub struct Losses {
     /// GPU-hours that ready spares spent idle.
     pub gpu_hours_of_spares: f64,
     /// The longest time from a machine's failure until a spare node replaced it in its job. Only
-    /// spares that were ready at the time of the failure count. An invisible fault counts from when
-    /// an operator finds it.
+    /// spares that were ready at the time of the failure count. For a fault that health checks
+    /// miss, the time starts when an operator finds the fault.
     pub(crate) longest_spare_delay_ms: u64,
 }
 

@@ -13,11 +13,11 @@ pub(crate) struct TrainingPlan {
     /// all of them.
     pub(crate) rates: Vec<f64>,
     pub(crate) kinds: Vec<FailureKind>,
-    /// The share of the random machine failures that have no symptom.
+    /// The percentage of random machine failures that health checks do not detect.
     pub(crate) invisible_percent: f64,
     /// Recorded faults. A plan with a trace has no random failures.
     pub(crate) trace: Option<Arc<Trace>>,
-    /// How long an operator takes to find the machine that has an invisible fault.
+    /// How long an operator takes to find a faulty machine that health checks do not detect.
     pub(crate) time_to_find_ms: u64,
     /// How long an operator takes to fix a failure that the pool may not repair or replace
     /// automatically.

@@ -5,7 +5,8 @@ use navarch_fleet::RepairAction;
 use super::losses::Losses;
 use crate::scenario::Scenario;
 
-/// The strategies to compare, each with its name, its allowed repairs and whether it keeps spares.
+/// The failure recovery strategies that `--compare` runs, each with its name, its allowed repairs
+/// and whether it keeps spare nodes.
 const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
     ("by hand", &[], false),
     ("replacement", &[RepairAction::Replace], false),
@@ -13,7 +14,7 @@ const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
     ("spares", &RepairAction::ALL, true),
 ];
 
-/// A copy of a scenario with one strategy and one failure rate.
+/// A copy of a scenario that uses one failure recovery strategy and one failure rate.
 pub struct Variant {
     pub strategy: &'static str,
     /// Failures per 1,000 node-days, or `None` if the failures come from a trace.
@@ -47,7 +48,7 @@ pub fn variants(scenario: &Scenario) -> Vec<Variant> {
     rates.flat_map(|rate| STRATEGIES.map(|strategy| vary(rate, strategy))).flatten().collect()
 }
 
-/// A copy of a scenario with another number of spares.
+/// A copy of a scenario with a different number of spare nodes, for `--sweep-spares`.
 pub struct SpareVariant {
     pub spares: u32,
     pub scenario: Scenario,

@@ -24,7 +24,8 @@ const TRANSIENT_MS: u64 = 3_600_000;
 const DOUBLE_BIT_ERROR: Symptom = Symptom::Xid(48);
 const FELL_OFF_THE_BUS: Symptom = Symptom::Xid(79);
 
-/// The symptom for each fault description in a trace. Faults that are not listed have no symptom.
+/// Maps each fault description in a trace to how the fault appears to the control plane. The
+/// control plane cannot detect faults that are not listed.
 const SYMPTOMS: [(&str, Symptom); 17] = [
     ("GPU DBE(Double Bit ECC) > Threshold", DOUBLE_BIT_ERROR),
     ("GPU Lost", FELL_OFF_THE_BUS),
@@ -52,7 +53,8 @@ pub(crate) struct Trace {
     pub(crate) machines: usize,
     /// The outages, earliest first.
     pub(super) outages: Vec<Outage>,
-    /// The symptom of every fault, including those that began during an outage.
+    /// The symptom of every fault in the trace, including faults that began while their machine was
+    /// already down.
     symptoms: Vec<Symptom>,
 }
 
@@ -60,12 +62,12 @@ pub(crate) struct Trace {
 /// started.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Outage {
-    /// Index of the machine, in the order of their first faults.
+    /// The machine's index. Machines are numbered in the order of their first fault.
     pub(super) machine: usize,
     pub(super) from_ms: u64,
     /// `None` if the outage lasts beyond the end of the trace.
     pub(super) until_ms: Option<u64>,
-    /// The symptom of the first fault.
+    /// The symptom of the fault that started the outage.
     symptom: Symptom,
 }
 

@@ -20,20 +20,22 @@ use crate::{
     step::Failure,
 };
 
-/// After an event, time advances in one-second steps for this long. It exceeds the controllers'
-/// pause between two actions.
+/// After a fleet event, simulated time advances in one-second steps for this long. The period
+/// exceeds the controllers' delay between two actions, so that their reaction is not skipped.
 const SETTLE_MS: u64 = 7_000;
 /// Maximum time step while the control plane waits on a timer that the simulation cannot see, such
 /// as a backoff.
 const PENDING_STEP_MS: u64 = 30_000;
 /// Maximum time step while the control plane is idle.
 const IDLE_STEP_MS: u64 = 1_800_000;
-/// A pool without a free host counts as idle once its hardware has not changed for this long. By
-/// then its controllers can only retry launches, which fail until a host returns.
+/// The simulation treats a pool whose reservation has no free host as idle once its hardware has
+/// not changed for this long. By then its controllers can only retry launches, which fail until a
+/// host is repaired.
 const EXHAUSTED_MS: u64 = 1_800_000;
 /// The name of the health check that a [`Symptom::Check`] fails.
 const MACHINE_CHECK: &str = "machine";
-/// The name of the failed check that stands for an operator's report of an invisible fault.
+/// The name of the failing health check that simulates an operator reporting a fault that
+/// monitoring missed.
 const OPERATOR_CHECK: &str = "operator";
 
 /// Injects machine failures, performs repairs and runs the jobs. Times are milliseconds since the
@@ -47,7 +49,8 @@ pub(crate) struct Workload {
     jobs: Jobs,
     /// The symptom that each faulty machine shows until it is repaired.
     symptoms: BTreeMap<String, Failure>,
-    /// The time at which an operator finds each invisible fault, and its machine, earliest first.
+    /// The faults that health checks miss, as the time at which an operator finds each one and its
+    /// machine ID, earliest first.
     invisible: VecDeque<(u64, String)>,
     /// Completion time and machine ID of each manual repair, earliest first.
     by_hand: VecDeque<(u64, String)>,
@@ -141,7 +144,8 @@ impl Workload {
             .keys()
             .filter_map(|id| fleet.node(id))
             .any(|node| !node.health.latched && !node.is_lost());
-        // The wait for detection is bounded because the health policy may never react to a failure.
+        // Do not skip time while a failure is undetected. Limit this wait, because the health
+        // policy may never react to the failure.
         let awaits_notice =
             unnoticed && now_ms < self.failed_ms + 2 * fleet.settings().heartbeat_timeout_ms;
         let settles =

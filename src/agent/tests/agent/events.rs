@@ -129,7 +129,7 @@ async fn retried_health_report_keeps_its_events_and_request_id() {
     agent.end().await;
     let state = script.lock();
     let reports = state.calls.iter().filter(|call| call.method == "ReportHealth").skip(before);
-    // Exclude the check report that follows the registration. Its request ID has another prefix.
+    // Keep only event reports. Reports of check results have another request ID prefix.
     let ids = reports.map(|call| call.text("navarch-request-id"));
     let ids: Vec<_> = ids.filter(|id| id.starts_with("health-")).collect();
     assert!(ids.len() > 2, "{ids:?}");
@@ -191,8 +191,8 @@ async fn new_xids_in_the_kernel_log_are_reported() {
     assert_eq!(statuses, [i32::from(HealthStatus::Healthy)].into());
 }
 
-/// The group deduplicates a retried batch by its request ID, so check results sent with it would be
-/// dropped.
+/// The control plane deduplicates a retried batch by its request ID, so check results sent with it
+/// would be dropped.
 #[tokio::test]
 async fn health_check_results_are_not_attached_to_an_event_batch_that_is_being_retried() {
     let script = Script::new();

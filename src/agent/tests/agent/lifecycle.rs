@@ -126,7 +126,7 @@ async fn agent_uses_heartbeat_interval_from_control_plane() {
         let script = Arc::clone(&script);
         async move {
             script.until("the next heartbeat", |state| state.heartbeats.len() >= count).await;
-            // An extra heartbeat would arrive within this time.
+            // Wait long enough for an unexpected extra heartbeat to arrive.
             Clock::system().sleep(Duration::from_millis(100)).await;
             assert_eq!(script.lock().heartbeats.len(), count);
         }

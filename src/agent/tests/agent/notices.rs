@@ -14,7 +14,7 @@ use crate::{
 const REBOOT: &str = r#"[{"Code": "instance-reboot", "State": "active",
     "NotBefore": "21 Jan 2027 09:00:43 GMT", "NotAfter": "21 Jan 2027 09:17:23 GMT"}]"#;
 
-/// Returns the number of notices in the last report that listed them.
+/// Returns the number of cloud notices in the last health report that had a list of notices.
 fn listed(state: &State) -> Option<usize> {
     state.reports.iter().rev().find_map(|report| Some(report.notices.as_ref()?.events.len()))
 }

@@ -67,7 +67,7 @@ async fn agent_that_cannot_write_its_command_history_runs_only_repair_commands()
 }
 
 #[tokio::test]
-async fn agent_without_writable_history_skips_a_reboot_if_the_boot_id_is_unreadable_or_changed() {
+async fn agent_that_cannot_save_commands_to_disk_skips_reboot_if_boot_id_is_unknown_or_new() {
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir_all(directory.path().join("state/commands.json.new")).unwrap();
     let reboot = || vec![command("c1", &[("name", "reboot"), ("boot_id", "boot-1")])];
@@ -124,7 +124,7 @@ async fn agent_delays_a_repair_until_it_can_confirm_that_the_command_was_not_can
 }
 
 #[test]
-fn repair_script_stops_the_fabric_manager_during_a_reset() {
+fn repair_script_stops_nvidia_fabric_manager_during_a_gpu_reset() {
     // Shell functions mock `systemctl` and `nvidia-smi`. The invalid PATH ensures that the real
     // programs cannot run.
     let stubs = "PATH=/nonexistent; systemctl() { [ $1 = --quiet ] || echo \"$@\"; }; \
@@ -142,7 +142,7 @@ fn repair_script_stops_the_fabric_manager_during_a_reset() {
 }
 
 #[tokio::test]
-async fn agent_starts_with_corrupt_state_files_and_skips_the_first_command_as_possibly_run() {
+async fn agent_with_corrupt_state_files_starts_but_skips_a_command_that_may_have_already_run() {
     for byte in [0, 0xff] {
         let directory = tempfile::tempdir().unwrap();
         let state = config(&directory).state_dir.unwrap();
