@@ -29,8 +29,8 @@ pub struct ReplicaConfig {
     /// The replicas that form the group, including this one. If the list is empty, this replica
     /// waits to be added to an existing group.
     pub initial_replicas: Vec<InitialReplica>,
-    /// Whether this replica bootstraps the group. By default, the replica whose name sorts first
-    /// does.
+    /// Whether this replica bootstraps the Raft group. If no replica sets this flag, the replica
+    /// whose name sorts first bootstraps the group.
     pub bootstrap: bool,
     /// Timeouts and intervals.
     pub timings: Timings,
@@ -222,9 +222,9 @@ pub struct Limits {
     /// larger batches are cheaper. If the disk or network needs longer than this per batch, several
     /// batches run concurrently.
     pub proposal_linger: Duration,
-    /// The maximum number of relayed calls in flight to a leader, or from one follower.
+    /// The maximum number of forwarded calls in flight to a leader, or from one follower.
     pub relayed_calls: usize,
-    /// The maximum number of reads that wait for the next leadership confirmation.
+    /// The maximum number of linearizable reads that wait for a quorum to confirm the leader.
     pub queued_reads: usize,
     /// Caps the feature level that this replica supports. Set it below the binary's level to
     /// emulate an earlier release when testing an upgrade.

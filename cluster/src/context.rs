@@ -23,7 +23,7 @@ use crate::{
     vitals::AllVitals,
 };
 
-/// The number of leader leases that a caller waits for a leader to be elected.
+/// How long a caller waits for a leader to be elected, as a multiple of the leader lease.
 const LEADER_WAIT_LEASES: u32 = 3;
 
 /// This replica's group ID and its replica ID in that group.
@@ -49,7 +49,7 @@ pub(crate) struct Context {
     pub(crate) callers_clock: Clock,
     /// Spawns the tasks of Raft, its transport and its timers.
     pub(crate) raft_tasks: Arc<dyn Spawner>,
-    /// Spawns relayed calls, which may be slow.
+    /// Spawns the handlers of calls that followers forward to the leader, which may be slow.
     pub(crate) outer_tasks: Arc<dyn Spawner>,
     pub(crate) channels: Channels,
     /// The replicas' builds and the group's feature level.
@@ -276,7 +276,7 @@ impl Context {
             ))
         })?;
         let envelope =
-            envelope.ok_or_else(|| Status::invalid_argument("the peer message has no envelope"))?;
+            envelope.ok_or_else(|| Status::invalid_argument("the peer message names no sender"))?;
         // The sender is checked against the committed membership, not the latest one, so that a
         // leader can still revert an uncommitted membership change.
         let stored = self.committed_membership();

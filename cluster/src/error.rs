@@ -80,7 +80,7 @@ pub enum StoreError {
         /// The cluster ID that the replica expected.
         expected: String,
     },
-    /// Acknowledged data is missing or altered.
+    /// Data that this replica had acknowledged as durable is missing or altered.
     #[error("{} is damaged: {what}; {REJOIN}", path.display())]
     Damaged {
         /// The file or directory.
@@ -106,7 +106,10 @@ pub enum StoreError {
         what: String,
     },
     /// A log entry exceeds the size limit.
-    #[error("entry {index} has {bytes} bytes, but the limit is {limit}: submit a smaller proposal")]
+    #[error(
+        "Raft log entry {index} has {bytes} bytes, but the limit is {limit}: submit a smaller \
+         proposal"
+    )]
     EntryTooLarge {
         /// The entry's log index.
         index: u64,
@@ -116,7 +119,7 @@ pub enum StoreError {
         limit: usize,
     },
     /// An appended entry does not directly follow the last entry. This is a bug in the caller.
-    #[error("cannot append entry {found}: the next log index is {expected}")]
+    #[error("cannot append Raft log entry {found}: the next log index is {expected}")]
     Gap {
         /// The index of the rejected entry.
         found: u64,

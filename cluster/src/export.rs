@@ -29,7 +29,8 @@ impl Exporter {
         let permit =
             Arc::clone(&self.permits).try_acquire_owned().map_err(|_| ExportError::Busy)?;
         let running = self.context.running().ok_or(ExportError::NotFormed)?;
-        // The state, log ID and membership are captured together, between two apply batches.
+        // The state, log ID and membership are captured together, while no log entry is being
+        // applied.
         let request = running.raft.with_state_machine(|applier: &mut Applier| {
             let job = applier.snapshot_job();
             Box::pin(async move { job })

@@ -42,7 +42,7 @@ pub(crate) enum Outcome {
     Formed(Plan),
     /// An existing group's membership lists this replica.
     Joined(GroupIdentity),
-    /// This replica received an invitation, which still needs a response.
+    /// Another replica invited this replica to join its group, and is waiting for the response.
     Invited(JoinDecision),
     /// The replica stopped before it found a group.
     Stopped,

@@ -31,8 +31,8 @@ pub(crate) async fn transfer_leadership(
     let target = choose_target(running, to, context.lease())?;
     let handing_over = TransferGuard::begin(context);
     let taken_over = async {
-        // The transfer proceeds after the timeout, because a proposal that is still in flight by
-        // then is stalled anyway.
+        // Leadership is transferred even if the wait for in-flight proposals times out, because
+        // those proposals are stalled anyway.
         let _ = context.clock.timeout(DRAIN, proposer.drained()).await;
         let triggered = running.raft.trigger().transfer_leader(target.0).await;
         triggered.map_err(|_| MembershipError::Stopping)?;

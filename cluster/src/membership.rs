@@ -296,14 +296,16 @@ impl Membership {
             // A removed voter leaves the group instead of becoming a learner.
             let keep_removed = false;
             let result = async {
-                // A new leader may change the membership only after its first entry is committed,
-                // so this call waits for that. If it fails, the change fails too and reports why.
+                // A new leader may change the membership only after it has committed an entry,
+                // which this read waits for. The read's error is ignored, because the membership
+                // change then fails too and reports why.
                 let _ = running.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
                 running.raft.change_membership_if(change, keep_removed, [unchanged]).await
             };
             tokio::select! {
                 () = context.stop.cancelled() => {}
-                // The caller may have stopped waiting for the result.
+                // A failure to send the result is ignored, because the caller may have stopped
+                // waiting.
                 result = result => drop(done.send(outcome(result))),
             }
         });

@@ -29,7 +29,7 @@ pub struct Applied {
     pub answer: Bytes,
 }
 
-/// How long a batch waits to reach the size of the previous batch.
+/// How long a new batch waits to collect as many proposals as the previous batch had.
 const BATCH_WAIT: Duration = Duration::from_millis(1);
 
 type Answer = Result<Applied, ProposeError>;
@@ -113,7 +113,7 @@ impl Proposer {
 
     /// Waits until no proposal is in flight.
     pub(crate) async fn drained(&self) {
-        // The wait cannot fail, because `self` owns the sender.
+        // The wait cannot fail, because `self` keeps the watch channel open.
         let _ = self.in_flight.subscribe().wait_for(|&count| count == 0).await;
     }
 }
@@ -194,7 +194,7 @@ async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemap
                     Ok(Ok(written)) => {
                         Ok(Applied { index: written.log_id.index, answer: written.response.0 })
                     }
-                    Ok(Err(refused)) => Err(refusal(&refused)),
+                    Ok(Err(refused)) => Err(to_propose_error(&refused)),
                     Err(fatal) => Err(unknown(fatal.to_string())),
                 });
                 Responder::send_all(answers.by_ref().take(ready.len()).zip(ready));
@@ -224,7 +224,7 @@ fn answer_all(answers: impl IntoIterator<Item = Responder<Answer>>, error: &Prop
     Responder::send_all(answers.into_iter().map(|answer| (answer, Err(error.clone()))));
 }
 
-fn refusal(error: &ClientWriteError<TypeConfig>) -> ProposeError {
+fn to_propose_error(error: &ClientWriteError<TypeConfig>) -> ProposeError {
     match error {
         ClientWriteError::ForwardToLeader(forward) => {
             ProposeError::NotLeader { leader: forward.leader_id.map(ReplicaId) }

@@ -95,7 +95,8 @@ impl GroupStart {
                 self.claim(&identity)?;
                 let raft = self.start_raft(&identity).await?;
                 self.set_running(identity, raft);
-                // The inviting replica retries if it misses this response.
+                // A failure to respond is ignored, because the replica that sent the invitation to
+                // join the group retries.
                 let _ = answer.send(Ok(()));
                 Ok(())
             }

@@ -10,10 +10,10 @@ use crate::{
     context::Context, replica_error::ReadError, responder::Responder, transport::Lane, types::LogId,
 };
 
-/// The maximum number of concurrent confirmation rounds. A new read need not wait for a running
-/// round.
+/// The maximum number of concurrent quorum checks for linearizable reads. With several, a new read
+/// need not wait for a running check.
 const ROUNDS: usize = 4;
-/// The maximum number of reads that share one confirmation round.
+/// The maximum number of linearizable reads that share one quorum check.
 const READS_PER_ROUND: usize = 4_096;
 /// The retry interval while no leader confirms the read.
 const RETRY: Duration = Duration::from_millis(25);
@@ -56,7 +56,7 @@ impl ReadIndexer {
         }
     }
 
-    /// Returns the read index from the next confirmation round, or the reason why that round
+    /// Returns the read index that the next quorum check confirms, or the reason why that check
     /// failed.
     pub(crate) async fn confirm(
         &self,
@@ -123,7 +123,8 @@ async fn run_rounds(context: Arc<Context>, mut reads: mpsc::Receiver<Read>) {
     }
 }
 
-/// Runs one confirmation round for all reads in `batch`, which arrived before the round started.
+/// Runs one quorum check for all linearizable reads in `batch`, which arrived before the check
+/// started.
 async fn round(context: Arc<Context>, batch: Vec<Read>) {
     let limit = context.config.timings.peer_call;
     let confirmed = match context.clock.timeout(limit, request_read_index(&context)).await {
@@ -144,7 +145,7 @@ async fn request_read_index(context: &Context) -> Result<u64, String> {
     let leader = leadership.leader.ok_or("no leader is known")?;
     let info = context
         .member(leader.0)
-        .ok_or_else(|| format!("leader {leader} is not in the membership"))?;
+        .ok_or_else(|| format!("leader {leader} is not in this replica's list of Raft members"))?;
     let client = context.channels.client(&info.address, Lane::Urgent);
     let call = peer::ReadIndexCall { envelope: Some(context.envelope(leader.0, &info.store_id)) };
     let reply = match client {

@@ -187,8 +187,8 @@ impl Replica {
         self.inner.context.vitals.set_own(vitals);
     }
 
-    /// Sets or releases the hold on the group's feature level and notifies every replica. Returns
-    /// the names of unreachable replicas, which get the change when they reconnect.
+    /// Pins or unpins the group's feature level and notifies every replica. Returns the names of
+    /// unreachable replicas, which get the change when they reconnect.
     pub async fn hold_level(&self, hold: LevelHold) -> Result<Vec<String>, StoreError> {
         hold_level(&self.inner.context, hold).await
     }

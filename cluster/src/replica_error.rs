@@ -138,7 +138,7 @@ pub enum ReadError {
         reason: String,
     },
     /// The read index is known, but this replica did not apply it before the deadline.
-    #[error("this replica did not apply index {index} in time")]
+    #[error("this replica did not catch up to Raft log index {index} in time to serve the read")]
     Behind {
         /// The log index that the read waited for.
         index: u64,

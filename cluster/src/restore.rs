@@ -20,7 +20,8 @@ use crate::{
 
 /// The ID of the single replica in a restored group.
 const FIRST_ID: u64 = 1;
-/// The directory that a new file system contains. It is ignored in the emptiness check.
+/// The `lost+found` directory of a new file system. A data directory that contains nothing else
+/// counts as empty.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// An error from restoring a snapshot into a new group.

@@ -104,7 +104,8 @@ impl SavedSnapshot {
         if beginning.is_empty() || !begins_as_snapshot(&beginning) {
             return Err(SavedSnapshotError::Foreign { path: path.to_owned() });
         }
-        let file = SnapshotFile::verify(path, false).map_err(|error| refusal(path, error))?;
+        let file =
+            SnapshotFile::verify(path, false).map_err(|error| to_backup_error(path, error))?;
         Ok(Self { file })
     }
 
@@ -143,7 +144,7 @@ impl SavedSnapshot {
 }
 
 /// Converts a store error, whose advice to rejoin the group does not apply to a backup file.
-fn refusal(path: &Path, error: StoreError) -> SavedSnapshotError {
+fn to_backup_error(path: &Path, error: StoreError) -> SavedSnapshotError {
     let path = path.to_owned();
     match error {
         StoreError::Io { source, .. } => SavedSnapshotError::Read { path, source },

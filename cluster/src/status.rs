@@ -24,7 +24,7 @@ pub struct GroupStatus {
     pub local: Option<ReplicaId>,
     /// This replica's name.
     pub name: String,
-    /// This replica's store ID.
+    /// The unique ID of this replica's data directory.
     pub store_id: String,
     /// The latest Raft term that this replica has seen.
     pub term: u64,
@@ -61,7 +61,7 @@ pub struct ReplicaStatus {
     pub address: String,
     /// The address that clients connect to.
     pub public_address: String,
-    /// The replica's store ID.
+    /// The unique ID of the replica's data directory.
     pub store_id: String,
     /// The replica's build, or `None` if it has not responded since the reporting replica started.
     pub build: Option<Build>,
@@ -78,8 +78,8 @@ pub struct ReplicaStatus {
     /// The number of log entries by which the replica lags. Only the leader reports this.
     pub lag: Option<u64>,
     /// The time since the replica last responded to the leader. Only the leader reports this. For a
-    /// replica that never responded, it is `None` until the contact limit has passed, and then the
-    /// time since the election.
+    /// replica that never responded, it is `None` until the replica counts as unreachable, and then
+    /// the time since the election.
     pub last_contact: Option<Duration>,
 }
 
@@ -134,7 +134,8 @@ fn leader_contact(context: &Context, leadership: Leadership) -> Option<Duration>
     }
 }
 
-/// Returns the time since this replica was elected in `term`, if it exceeds the contact limit.
+/// Returns the time since this replica was elected in `term`, once that is long enough for a silent
+/// follower to count as unreachable.
 fn overdue_since_election(context: &Context, term: u64) -> Option<Duration> {
     let (_, at) = context.elected.borrow().filter(|(elected_in, _)| *elected_in == term)?;
     Some(context.clock.now().since(at)).filter(|since| *since > contact_limit(context))

@@ -68,6 +68,7 @@ pub(crate) struct ReplicaInfo {
     pub(crate) address: String,
     /// The address that clients connect to, as `HOST:PORT`.
     pub(crate) public_address: String,
-    /// The only store ID accepted for this replica ID, so that a wiped replica cannot vote twice.
+    /// The ID of the replica's data directory. No other directory is accepted for this replica ID,
+    /// so that a wiped replica cannot vote twice.
     pub(crate) store_id: String,
 }

@@ -44,7 +44,7 @@ impl PeerReport {
 /// inflated by a handshake or a load spike.
 const ROUND_TRIP_SAMPLES: usize = 3;
 
-/// This replica's vitals, and the latest vitals and round-trip times of each peer.
+/// The latest disk and certificate health of every replica, and the round-trip time to each peer.
 #[derive(Debug, Default)]
 pub(crate) struct AllVitals {
     own: Mutex<Option<Vitals>>,
@@ -92,7 +92,8 @@ impl AllVitals {
         self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&id).copied()
     }
 
-    /// Records a peer's vitals. If the peer reported none, its previous values are kept.
+    /// Records a peer's disk and certificate health. If the peer reported none, its previous values
+    /// are kept.
     pub(crate) fn remember(&self, id: u64, reported: Option<&peer::Vitals>) {
         if let Some(reported) = reported {
             let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);

@@ -8,7 +8,7 @@ use crate::{context::Context, replica_error::ReadError, transport::send_hello};
 /// If the wall clocks of the first majority of voters to respond differ by at most this much, the
 /// remaining voters are not awaited.
 const MAX_SKEW_MS: u64 = 10_000;
-/// How long to wait for the remaining voters when the skew exceeds the maximum.
+/// How long to wait for the remaining voters' wall clocks if those of the first majority disagree.
 const TIE_BREAK_WAIT: Duration = Duration::from_millis(300);
 
 /// Returns the lower median of the wall clocks of a majority of voters, in milliseconds since the

@@ -1,4 +1,4 @@
-//! Tests that peers with the wrong group, store or certificate are rejected.
+//! Tests that peers with the wrong cluster ID, data directory ID or certificate are rejected.
 
 mod common;
 

@@ -83,7 +83,7 @@ async fn write(writer: usize, slots: Slots, done: Arc<AtomicBool>, acknowledged:
                 acknowledged.lock().unwrap().push(payload);
                 number += 1;
             }
-            // The payload may have been applied, so it is not retried.
+            // The failed write is not retried, because it may have been applied.
             Err(ProposeError::Unknown { .. }) => {
                 number += 1;
                 slot = (slot + 1) % 3;

@@ -56,7 +56,8 @@ async fn raft_group_grows_to_five_replicas_and_shrinks_to_three_without_failed_w
             .add_learner(&setup.name, &setup.address, leading.default_deadline())
             .await
             .unwrap();
-        // A retry, as after a lost response, must return the same ID.
+        // Adding the same replica again, as a client does after a lost response, must return the
+        // same ID.
         let again = leading
             .replica
             .add_learner(&setup.name, &setup.address, leading.default_deadline())

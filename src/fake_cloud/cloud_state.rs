@@ -342,7 +342,7 @@ impl CloudState {
         self.lock().cloud.has_fault(fault)
     }
 
-    /// Draws the faults to inject into the next request.
+    /// Selects the faults to inject into the next request.
     pub(super) fn next_fault(&self, operation: Operation) -> InjectedFault {
         self.lock().faults.next(operation)
     }

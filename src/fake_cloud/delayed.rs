@@ -8,7 +8,8 @@ use super::{
     inner::{Delayed, Note, RequestInfo},
 };
 
-/// Maximum number of pending delayed launches. Further launches take effect immediately.
+/// Maximum number of launches that injected faults may delay at once. Further launches take effect
+/// immediately.
 const DELAYED_LIMIT: usize = 10_000;
 
 impl CloudState {
@@ -71,7 +72,7 @@ impl CloudState {
             };
             let waiting = cloud_state.lock().delayed.contains_key(&key);
             if waiting && cloud_state.order(&request_info, delayed.body.as_bytes()).await.is_err() {
-                tracing::error!(key, "a delayed launch was lost because the ledger is closed");
+                tracing::error!(key, "a delayed launch was lost because the audit log is closed");
             }
         });
     }

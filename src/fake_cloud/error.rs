@@ -44,6 +44,6 @@ pub enum FakeCloudError {
     #[error("simulated agents cannot call the replicas: {0}")]
     Agents(#[from] ClientError),
     /// The audit log's writer thread could not be started.
-    #[error("cannot start the ledger's thread: {0}")]
+    #[error("cannot start the audit log's writer thread: {0}")]
     Thread(io::Error),
 }

@@ -124,7 +124,7 @@ pub enum InvalidFaultPlan {
     #[error("delay_ms is {0}; the limit is {DELAY_LIMIT_MS}")]
     Delay(u64),
     /// The plan has too many faults.
-    #[error("the plan has {0} faults; the limit is {FAULT_LIMIT}")]
+    #[error("the fault injection plan has {0} faults; the limit is {FAULT_LIMIT}")]
     TooMany(usize),
 }
 
@@ -216,7 +216,7 @@ impl Faults {
         &self.plan
     }
 
-    /// Draws the faults to inject into the next request.
+    /// Selects the faults to inject into the next request.
     pub fn next(&mut self, operation: Operation) -> InjectedFault {
         let request = self.requests;
         self.requests += 1;

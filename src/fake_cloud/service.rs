@@ -153,7 +153,7 @@ impl FakeCloud {
         cloud_state.power_off_all();
         drop(cloud_state);
         if self.clock.timeout(CLOSE_LIMIT, writer.closed()).await.is_err() {
-            tracing::warn!("timed out waiting for the ledger's writer thread to exit");
+            tracing::warn!("timed out waiting for the audit log's writer thread to exit");
         }
         result
     }

@@ -17,7 +17,8 @@ pub struct HealthTransition {
     pub to: String,
     /// The health rule or check that caused the change. It may be empty.
     pub rule: String,
-    /// The rule's message, or the operator's reason for clearing its verdict.
+    /// The health rule's message, or the reason that an operator gave for clearing the node's
+    /// health status.
     pub reason: String,
     /// The time of the change, in milliseconds since the Unix epoch.
     pub at_ms: u64,

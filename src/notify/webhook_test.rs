@@ -174,7 +174,8 @@ async fn webhook_requests_match_the_documented_format() {
     assert_eq!((method.as_str(), path.as_str()), ("GET", "/drained?node_id=n+1%26a%3Db"));
 }
 
-/// An outage must not cancel a drain, and a rejection must not be retried until the deadline.
+/// A webhook outage must not cancel a drain, and an explicit rejection must not be retried until
+/// the drain's deadline.
 #[tokio::test]
 async fn webhook_403_response_is_a_refusal_but_408_429_and_500_are_retryable() {
     let (served, _arrivals) = serve().await;

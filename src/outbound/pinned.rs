@@ -40,7 +40,9 @@ impl ServerCertVerifier for Pinned {
             return Ok(ServerCertVerified::assertion());
         }
         let expected = &self.fingerprint;
-        Err(Error::General(format!("the certificate has fingerprint {actual}, not {expected}")))
+        Err(Error::General(format!(
+            "the certificate has fingerprint {actual}, not the pinned {expected}"
+        )))
     }
 
     fn verify_tls12_signature(

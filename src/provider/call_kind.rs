@@ -21,7 +21,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Returns the error for an inconclusive response to this kind of request.
+    /// Returns the error for an inconclusive response: `Ambiguous` for a write, or `Unanswered` for
+    /// a read.
     pub(crate) fn unsettled(self, message: String) -> ProviderError {
         match self {
             Self::Change => ProviderError::Ambiguous(message),
@@ -77,8 +78,8 @@ pub(crate) fn is_rejection(status: StatusCode) -> bool {
     status.is_client_error() && !matches!(status.as_u16(), 408 | 409 | 425 | 499)
 }
 
-/// Marks the error of a follow-up call as ambiguous, because the change that was already accepted
-/// may have taken effect.
+/// Converts an error that follows an accepted write, such as a launch, to `Ambiguous`, because the
+/// write may have taken effect.
 pub(crate) fn after_acceptance(error: ProviderError) -> ProviderError {
     match error {
         ProviderError::Ambiguous(_) => error,

@@ -95,7 +95,7 @@ const fn entry(index: usize) -> AbstractType {
     AbstractType { name, gpu_count, gpu_type }
 }
 
-/// Returns `N` abstract types, from the index `first` on.
+/// Returns `N` cloud-independent instance types from the catalog, starting at index `first`.
 const fn entries<const N: usize>(first: usize) -> [AbstractType; N] {
     let (mut types, mut at) = ([entry(first); N], 1);
     while at < N {
@@ -105,18 +105,20 @@ const fn entries<const N: usize>(first: usize) -> [AbstractType; N] {
     types
 }
 
-/// The abstract types of the first release. Use [`abstract_types`] for the complete list.
+/// The cloud-independent instance types of Navarch's first release. Use [`abstract_types`] for the
+/// complete list.
 pub const ABSTRACT_TYPES: [AbstractType; 7] = entries(0);
 
 const NEWER_TYPES: [AbstractType; InstanceTypeNames::ALL.len() - ABSTRACT_TYPES.len()] =
     entries(ABSTRACT_TYPES.len());
 
-/// Returns all abstract instance types.
+/// Returns all cloud-independent instance types, such as `h100-8x`.
 pub fn abstract_types() -> impl Iterator<Item = &'static AbstractType> {
     ABSTRACT_TYPES.iter().chain(&NEWER_TYPES)
 }
 
-/// Returns a warning if a cloud substitutes a different GPU model for the abstract type.
+/// Returns a warning if a cloud's equivalent of a cloud-independent instance type has a different
+/// GPU model.
 #[doc(hidden)]
 pub fn other_gpu(kind: ProviderKind, instance_type: &str) -> Option<&'static str> {
     let is_l4 = kind == ProviderKind::Gcp && instance_type == "a10-1x";

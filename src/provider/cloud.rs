@@ -20,8 +20,8 @@ use super::{
     timestamp::millis,
 };
 
-/// Assumed maximum delay before a new machine appears in AWS and Google Cloud listings. The orphan
-/// sweep assumes the same delay.
+/// Assumed maximum delay before a new machine appears in AWS and Google Cloud listings. The search
+/// for orphaned machines assumes the same delay.
 pub const LISTING_LAG: Duration = Duration::from_secs(60);
 
 /// The replica on whose behalf a provider sends requests.
@@ -204,7 +204,8 @@ impl<'a> CloudOptions<'a> {
         Url::parse(url).map(Some).map_err(|error| format!("metadata_url {url:?}: {error}"))
     }
 
-    /// Returns an instance type's price on a market in US dollars per hour, or 0 if it is unknown.
+    /// Returns an instance type's price in US dollars per hour for a purchasing option (`market`)
+    /// such as spot, or 0 if it is unknown.
     pub(super) fn price(self, instance_type: &str, market: &str) -> f64 {
         navarch_config::price(self.0, instance_type, market).unwrap_or_default()
     }
@@ -249,8 +250,8 @@ pub(super) fn of_metadata(error: ProviderError) -> ProviderError {
     ProviderError::Unreachable(format!("no credentials from the metadata service: {text}"))
 }
 
-/// Converts an unanswered read before a launch to `Unreachable`, because the launch request itself
-/// has not been sent.
+/// Reports an unanswered lookup that precedes a launch as `Unreachable`, because the launch request
+/// itself has not been sent.
 pub(super) fn before_launch(error: ProviderError) -> ProviderError {
     match error {
         ProviderError::Unanswered(message) => ProviderError::Unreachable(message),
@@ -296,7 +297,7 @@ pub(super) fn with_label(machines: Vec<Machine>, (name, value): (&str, &str)) ->
     by_id.into_values().collect()
 }
 
-/// Merges per-location offers into one entry per instance type that lists all its regions.
+/// Merges per-location lists of instance types into one entry per type that lists all its regions.
 pub(super) fn merged(offers: impl IntoIterator<Item = InstanceType>) -> Vec<InstanceType> {
     let mut types: BTreeMap<String, InstanceType> = BTreeMap::new();
     for offer in offers {
@@ -365,7 +366,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn launch_request_age_is_derived_from_its_instance_id() {
+    fn launch_request_age_is_derived_from_the_timestamp_in_its_instance_id() {
         let id = "i-0193e2c4a1007000800000000000000a";
         let made = 0x0193_e2c4_a100;
         assert_eq!(requested_at_ms(id), Some(made));

@@ -70,13 +70,13 @@ pub(super) fn agent(servers: &[String], node_id: &str, ca: &str) -> String {
     serde_json::to_string(&boot).unwrap_or_default()
 }
 
-/// Returns a container's GPU count: that of the abstract instance type, or `default` for any other
-/// type.
+/// Returns a container's GPU count: that of a cloud-independent instance type such as `h100-8x`, or
+/// `default` for any other type.
 pub(super) fn gpu_count(instance_type: &str, default: u32) -> u32 {
     abstract_type(instance_type).map_or(default, |known| known.gpu_count)
 }
 
-/// Returns the abstract types as offers, because containers have no native instance types. `prices`
+/// Returns the cloud-independent instance types, because containers have no native ones. `prices`
 /// is in US dollars per hour.
 pub(super) fn offers(prices: &BTreeMap<String, f64>) -> Vec<InstanceType> {
     let offer = |known: &AbstractType| InstanceType {

@@ -125,13 +125,15 @@ pub trait Provider: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// Returns whether [`Provider::locations`] may return anything. If not, it is never called.
+    /// Returns whether the provider reports network topology. If not, [`Provider::locations`] is
+    /// never called.
     fn has_topology(&self) -> bool {
         false
     }
 
-    /// Returns the locations of `machines`, all of which have the label `(name, value)`. The result
-    /// may omit machines whose location is unknown, and may include other machines.
+    /// Returns the network topology locations of `machines`, all of which have the label `(name,
+    /// value)`. The result may omit machines whose location is unknown, and may include other
+    /// machines.
     async fn locations(
         &self,
         label: (&str, &str),

@@ -73,13 +73,13 @@ pub struct Drift<'a> {
     fleet: &'a FleetState,
     spec: &'a FleetSpec,
     pool: &'a PoolSpec,
-    /// Each provider entry's name, instance types and regions.
+    /// The name, instance types and regions of each of the pool's providers.
     entries: Vec<(&'a str, Vec<String>, &'a [String])>,
 }
 
 impl<'a> Drift<'a> {
-    /// Prepares the comparison with the configuration `spec`, which may not have been applied yet.
-    /// Returns `None` if `spec` does not contain the pool.
+    /// Prepares to compare a pool's machines with the configuration `spec`, which may not have been
+    /// applied yet. Returns `None` if `spec` does not contain the pool.
     pub fn new(fleet: &'a FleetState, spec: &'a FleetSpec, pool: &str) -> Option<Self> {
         let pool = spec.pools.iter().find(|one| one.name == pool)?;
         let entries = pool.providers.iter().filter_map(|entry| {
@@ -90,7 +90,7 @@ impl<'a> Drift<'a> {
         Some(Self { fleet, spec, pool, entries: entries.collect() })
     }
 
-    /// Prepares the comparison with the current configuration.
+    /// Prepares to compare a pool's machines with the current configuration.
     pub fn current(fleet: &'a FleetState, pool: &str) -> Option<Self> {
         Self::new(fleet, fleet.spec()?, pool)
     }
@@ -100,7 +100,7 @@ impl<'a> Drift<'a> {
         self.entries.len() == self.pool.providers.len()
     }
 
-    /// Returns the pool's live instances that have drifted.
+    /// Returns the pool's live instances that no longer match the configuration.
     pub fn instances(&self) -> Vec<&'a Arc<Instance>> {
         let machines = self.fleet.instances_in_pool(&self.pool.name);
         machines.filter(|one| one.is_live() && self.difference(one).is_some()).collect()
@@ -120,8 +120,8 @@ impl<'a> Drift<'a> {
         let place = instance.launch_place();
         let region = requested_or(&place.region, &instance.region);
         let zone = requested_or(&place.zone, &instance.zone);
-        // An adopted machine also matches a spot type, because only machines that Navarch launched
-        // have the `:spot` suffix.
+        // A machine that was launched outside Navarch and then adopted also matches a spot instance
+        // type, because only Navarch's own launches record the `:spot` suffix.
         let is_type = |name: &String| {
             *place.instance_type == **name
                 || instance.adopted && name.strip_suffix(SPOT) == Some(&*place.instance_type)

@@ -14,14 +14,15 @@ use std::{
 use bytes::Bytes;
 use subtle::ConstantTimeEq as _;
 
-/// The prefix of join credentials.
+/// The prefix of the credentials with which newly launched machines register.
 pub const PROOF_PREFIX: &str = "nvj_";
 /// The placeholder for the join credential in an instance's user data.
 pub(crate) const PLACEHOLDER: &str = "${NAVARCH_JOIN}";
 /// The name of the join key file that `navarch tls init` creates.
 pub const FILE: &str = "join.key";
 
-/// The group's current join key, followed by earlier keys whose instances may still be booting.
+/// The keys that sign the registration credentials of new machines: the current key, followed by
+/// earlier keys whose machines may still be booting.
 #[derive(Clone)]
 pub struct JoinKey(Vec<[u8; 32]>);
 
@@ -43,7 +44,7 @@ impl JoinKey {
             io::Error::new(io::ErrorKind::InvalidData, message)
         })?;
         if keys.is_empty() {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the file contains no key"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the join key file is empty"));
         }
         Ok(Self(keys))
     }
@@ -136,7 +137,7 @@ mod tests {
 
     /// Labels become cloud tags, which are widely readable and must not contain the credential.
     #[test]
-    fn launch_credential_is_inserted_only_into_user_data() {
+    fn agent_credential_is_inserted_into_user_data_but_not_into_labels() {
         let launch = |user_data: &str| -> Value {
             let label = format!(r#""user_data":"{PLACEHOLDER}"#);
             json!({ "labels": { "user_data": label }, "user_data": user_data })

@@ -11,7 +11,8 @@ use crate::{MachineLocation, ProviderError};
 /// The minimum interval between location queries, so that a single query covers machines that boot
 /// together.
 pub const SHORTEST_PAUSE: Duration = Duration::from_secs(10);
-/// The delay after a failed query, and before the single retry of a query that found no location.
+/// The delay before retrying a topology query that failed. A query that found no location is also
+/// retried once after this delay.
 const RETRY_PAUSE: Duration = Duration::from_secs(120);
 /// The retry delay after the provider has rejected a query as unauthorized.
 const DENIED_PAUSE: Duration = Duration::from_secs(3_600);
@@ -30,8 +31,8 @@ pub type Due = BTreeMap<String, Arc<Node>>;
 /// Tracks the location queries that the current leader has sent to one provider.
 #[derive(Default)]
 pub struct LocationQueries {
-    /// For each node, the boot during which its location was queried, and when to repeat the query,
-    /// if at all.
+    /// For each node, the boot for which its network location was last queried, and the time of the
+    /// retry if one is scheduled.
     answered: BTreeMap<NodeId, (Boot, Option<Instant>)>,
     not_before: Option<Instant>,
     /// The retry delay after the last failed query, or `None` if a query has succeeded since.
@@ -39,12 +40,12 @@ pub struct LocationQueries {
 }
 
 impl LocationQueries {
-    /// Returns how long the next query has to wait.
+    /// Returns the time until the next network topology query may be sent.
     pub fn pause(&self, now: Instant) -> Duration {
         self.not_before.map_or(Duration::ZERO, |at| at.since(now))
     }
 
-    /// Returns the nodes of `provider` that are to be queried now.
+    /// Returns the nodes of `provider` whose network location is due to be queried.
     pub fn due(&mut self, fleet: &FleetState, provider: &str, now: Instant) -> Due {
         if !self.pause(now).is_zero() {
             return Due::new();

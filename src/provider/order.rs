@@ -63,7 +63,7 @@ impl OrderSpec {
 /// the request body.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderTerms {
-    /// The fields that every release has.
+    /// The launch parameters that every Navarch release supports.
     #[serde(flatten)]
     pub spec: OrderSpec,
     /// The purchasing option: `spot`, `reserved`, `capacity-block` or `flex`. Empty means

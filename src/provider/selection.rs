@@ -78,7 +78,7 @@ pub fn rank(strategy: Strategy, candidates: &[Candidate], turn: u64) -> Vec<usiz
     order
 }
 
-/// Orders candidates from cheapest to most expensive, with unknown prices last.
+/// Orders launch locations from cheapest to most expensive, with unknown prices last.
 fn by_price(left: &Candidate, right: &Candidate) -> Ordering {
     match (left.price_per_hour, right.price_per_hour) {
         (Some(left), Some(right)) => left.total_cmp(&right),

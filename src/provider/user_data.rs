@@ -10,8 +10,8 @@ use serde_json::json;
 use super::{container, set_up::set_up, static_hosts};
 use crate::join_key::PLACEHOLDER;
 
-/// The agent's systemd unit and the helper that repairs the machine for it, as shipped in the
-/// package, with their paths and permissions.
+/// The path, permissions and content of the packaged files that a new machine gets: the agent's
+/// systemd unit, and the helper that runs repairs for the agent.
 const SHIPPED: [(&str, &str, &str); 4] = [
     (
         "/etc/systemd/system/navarch-agent.service",

@@ -15,8 +15,8 @@ pub trait Scheduler: Send + Sync {
     /// Returns the scheduler's display name, such as `Slurm`.
     fn name(&self) -> &'static str;
 
-    /// Returns the interval between snapshots. A change propagates between Navarch and the
-    /// scheduler, in either direction, within two snapshots.
+    /// Returns the interval between polls of the scheduler's state. A change propagates between
+    /// Navarch and the scheduler, in either direction, within two polls.
     fn poll_interval(&self) -> Duration {
         Duration::from_secs(4)
     }
@@ -126,8 +126,8 @@ pub struct Snapshot {
 pub struct SchedulerNode {
     /// The node's name in the scheduler, which identifies it in calls.
     pub name: String,
-    /// IDs that identify the node's machine: those that it set when joining, and the cloud
-    /// provider's.
+    /// IDs that identify the node's machine: those that the machine set when it joined the
+    /// scheduler, and the cloud provider's ID.
     pub machine_ids: Vec<String>,
     /// The node's host names and addresses, which may not be unique.
     pub hosts: Vec<String>,
@@ -156,8 +156,8 @@ pub struct SchedulerNode {
     /// Describes maintenance that an operator has announced without cordoning the node. Jobs may
     /// still start on the node.
     pub maintenance: Option<String>,
-    /// Whether the scheduler shows that Navarch never cordoned this node object. For a machine that
-    /// Navarch did cordon, this means that it registered again, not that an operator uncordoned it.
+    /// Whether the scheduler's node object shows no trace of a cordon by Navarch. If Navarch did
+    /// cordon the machine, the machine has registered again and was not uncordoned by an operator.
     pub was_never_cordoned: bool,
     /// The reason why a scale-down must keep the machine even if it is idle, or `None`.
     pub protection: Option<String>,
@@ -172,7 +172,8 @@ pub struct SchedulerNode {
     /// The resources, labels and taints that the node offers to work, excluding the resources of
     /// its per-node daemons, if known.
     pub shape: Option<NodeShape>,
-    /// The resource requests of service Pods, which are neither node-bound nor counted as work.
+    /// The resource requests of Pods that are not per-node daemons and do not keep the node busy,
+    /// such as `CoreDNS`.
     pub used_by_services: Resources,
     /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,

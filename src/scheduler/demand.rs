@@ -8,28 +8,30 @@ use crate::{
     packing::Packing,
 };
 
-/// The maximum number of jobs listed in [`Demand::not_counted`].
+/// The maximum number of pending jobs that are named as excluded from a pool's demand.
 const MAX_LISTED_JOBS: usize = 10;
 
-/// A pool's demand from pending work.
+/// The machines that a pool needs for pending jobs, and the jobs that more machines would not help.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Demand {
     /// The number of machines that the pending work needs, in addition to the busy ones.
     pub nodes: u32,
     /// The number of jobs that are waiting for machines.
     pub jobs: u32,
-    /// The number of jobs whose fit is unknown until a node of the pool has joined the scheduler.
+    /// The number of pending jobs that may or may not fit the pool's machines, which is unknown
+    /// until one of them has joined the scheduler.
     pub unknown_fit: u32,
     /// The number of jobs that more machines would not help, by what they wait for.
     pub others: BTreeMap<String, u32>,
-    /// Messages about the first few jobs in `others`. Jobs that do not fit come first.
+    /// Explanations for the first few pending jobs that more machines would not help. Jobs that do
+    /// not fit the pool come first.
     pub not_counted: Vec<String>,
     /// A message about a job that matches no pool, if there is one.
     pub unserved: Option<String>,
 }
 
 impl Demand {
-    /// Records that `count` of the work's jobs are waiting for something other than machines.
+    /// Records that `count` pending jobs are waiting for something other than machines.
     fn exclude(&mut self, pool: &PoolWork<'_>, work: &WaitingWork, count: u32, why: &str) {
         let others = self.others.entry(why.to_owned()).or_default();
         *others = others.saturating_add(count);
@@ -57,8 +59,8 @@ struct Job {
 struct QuotaUsage<'a>(BTreeMap<&'a str, u64>);
 
 impl<'a> QuotaUsage<'a> {
-    /// Charges the work's jobs to their quotas. Returns how many jobs the quotas allow, and the
-    /// name of the quota that blocks the rest.
+    /// Charges pending jobs to their quotas, such as licenses. Returns how many jobs the quotas
+    /// allow, and the name of the quota that blocks the rest.
     fn take(&mut self, work: &'a WaitingWork) -> (u32, Option<&'a str>) {
         let allowed = |quota: &'a Quota| {
             let taken = self.0.get(quota.name.as_str()).copied().unwrap_or(0);

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use navarch_proto::fleet::record_job_results::{Entry, Failure};
 
-/// The share of a job failure, in thousandths, for a node that is solely responsible for it.
+/// The share of the blame for a failed job, in thousandths, of a node that is solely responsible.
 const FULL_SHARE: u32 = 1_000;
 /// The maximum number of users whose job failures are counted per node and day.
 const MAX_USERS: usize = 16;

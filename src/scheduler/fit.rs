@@ -25,7 +25,8 @@ pub struct PoolWork<'a> {
     pub node_labels: BTreeMap<String, String>,
     /// The node shapes (resources, labels and taints) that have been observed in the pool.
     pub shapes: Vec<&'a NodeShape>,
-    /// The number of GPUs per machine, or 0 if unknown. It is used only while `shapes` is empty.
+    /// The number of GPUs per machine, or 0 if unknown. It is used only until a node of the pool
+    /// has been observed in the scheduler.
     pub gpus_per_node: u32,
     /// The pool's maximum number of machines.
     pub max_nodes: u32,
@@ -47,7 +48,8 @@ pub(crate) enum Fit {
     Elsewhere(String),
     /// The work cannot run on the pool. The string describes what the work is waiting for.
     No(String),
-    /// The fit is unknown until a node of the pool has joined the scheduler.
+    /// Whether the work can run on the pool is unknown until one of its nodes has joined the
+    /// scheduler.
     Unknown,
     Yes(Placement),
 }
@@ -93,7 +95,8 @@ impl PoolWork<'_> {
         }
     }
 
-    /// Returns whether work fits on an idle node, after subtracting its service Pods' requests.
+    /// Returns whether work fits on an idle node, after subtracting the requests of the Pods that
+    /// still run there, such as `CoreDNS`.
     pub(crate) fn fits_node(&self, work: &WaitingWork, node: &SchedulerNode) -> bool {
         let Some(shape) = &node.shape else { return true };
         let mut shape = NodeShape { is_complete: true, ..shape.clone() };
@@ -109,7 +112,8 @@ impl PoolWork<'_> {
                 answer => answer,
             }
         };
-        // `None` means that a node selector term is satisfied, which is the best result.
+        // The best result among the node selector's alternative terms is used. `None` means that a
+        // term is satisfied.
         let labels = work
             .node_selector
             .iter()
@@ -131,7 +135,7 @@ impl PoolWork<'_> {
     }
 
     /// Checks a label requirement against a new node of the pool. Returns `None` if the node will
-    /// meet it, or else a negative or unknown verdict.
+    /// meet it, or else whether the work cannot run there or the answer is unknown.
     fn unmet(
         &self,
         requirement: &Requirement,
@@ -217,12 +221,12 @@ impl PoolWork<'_> {
 }
 
 /// Checks the work's tolerations against the node's taints. Returns `None` if all taints are
-/// tolerated, or else a negative or unknown verdict.
+/// tolerated, or else whether the work cannot run there or the answer is unknown.
 fn taint(work: &WaitingWork, shape: &NodeShape) -> Option<Fit> {
     let mut taints = shape.taints.iter();
     let taint = taints.find(|taint| !work.tolerations.iter().any(|one| one.covers(taint)))?;
-    // The fit is unknown for a node that has just joined, because one of its daemons may still
-    // remove the taint.
+    // An untolerated taint on a node that has just joined is inconclusive, because one of the
+    // node's daemons may still remove it.
     Some(match shape.is_complete {
         true => Fit::No(format!("a node without the taint {}:{}", taint.key, taint.effect)),
         false => Fit::Unknown,

@@ -5,11 +5,12 @@ use std::{collections::BTreeMap, time::Duration};
 
 use crate::{Gang, PoolWork, SchedulerNode, WaitingWork, fit::Fit};
 
-/// How long unplaceable work is excluded from demand after the pool's last idle node is gone. This
-/// time doubles with each attempt, as does the time that the scheduler is given to place the work.
+/// How long a job that stayed pending despite idle nodes is excluded from autoscaling demand after
+/// the pool's last idle node is gone. This time doubles with each recurrence, as does the time that
+/// the scheduler is given to start the job.
 const FIRST_PAUSE_MS: u64 = 30 * 60_000;
-/// The maximum number of times that a job's exclusion from demand doubles, which caps it at 16
-/// hours.
+/// How often the time for which an unschedulable job is excluded from autoscaling demand may
+/// double. This caps the time at 16 hours.
 const MAX_DOUBLINGS: u32 = 5;
 
 /// Tracks one pool's idle nodes and pending jobs, to find jobs that stay pending despite idle
@@ -27,7 +28,7 @@ struct Observation {
     count: u32,
     /// The time since which the pool has had enough idle nodes for the job.
     enough_idle_since_ms: Option<u64>,
-    /// How often the job was found to be unplaceable.
+    /// How many times the job stayed pending although the pool had enough idle nodes.
     failures: u32,
     /// The time until which the job is excluded from demand, and the scheduler's pending reason.
     pause: Option<(u64, String)>,
@@ -44,13 +45,15 @@ struct Candidate<'a> {
 }
 
 impl IdleCheck {
-    /// Returns the scheduler's reason for each unplaceable job, by ID.
+    /// Returns the scheduler's pending reason for each job that stayed pending despite idle nodes,
+    /// by job ID.
     pub fn unplaceable(&self) -> BTreeMap<String, String> {
         let paused = self.jobs.iter().filter_map(|(id, job)| Some((id, &job.pause.as_ref()?.1)));
         paused.map(|(id, reason)| (id.clone(), reason.clone())).collect()
     }
 
-    /// Resets the idle timers. Call this after a gap in the scheduler snapshots.
+    /// Restarts the timers of how long nodes have been idle. Call this after a gap in polling the
+    /// scheduler.
     pub fn interrupt(&mut self) {
         self.idle_since_ms.clear();
         self.jobs.values_mut().for_each(|job| job.enough_idle_since_ms = None);
@@ -75,8 +78,9 @@ impl IdleCheck {
         self.track(&candidates, now_ms);
         let counted: Vec<_> =
             candidates.iter().filter(|(id, _)| self.jobs[**id].pause.is_none()).collect();
-        // A node that became idle after the job appeared may have been launched for it. Such a node
-        // counts as usable, because the pool would otherwise keep launching more of them.
+        // A node that became idle after a pending job appeared may have been launched for that job.
+        // It counts as usable even if the job does not fit, so that the pool does not keep
+        // launching more such nodes.
         let is_usable = |node: &SchedulerNode, (id, job): &(&&str, &Candidate<'_>)| {
             !job.is_certain
                 || self.idle_since_ms[&node.name] > self.jobs[**id].first_seen_ms
@@ -89,7 +93,7 @@ impl IdleCheck {
             .collect();
         let count = u32::try_from(usable.len()).unwrap_or(u32::MAX);
         let obstructed = u32::try_from(idle.len() - usable.len()).unwrap_or(u32::MAX);
-        // No job is marked unplaceable while any job needs more nodes than are idle, because the
+        // No job is excluded from demand while any job needs more nodes than are idle, because the
         // scheduler may be reserving the idle nodes for that job.
         let is_conclusive = count > 0 && counted.iter().all(|(_, job)| job.nodes <= count);
         let last_idle_ms = usable.into_iter().max().filter(|_| is_conclusive);
@@ -164,8 +168,9 @@ fn candidates<'a>(
             (Some(one), Some(Gang { size })) => {
                 let members = work.count.min(size.unwrap_or(u32::MAX));
                 let nodes = job.nodes.saturating_add(members.div_ceil(one.per_node()));
-                // The node count of a gang of known size is not capped at `max_nodes`, because a
-                // gang that exceeds this pool is also waiting for nodes in another pool.
+                // For a gang-scheduled job of known size, the needed node count is not capped at
+                // `max_nodes`, because a job that exceeds this pool is also waiting for nodes in
+                // another pool.
                 if size.is_some() { nodes } else { nodes.min(pool.max_nodes) }
             }
         };

@@ -12,8 +12,8 @@ pub(crate) struct Packing {
     open: Vec<Group>,
 }
 
-/// Node sets that have the same size and the same free resources. A set is the nodes that one job
-/// spans, and only jobs with the same node count can share it.
+/// Interchangeable sets of partly used nodes, with equal size and equal free resources. A set is
+/// the nodes that one job spans, and only jobs with the same node count can share it.
 #[derive(Clone)]
 struct Group {
     sets: u32,
@@ -43,8 +43,8 @@ impl Packing {
     }
 }
 
-/// Places `times` jobs on each node set of a group until no job or set is left. Adds the used sets
-/// to `filled`, and returns their number.
+/// Packs `times` copies of a job onto each of several identical node sets, until no job or set is
+/// left. Adds the used sets to `filled`, and returns their number.
 fn fill(
     group: &Group,
     job: &Placement,

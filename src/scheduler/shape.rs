@@ -10,7 +10,8 @@ use crate::waiting::raise;
 /// The labels whose value is a node's own name or ID, which no new machine will have.
 pub(crate) const IDENTITY_LABELS: [&str; 3] =
     ["kubernetes.io/hostname", "navarch.dev/instance", "metadata.name"];
-/// Maximum labels or resources in a node shape. Node Feature Discovery sets about 100 labels.
+/// Maximum number of labels or resources recorded for a pool's nodes. Node Feature Discovery sets
+/// about 100 labels.
 const MAX_ENTRIES: usize = 500;
 /// Maximum values kept per label. A label with more values, such as a rack number, describes
 /// individual nodes rather than the pool.
@@ -39,8 +40,9 @@ pub fn learn<'a>(
         shape.taints.retain(|taint| node.taints.contains(taint));
         add_labels(&mut shape, node);
     }
-    // Resource amounts come from the current nodes, whose daemons may have changed. A resource that
-    // they lack is kept, because its device plugin may only be restarting.
+    // Resource amounts are taken from the current nodes, because their daemons' requests may have
+    // changed. A previously seen resource that they lack is kept, because its device plugin may
+    // only be restarting.
     for (name, amount) in complete.iter().flat_map(|known| &known.resources) {
         shape.resources.entry(name.clone()).or_insert(*amount);
     }

@@ -77,7 +77,7 @@ pub struct Requirement {
     pub key: String,
     /// How the label is compared with `values`.
     pub operator: Operator,
-    /// The operands.
+    /// The values that the node's label is compared with.
     #[serde(default)]
     pub values: Vec<String>,
 }
@@ -117,8 +117,8 @@ impl Requirement {
             Operator::DoesNotExist => value.is_none(),
             Operator::Gt => numbers().is_some_and(|(value, limit)| value > limit),
             Operator::Lt => numbers().is_some_and(|(value, limit)| value < limit),
-            // An unknown operator matches any node. Whether the Pod starts is checked after a
-            // launch.
+            // An unknown selector operator is assumed to match any node. If the Pod then stays
+            // pending on an idle node, it is excluded from demand.
             Operator::Other => true,
         }
     }

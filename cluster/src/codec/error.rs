@@ -14,8 +14,8 @@ pub(crate) enum CodecError {
     },
     /// The payload is absent or of a kind that this version does not know.
     #[error(
-        "entry {index} has a payload of an unknown kind: a newer version wrote it; start that \
-         version"
+        "Raft log entry {index} has a payload of an unknown kind: a newer version wrote it; start \
+         that version"
     )]
     UnknownPayload {
         /// The entry's log index.

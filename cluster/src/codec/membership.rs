@@ -35,7 +35,7 @@ pub(crate) fn decode_membership(message: peer::Membership) -> Result<Membership,
     let configs: Vec<BTreeSet<u64>> =
         voter_sets.map(|set| set.replica_ids.into_iter().collect()).collect();
     if configs.iter().any(BTreeSet::is_empty) {
-        return Err(CodecError::InvalidMembership("a set of voters is empty".to_owned()));
+        return Err(CodecError::InvalidMembership("a Raft voter set is empty".to_owned()));
     }
     let mut nodes = BTreeMap::new();
     for member in message.members {

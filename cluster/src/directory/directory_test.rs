@@ -7,7 +7,7 @@ use super::{identity::FORMAT_VERSION, *};
 use crate::error::StoreError;
 
 #[test]
-fn store_id_is_generated_once_and_survives_reopen() {
+fn data_directory_id_is_generated_once_and_survives_reopen() {
     let directory = tempfile::tempdir().unwrap();
     let first = IdentityFile::open(directory.path(), &Expected::default()).unwrap();
     let generated = first.get();

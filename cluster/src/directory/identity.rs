@@ -19,8 +19,9 @@ pub(super) const FORMAT_VERSION: u32 = 2;
 pub(super) const MAGIC: &[u8; 8] = b"NAVSTORE";
 const CRC_BYTES: usize = 4;
 
-/// The owner of a data directory. The store ID is generated once. The cluster and replica IDs are
-/// set when the replica joins a group and never change.
+/// Identifies the replica that owns a data directory. The store ID is a random ID of the directory
+/// and is generated once. The cluster and replica IDs are set when the replica joins a group and
+/// never change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) store_id: String,
@@ -87,12 +88,16 @@ impl IdentityFile {
 }
 
 fn generate(directory: &Path, path: &Path) -> Result<Identity, StoreError> {
-    // Treating a log without an identity file as a new store would discard its votes.
+    // A directory with a Raft log but no identity file is damaged. Treating it as new would discard
+    // the replica's votes.
     for remnant in ["log", "mark"] {
         if directory.join(remnant).exists() {
             return Err(StoreError::damaged(
                 path,
-                format!("the identity file is missing although '{remnant}' exists"),
+                format!(
+                    "the identity file is missing although the data directory already contains \
+                     '{remnant}'"
+                ),
             ));
         }
     }
@@ -147,8 +152,9 @@ pub(super) fn decode(
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
         return Err(damaged("the identity file's checksum does not match its contents"));
     }
-    let encoded =
-        content.strip_prefix(MAGIC).ok_or_else(|| damaged("the file is not an identity file"))?;
+    let encoded = content
+        .strip_prefix(MAGIC)
+        .ok_or_else(|| damaged("the file is not a replica identity file"))?;
     let message = peer::StoreIdentity::decode(encoded)
         .map_err(|error| damaged(&format!("the identity file cannot be decoded: {error}")))?;
     if message.format_version > FORMAT_VERSION {

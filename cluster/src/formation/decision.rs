@@ -4,7 +4,8 @@ use navarch_proto::peer;
 
 use crate::{config::InitialReplica, context::GroupIdentity, types::ReplicaInfo};
 
-/// This replica's configuration and store ID, as input to the formation decision.
+/// This replica's configuration and data directory ID, for deciding whether to form or join a
+/// group.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocalReplica<'a> {
     pub(crate) name: &'a str,
@@ -28,7 +29,7 @@ pub(crate) struct Answer {
 pub(crate) enum Decision {
     /// Form a group of these replicas, which are listed in ID order.
     Form(Vec<ReplicaInfo>),
-    /// Join the group whose membership lists this replica's store.
+    /// Join the group whose membership lists the ID of this replica's data directory.
     Join(GroupIdentity),
     /// Probe again later. The string gives the reason.
     Wait(String),
@@ -159,8 +160,8 @@ fn check_members(
         }
         if !stores.insert(store_of(hello)) {
             return Err(format!(
-                "replica {:?} at {} has the same store id as another replica; correct the \
-                 addresses",
+                "replica {:?} at {} has the same store id (data directory) as another replica; \
+                 correct the addresses in cluster.initial_replicas",
                 replica.name, replica.address
             ));
         }

@@ -17,8 +17,8 @@ use crate::{
 
 const FORMAT_VERSION: u32 = 1;
 
-/// The plan for bootstrapping a group: its ID and its initial membership, which lists the store of
-/// every initial replica.
+/// The plan for bootstrapping a Raft group: its ID and its initial membership, which includes the
+/// data directory ID of every initial replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) cluster_id: String,
@@ -40,7 +40,8 @@ impl Plan {
     /// Returns the ID of the replica that bootstraps the group.
     pub(crate) fn own_id(&self) -> u64 {
         let own = self.members.iter().find(|(_, info)| info.store_id == self.store_id);
-        // The replica that created the plan is always a member.
+        // The lookup always succeeds, because the replica that created the bootstrap plan is in its
+        // membership.
         own.map_or(0, |(&id, _)| id)
     }
 
@@ -95,7 +96,8 @@ impl PlanFile {
         if let Err(error) = fs::remove_file(&self.path)
             && error.kind() != io::ErrorKind::NotFound
         {
-            // A leftover plan is harmless, because it is not used once the log has a membership.
+            // A leftover bootstrap plan file is harmless, because it is ignored once the Raft log
+            // has a membership.
             tracing::warn!(path = %self.path.display(), %error, "could not remove the file with the plan for forming the Raft group");
         }
     }

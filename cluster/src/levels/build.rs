@@ -4,7 +4,8 @@ use navarch_proto::peer;
 
 use crate::replica_id::ReplicaId;
 
-/// The release assumed for a replica that reports no build. It supports only feature level 0.
+/// The release assumed for a replica that does not report its version. That release supports only
+/// feature level 0.
 const UNREPORTED_RELEASE: &str = "0.1.0";
 
 /// The version and supported feature levels of a replica's binary.

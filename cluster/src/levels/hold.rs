@@ -1,13 +1,14 @@
 use navarch_proto::peer;
 
-/// An operator's hold, which pins the group at its current feature level.
+/// An operator's setting that pins the Raft group at its current feature level.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LevelHold {
-    /// Whether the hold is active, which prevents raising the feature level.
+    /// Whether the feature level is pinned, so that it cannot be raised.
     pub held: bool,
-    /// The reason that the operator gave.
+    /// The reason that the operator gave for pinning the feature level.
     pub reason: String,
-    /// When the hold was last changed, in milliseconds since the Unix epoch, or 0 if never.
+    /// When the feature level was last pinned or unpinned, in milliseconds since the Unix epoch, or
+    /// 0 if never.
     pub changed_ms: u64,
 }
 

@@ -9,15 +9,16 @@ use prost::Message as _;
 
 use crate::{directory::replace_file, error::StoreError};
 
-/// The persisted feature level hold. It is stored in a file instead of the Raft log, because builds
-/// that predate feature levels must be able to read the log.
+/// Stores whether an operator has pinned the feature level. The setting is kept out of the Raft
+/// log, because builds that predate feature levels must be able to read the log.
 pub(super) struct HoldFile {
     path: PathBuf,
     hold: Mutex<LevelHold>,
 }
 
 impl HoldFile {
-    /// Reads the hold from `directory`. An unreadable file is treated as an active hold.
+    /// Reads from `directory` whether the feature level is pinned. If the file is unreadable, the
+    /// level counts as pinned.
     pub(super) fn open(directory: &Path) -> Self {
         let path = directory.join("level-hold");
         let hold = match fs::read(&path) {
@@ -26,7 +27,11 @@ impl HoldFile {
             Err(error) => Err(error.to_string()),
         };
         let hold = hold.unwrap_or_else(|error| {
-            tracing::error!(path = %path.display(), error, "cannot read the feature level hold file");
+            tracing::error!(
+                path = %path.display(),
+                error,
+                "cannot read whether the feature level is pinned; treating it as pinned"
+            );
             let reason = format!("{} cannot be read: {error}", path.display());
             LevelHold { held: true, reason, ..LevelHold::default() }
         });
@@ -37,8 +42,8 @@ impl HoldFile {
         self.hold.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Stores `reported` if it is newer than the current hold. On a revision tie, an active hold
-    /// wins.
+    /// Stores the `reported` setting if its revision is newer than the stored one. On a tie, the
+    /// setting that pins the feature level wins.
     pub(super) fn learn(&self, reported: &LevelHold) -> Result<(), StoreError> {
         let mut hold = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
         if (reported.revision, reported.held) <= (hold.revision, hold.held) {
@@ -58,7 +63,7 @@ fn encode(hold: &LevelHold) -> Vec<u8> {
 
 fn decode(bytes: &[u8]) -> Result<LevelHold, String> {
     let (content, crc) =
-        bytes.split_last_chunk::<4>().ok_or("the feature level hold file is truncated")?;
+        bytes.split_last_chunk::<4>().ok_or("the file that pins the feature level is truncated")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
         return Err("the file's checksum does not match its contents".to_owned());
     }
@@ -74,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn feature_level_upgrade_setting_is_persisted_and_replaced_only_by_a_newer_version() {
+    fn setting_that_pins_the_feature_level_is_persisted_and_ignores_older_revisions() {
         let directory = tempfile::tempdir().unwrap();
         let file = HoldFile::open(directory.path());
         assert_eq!(file.get(), hold(0, false));
@@ -95,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn feature_level_upgrades_are_blocked_if_the_file_with_that_setting_is_damaged() {
+    fn feature_level_counts_as_pinned_if_the_file_that_stores_the_pin_is_damaged() {
         let directory = tempfile::tempdir().unwrap();
         HoldFile::open(directory.path()).learn(&hold(1, false)).unwrap();
         let path = directory.path().join("level-hold");

@@ -47,7 +47,7 @@ pub(crate) struct Levels {
 }
 
 impl Levels {
-    /// Loads the feature level hold from the data directory.
+    /// Loads from the data directory whether an operator has pinned the feature level.
     pub(crate) fn open(directory: &Path, own: Build) -> Self {
         Self {
             own,
@@ -62,7 +62,8 @@ impl Levels {
         &self.own
     }
 
-    /// Returns the shared cell in which the applier publishes the group's feature level.
+    /// Returns the group's feature level as a shared atomic, which is updated as log entries are
+    /// applied.
     pub(crate) fn group(&self) -> Arc<AtomicU32> {
         Arc::clone(&self.group)
     }
@@ -77,21 +78,21 @@ impl Levels {
         self.others.lock().unwrap_or_else(PoisonError::into_inner).extend(responses);
     }
 
-    /// Returns this replica's copy of the feature level hold.
+    /// Returns this replica's copy of the operator's setting that pins the feature level.
     pub(crate) fn hold(&self) -> peer::LevelHold {
         self.hold.get()
     }
 
-    /// Adopts the feature level hold that a peer reported, if it is newer than the local one. The
-    /// hold applies even if it cannot be saved to disk.
+    /// Adopts a peer's copy of the setting that pins the feature level, if it is newer than the
+    /// local copy. The setting applies even if it cannot be saved to disk.
     pub(crate) fn learn_hold(&self, reported: Option<&peer::LevelHold>) {
         if let Some(Err(error)) = reported.map(|reported| self.hold.learn(reported)) {
-            tracing::warn!(%error, "could not save the feature level hold to disk");
+            tracing::warn!(%error, "could not save to disk whether the feature level is pinned");
         }
     }
 
-    /// Sets a new revision of the feature level hold for all replicas to adopt, and syncs it to
-    /// disk.
+    /// Pins or unpins the feature level, and syncs the setting to disk under a new revision for all
+    /// replicas to adopt.
     fn set_hold(&self, hold: LevelHold) -> Result<(), StoreError> {
         let LevelHold { held, reason, changed_ms } = hold;
         let revision = self.hold.get().revision + 1;

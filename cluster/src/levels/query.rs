@@ -12,8 +12,9 @@ use crate::{
 /// The interval between queries of the other replicas' builds.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Polls the other replicas for their builds. Polling keeps a cached copy for status and metrics,
-/// and propagates the feature level hold to replicas that were offline.
+/// Polls the other replicas for their versions, which are cached for status and metrics. Through
+/// these polls, a replica that was offline also learns whether an operator has pinned the feature
+/// level.
 pub(crate) async fn watch_builds(context: Arc<Context>) {
     let stop = context.stop.clone();
     let polling = async {
@@ -47,8 +48,8 @@ pub(crate) async fn query_builds(context: &Context) -> Vec<ReplicaBuild> {
     all
 }
 
-/// Sets the feature level hold on this replica and all reachable peers. Returns the names of
-/// unreachable replicas, which adopt the hold when they reconnect.
+/// Pins or unpins the feature level on this replica and all reachable peers. Returns the names of
+/// unreachable replicas, which adopt the setting when they reconnect.
 pub(crate) async fn hold_level(
     context: &Context,
     hold: LevelHold,

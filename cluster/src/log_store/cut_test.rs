@@ -304,7 +304,7 @@ proptest! {
     }
 }
 
-/// This guards the property tests against exercising only one kind of record.
+/// Ensures that the crash recovery property tests cover every kind of log record.
 #[test]
 fn random_log_operations_produce_compressed_uncompressed_and_multipart_records() {
     let mut runner = TestRunner::deterministic();

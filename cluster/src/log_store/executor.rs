@@ -73,7 +73,7 @@ impl Executor {
         closing
     }
 
-    /// Runs one step of deferred cleanup and returns whether more remains.
+    /// Deletes one batch of purged log records from disk, and returns whether more remain.
     pub(super) fn clean_up(&mut self, keys_max: usize) -> bool {
         let mut more = false;
         self.guarded(|executor| {
@@ -149,7 +149,7 @@ fn answer(command: Command, succeeded: bool) -> Option<Closing> {
     let outcome = if succeeded { Ok(()) } else { Err(StoreError::Closed) };
     match command {
         Command::Append { done, .. } => done.io_completed(outcome.map_err(StoreError::into_io)),
-        // It is not an error if the caller has stopped waiting.
+        // A failure to send the result is ignored, because the caller may have stopped waiting.
         Command::Vote { done, .. } => drop(done.send(outcome)),
         Command::Close { done } => return Some(done),
         Command::Truncate { .. } | Command::Purge { .. } => {}

@@ -20,7 +20,7 @@ pub(crate) struct StoreHost {
 
 #[cfg(test)]
 impl StoreHost {
-    /// Returns a host that uses the system clock and real threads.
+    /// Returns log store dependencies that use the system clock and real threads.
     pub(crate) fn system(fatal: FatalHook) -> Self {
         Self {
             clock: Clock::system(),

@@ -38,7 +38,7 @@ impl LogStore {
             loop {
                 let attempt = self.try_read((next, to), bytes_max, truncations).await?;
                 match attempt {
-                    // The next entries were purged during the read.
+                    // The remaining requested entries were purged from the log during the read.
                     ReadAttempt::Whole(entries) | ReadAttempt::Part(entries)
                         if !all.is_empty() && begins_after(&entries, next) =>
                     {

@@ -30,7 +30,7 @@ const KEY_BYTES: usize = 8 + 2;
 /// The protobuf field number of the entries in `EntryGroup`.
 const ENTRIES_FIELD: u32 = 1;
 
-/// The sled key of one part of an entry group.
+/// The sled key of one record, which holds all or part of a group of log entries.
 pub(super) type Key = [u8; KEY_BYTES];
 
 pub(super) fn key(first_index: u64, part: u16) -> Key {
@@ -48,16 +48,17 @@ pub(super) fn parse_key(bytes: &[u8]) -> Option<(u64, u16)> {
     Some((u64::from_be_bytes(*index), u16::from_be_bytes(part)))
 }
 
-/// The state of the log just before an entry group was written.
+/// The state of the log just before a group of entries was written. Recovery uses it to detect lost
+/// or outdated records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
-    /// The leader of the preceding entry, or `None` if the group starts the log.
+    /// The leader that wrote the preceding log entry, or `None` if these entries start the log.
     pub(super) previous: Option<LeaderId>,
-    /// The sequence number of the last checkpoint before the group.
+    /// The sequence number of the last checkpoint written before this group of entries.
     pub(super) mark_sequence: u64,
 }
 
-/// Encodes consecutive log entries into one entry group.
+/// Encodes consecutive log entries into one group (an `EntryGroup`) for storage.
 #[derive(Debug, Default)]
 pub(super) struct GroupBuilder {
     encoded: Vec<u8>,
@@ -66,7 +67,7 @@ pub(super) struct GroupBuilder {
 }
 
 impl GroupBuilder {
-    /// Adds `entry` to the group. `origin` is recorded only for the first entry.
+    /// Adds `entry` to the group of log entries. `origin` is recorded only for the first entry.
     pub(super) fn push(&mut self, entry: &Entry, origin: Origin) {
         if self.first_index.is_none() {
             self.first_index = Some(entry.log_id.index);
@@ -94,7 +95,8 @@ impl GroupBuilder {
     pub(super) fn take(&mut self) -> Option<(u64, u64, Vec<u8>)> {
         let first_index = self.first_index.take()?;
         let count = std::mem::take(&mut self.count);
-        // The next group is likely to have a similar size.
+        // The new buffer is preallocated, because the next group of entries is likely to have a
+        // similar size.
         let capacity = self.encoded.capacity();
         let encoded = std::mem::replace(&mut self.encoded, Vec::with_capacity(capacity));
         Some((first_index, count, encoded))
@@ -131,7 +133,7 @@ fn seal(part: u16, parts: u16, body: &[u8], compressor: &mut RecordCompressor) -
     value
 }
 
-/// One verified part of an entry group.
+/// A record whose checksum has been verified. It holds all or part of a group of log entries.
 #[derive(Debug)]
 pub(super) struct Part<'a> {
     pub(super) parts: u16,
@@ -176,7 +178,7 @@ pub(super) fn open<'a>(
     Ok(Part { parts, body })
 }
 
-/// A decoded entry group.
+/// A decoded group of consecutive log entries.
 #[derive(Clone, Debug)]
 pub(super) struct Group {
     pub(super) origin: Origin,

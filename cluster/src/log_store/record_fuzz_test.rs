@@ -16,7 +16,7 @@ use super::{
 use crate::types::Entry;
 
 /// Prepends a valid checksum to `rest`.
-fn sealed(rest: &[u8]) -> Vec<u8> {
+fn with_checksum(rest: &[u8]) -> Vec<u8> {
     [&crc32fast::hash(rest).to_le_bytes(), rest].concat()
 }
 
@@ -41,7 +41,7 @@ fn fuzz_log_record_decoding_never_panics() {
     target.check(|rest| {
         let mut decompressor = RecordDecompressor::default();
         let _ = open(0, rest, &mut decompressor);
-        let value = sealed(rest);
+        let value = with_checksum(rest);
         let Ok(part) = open(0, &value, &mut decompressor) else { return };
         let _ = decode_group(5, Bytes::copy_from_slice(&part.body));
     });
@@ -74,7 +74,7 @@ fn fuzz_decoded_checkpoints_round_trip() {
     let mark = SyncCheckpoint { sequence: 7, state, durable: Some(log_id(3, 9)), closed: true };
     Target::message("log-mark").seed(&mark.encode()[4..]).check(|rest| {
         let _ = SyncCheckpoint::decode(rest);
-        if let Some(mark) = SyncCheckpoint::decode(&sealed(rest)) {
+        if let Some(mark) = SyncCheckpoint::decode(&with_checksum(rest)) {
             assert_eq!(SyncCheckpoint::decode(&mark.encode()), Some(mark));
         }
     });

@@ -87,7 +87,7 @@ fn record_written_before_compression_existed_is_readable() {
     let group = decode_group(5, part.body.into_owned().into()).unwrap();
     assert_eq!(group.entries, [entry(3, 5, 20)]);
     assert_eq!(group.origin, origin(Some(log_id(2, 0).leader_id)));
-    // Uncompressed records keep the same encoding.
+    // An uncompressed record is still encoded as it was before compression was added.
     assert_eq!(value_of(&group.entries, group.origin, usize::MAX), old);
 }
 

@@ -5,18 +5,18 @@ use sled::IVec;
 
 use super::{decompressor::RecordDecompressor, record};
 
-/// Reads entry groups from sled in key order.
+/// Reads the stored groups of log entries from sled, in log order.
 pub(super) struct GroupScan {
     records: Peekable<sled::Iter>,
     decompressor: RecordDecompressor,
 }
 
-/// The records of one entry group, which share a first index.
+/// The sled records that make up one stored group of log entries.
 pub(super) struct ScannedGroup {
     pub(super) first_index: u64,
     /// The number of records found, including damaged ones.
     pub(super) keys: u16,
-    /// The encoded group, or a description of its damage.
+    /// The encoded group of log entries, or a description of its damage.
     pub(super) content: Result<Bytes, String>,
 }
 

@@ -24,7 +24,7 @@ pub(super) struct View {
     /// The number of truncations accepted but not yet executed. Cache eviction pauses while this is
     /// nonzero.
     pub(super) pending_truncations: u64,
-    /// The total number of accepted truncations.
+    /// The number of log truncations so far, by which a reader detects a concurrent truncation.
     pub(super) truncations: u64,
 }
 

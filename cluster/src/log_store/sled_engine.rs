@@ -85,8 +85,8 @@ impl SledEngine {
             .segment_size(options.segment_bytes)
             .cache_capacity(options.cache_bytes)
             .mode(sled::Mode::HighThroughput)
-            // The writer flushes every batch itself, because sled's background flush is late and
-            // only logs failures.
+            // sled's background flush is disabled, because it runs late and only logs failures. The
+            // log writer flushes every batch itself.
             .flush_every_ms(None);
         let database = open_when_unlocked(directory, &config)?;
         sync_files(directory)?;

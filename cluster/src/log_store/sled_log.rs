@@ -20,7 +20,7 @@ use crate::{
     types::{Entry, LeaderId, LogEntryPayload, LogId, Vote},
 };
 
-/// The key of the checkpoint in the `marks` tree.
+/// The key of the log's metadata checkpoint, in the sled tree named `marks`.
 pub(super) const CHECKPOINT_KEY: &[u8] = b"mark";
 
 /// A Raft log stored in sled. Consecutive entries are stored as a group in one record, and a large
@@ -41,7 +41,7 @@ pub(crate) struct SledLog {
     pub(super) checkpoint: SyncCheckpoint,
     /// The index ranges of the stored entry groups.
     pub(super) groups: VecDeque<GroupSpan>,
-    /// Purged entry groups whose keys have not been deleted yet.
+    /// Groups of log entries that were purged but are not yet deleted from sled.
     pub(super) leftovers: VecDeque<GroupSpan>,
     pub(super) builder: GroupBuilder,
     /// Whether entries were written since the last checkpoint.
@@ -66,12 +66,13 @@ impl SledLog {
         &self.directory
     }
 
-    /// Returns the origin for the next entry group to be written.
+    /// Returns the preceding entry's leader and the last checkpoint's sequence number, which are
+    /// stored with the next group of entries.
     pub(super) fn origin(&self, previous: Option<LeaderId>) -> Origin {
         Origin { previous, mark_sequence: self.checkpoint.sequence }
     }
 
-    /// Writes the buffered entries as one group.
+    /// Writes the buffered log entries to sled as one group.
     fn write_group(&mut self) -> Result<(), StoreError> {
         let Some((first, count, encoded)) = self.builder.take() else {
             return Ok(());
@@ -124,7 +125,8 @@ impl SledLog {
         let Some(span) = self.groups.back().copied().filter(|span| span.last > last) else {
             return Ok(());
         };
-        // Only a group of several entries can be truncated, and such a group is always one record.
+        // Reading the first record is enough: only a group of several entries can be shortened, and
+        // such a group always fits in one record.
         let value = self
             .records
             .get(record::key(span.first, 0))

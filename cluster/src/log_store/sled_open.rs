@@ -17,7 +17,7 @@ use crate::{directory::create_directory, error::StoreError, types::LogId};
 
 const RECORDS_TREE: &[u8] = b"records";
 const MARKS_TREE: &[u8] = b"marks";
-/// The key, in the `marks` tree, of the ID of the store that the log was created for.
+/// The sled key that holds the ID of the data directory that the log was created for.
 const STORE_KEY: &[u8] = b"store";
 
 impl SledLog {
@@ -95,7 +95,7 @@ impl UnverifiedLog {
                 Err(StoreError::damaged(&self.directory, what))
             }
             None if self.checkpoint.sequence > 0 => {
-                Err(StoreError::damaged(&self.directory, "the log has no store id"))
+                Err(StoreError::damaged(&self.directory, "the log has no data directory ID"))
             }
             None => {
                 let inserted = self.marks.insert(STORE_KEY, store_id);
@@ -155,7 +155,8 @@ struct RecoveryScan {
     last: Option<LogId>,
     groups: VecDeque<GroupSpan>,
     leftovers: VecDeque<GroupSpan>,
-    /// The first indexes of all entry groups from the first invalid group onward.
+    /// The groups of log entries to delete after a torn write, by first index: the first invalid
+    /// group and all later ones.
     torn: Vec<u64>,
     /// The entries to keep from an entry group whose truncation was interrupted.
     straddling: Option<(u64, Group)>,
@@ -180,7 +181,8 @@ impl RecoveryScan {
         let purged_end = self.unverified.checkpoint.state.first_index();
         let ends_before = |end: u64| next_first.is_some_and(|next| next <= end);
         if group.first_index < purged_end && ends_before(purged_end) {
-            // The group was purged but not yet deleted, so damage to it does not matter.
+            // This group of entries was purged but not yet deleted, so damage to it does not
+            // matter.
             self.defer_deletion(group.first_index, purged_end - 1, group.keys);
             return Ok(());
         }
@@ -250,7 +252,7 @@ impl RecoveryScan {
             let entry_at = |id: &LogId| group.entries.iter().find(|e| e.log_id.index == id.index);
             let known = purged.as_ref().and_then(entry_at).map(|e| e.log_id);
             if known != purged {
-                return Err("the last purged entry's leader differs from the checkpoint".to_owned());
+                return Err("the last purged entry's log ID differs from the checkpoint".to_owned());
             }
         } else if first != expected && self.last.is_some() {
             return Err(format!("log entry {expected} is missing before entry {first}"));
@@ -264,7 +266,7 @@ impl RecoveryScan {
         let covers = |id: &LogId| group.entries.iter().find(|e| e.log_id.index == id.index);
         match durable.as_ref().and_then(covers) {
             Some(entry) if Some(entry.log_id) != durable => {
-                Err("the last synced entry's leader differs from the checkpoint".to_owned())
+                Err("the last synced entry's log ID differs from the checkpoint".to_owned())
             }
             _ => Ok(()),
         }
@@ -276,7 +278,11 @@ impl RecoveryScan {
         if self.last < self.unverified.checkpoint.durable {
             return Err(self.damaged(what));
         }
-        tracing::warn!(index = first, fault = what, "truncating the torn tail of the log");
+        tracing::warn!(
+            index = first,
+            fault = what,
+            "discarding partly written entries at the end of the Raft log"
+        );
         self.torn.push(first);
         Ok(())
     }
@@ -355,7 +361,8 @@ impl RecoveryScan {
 }
 
 impl SledLog {
-    /// Rewrites a single-record entry group with its remaining entries.
+    /// Rewrites a partly truncated group of log entries, which is one record, with the entries that
+    /// remain.
     fn rewrite_group(&mut self, first: u64, group: &Group) -> Result<(), StoreError> {
         let mut builder = GroupBuilder::default();
         for entry in &group.entries {
@@ -373,7 +380,8 @@ impl SledLog {
         Ok(())
     }
 
-    /// Deletes all remaining records of a torn entry group.
+    /// Deletes the remaining records of a group of log entries that was discarded after a torn
+    /// write.
     fn delete_torn(&mut self, first: u64) -> Result<(), StoreError> {
         let range = record::key(first, 0)..=record::key(first, u16::MAX);
         let keys: Vec<_> = self.records.range(range).keys().collect();

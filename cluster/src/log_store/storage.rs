@@ -34,8 +34,8 @@ pub(crate) trait LogStorage: Send {
     /// Makes all earlier writes durable.
     fn sync(&mut self) -> Result<(), StoreError>;
 
-    /// Deletes up to `keys_max` purged keys, or one entry group if it is larger. Returns whether
-    /// more remain.
+    /// Deletes up to `keys_max` records of purged entries, or one whole stored group if that has
+    /// more records. Returns whether more remain.
     fn clean_up(&mut self, keys_max: usize) -> Result<bool, StoreError>;
 
     /// Returns a thread-safe reader of synced entries.

@@ -56,7 +56,8 @@ async fn append_all(store: &mut LogStore, entries: Vec<Entry>) -> Answer {
 async fn appends_are_not_acknowledged_before_sync() {
     let directory = tempfile::tempdir().unwrap();
     let syncs = Arc::new(AtomicU64::new(0));
-    // Each message allows one sync. Dropping the sender allows all further syncs.
+    // Each message on this channel lets one blocked fsync proceed. Dropping the sender unblocks all
+    // further fsyncs.
     let (gate, passed) = mpsc::channel();
     gate.send(()).unwrap();
     let counted = Arc::clone(&syncs);

@@ -21,16 +21,16 @@ use crate::error::StoreError;
 /// The limits on the commands and bytes in one batch, which shares one sync.
 const BATCH_COMMANDS_MAX: usize = 1_024;
 const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The number of purged keys deleted per cleanup step. The first limit applies while appends are
-/// arriving, and the second while the log is idle.
+/// The number of purged log records deleted from disk per cleanup step while appends are arriving.
+/// The next constant applies while the log is idle.
 const PURGE_KEYS_BUSY_MAX: usize = 16;
 const PURGE_KEYS_IDLE_MAX: usize = 256;
 
 /// An opened storage engine and the cache of its newest entries.
 pub(crate) type Opened = (Box<dyn LogStorage>, EntryCache);
 
-/// Starts the storage thread. `open` runs on that thread and may block. `held` is dropped after the
-/// engine.
+/// Starts the storage thread. `open` runs on that thread and may block. `held` is a guard that is
+/// kept until the storage engine has been dropped.
 pub(crate) async fn start_writer(
     host: StoreHost,
     held: impl Send + 'static,
@@ -54,7 +54,8 @@ pub(crate) async fn start_writer(
                 let closing = serve(executor, commands, &capacity);
                 drop(held);
                 if let Some((done, outcome)) = closing {
-                    // It is not an error if the caller has stopped waiting.
+                    // A failure to send the result is ignored, because the caller may have stopped
+                    // waiting.
                     let _ = done.send(outcome);
                 }
             }
@@ -125,7 +126,8 @@ pub(crate) fn start_task(host: StoreHost, disk: MemoryDisk) -> LogStore {
             let closing = executor.run(&mut batch);
             capacity.add_permits(released);
             if let Some(done) = closing {
-                // It is not an error if the caller has stopped waiting.
+                // A failure to send the result is ignored, because the caller may have stopped
+                // waiting.
                 let _ = done.send(close(executor));
                 return;
             }

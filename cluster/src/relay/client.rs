@@ -153,7 +153,7 @@ async fn open(context: &Context) -> Result<LeaderStream, String> {
     }
     let info = context
         .member(leader.0)
-        .ok_or_else(|| format!("leader {leader} is not in the membership"))?;
+        .ok_or_else(|| format!("leader {leader} is not in this replica's list of Raft members"))?;
     let connected =
         context.clock.timeout(context.config.timings.peer_call, connect(context, leader, &info));
     match connected.await {

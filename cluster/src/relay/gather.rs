@@ -12,8 +12,8 @@ pub(super) const WINDOW: Duration = Duration::from_millis(50);
 /// caller that sends calls sequentially would be slowed for no benefit.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Moves calls from `routine` to `queue` in batches, until either channel closes. Unless batching
-/// is suspended, it moves at most one batch per `WINDOW`.
+/// Moves non-urgent calls from `routine` to the send `queue` in batches, until either channel
+/// closes. Unless batching is suspended, at most one batch is moved per `WINDOW`.
 pub(super) async fn gather<T>(
     clock: Clock,
     mut routine: mpsc::Receiver<T>,

@@ -18,7 +18,7 @@ pub(crate) async fn serve(
     mut batches: Streaming<peer::RelayBatch>,
 ) -> Result<impl Stream<Item = Result<peer::RelayReplyBatch, Status>> + Send + 'static, Status> {
     let first = batches.next().await.ok_or_else(|| {
-        Status::invalid_argument("the relay stream ended before its first message")
+        Status::invalid_argument("the stream of forwarded calls ended before its first message")
     })??;
     let from = ReplicaId(context.admit(first.envelope.as_ref())?);
     let limit = context.config.limits.relayed_calls;
@@ -69,12 +69,12 @@ impl Follower {
         let mut leadership = self.context.leadership.subscribe();
         if leadership.borrow().just_elected {
             let answered = leadership.wait_for(|leadership| !leadership.just_elected);
-            // If no quorum responds in time, the calls are rejected.
+            // If no quorum acknowledges the new leader in time, the forwarded calls are rejected.
             let _ = self.context.clock.timeout(self.context.lease(), answered).await;
         }
     }
 
-    /// Starts the calls of one message.
+    /// Starts handling a batch of calls that a follower has forwarded.
     async fn start(&self, calls: Vec<peer::RelayCall>) {
         let mut running = Vec::with_capacity(calls.len());
         for call in calls {

@@ -44,7 +44,8 @@ impl SnapshotReceiver {
         let receiving = async move {
             let received = receive(&path, cluster_id.as_deref(), arrivals).await;
             if received.is_err() {
-                // Errors are ignored, because the file may not exist and startup deletes leftovers.
+                // A failure to delete the partial snapshot is ignored, because the file may not
+                // exist and startup deletes leftovers.
                 let _ = fs::remove_file(&path);
             }
             // If the caller has stopped waiting, the snapshot is dropped, which deletes the file.
@@ -171,7 +172,8 @@ fn refused(what: impl Into<String>) -> StoreError {
     StoreError::SnapshotRefused { what: what.into() }
 }
 
-/// Converts a damage error to a rejected transfer, because the local data is not at fault.
+/// Reports a corrupt received snapshot as a rejected transfer, not as damage to the local data
+/// directory.
 fn as_refusal(error: StoreError) -> StoreError {
     match error {
         StoreError::Damaged { what, .. } => refused(what),

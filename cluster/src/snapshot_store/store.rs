@@ -51,7 +51,7 @@ impl SnapshotStore {
                 fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
             }
         }
-        let newest = match complete(&directory)?.first() {
+        let newest = match list_snapshots(&directory)?.first() {
             Some((_, path)) => Some(SnapshotFile::verify(path, false)?),
             None => None,
         };
@@ -103,7 +103,8 @@ impl SnapshotStore {
         let written =
             write_snapshot(&path, header, image).and_then(|()| SnapshotFile::verify(&path, true));
         if written.is_err() {
-            // If the removal fails, the file is deleted at the next startup.
+            // If the incomplete snapshot file cannot be deleted now, it is deleted at the next
+            // startup.
             let _ = fs::remove_file(&path);
         }
         written
@@ -123,7 +124,7 @@ impl SnapshotStore {
             snapshot.rename(&self.final_path(snapshot.meta()))?;
         }
         self.record_newest(snapshot);
-        for (_, path) in complete(&self.directory)?.into_iter().skip(SNAPSHOTS_KEPT) {
+        for (_, path) in list_snapshots(&self.directory)?.into_iter().skip(SNAPSHOTS_KEPT) {
             fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
         }
         Ok(())
@@ -159,7 +160,7 @@ impl SnapshotStore {
 }
 
 /// Lists all complete snapshots, newest first.
-fn complete(directory: &Path) -> Result<Vec<(LogId, PathBuf)>, StoreError> {
+fn list_snapshots(directory: &Path) -> Result<Vec<(LogId, PathBuf)>, StoreError> {
     let paths = list(directory)?.into_iter();
     let mut found: Vec<_> = paths.filter_map(|path| Some((parse_name(&path)?, path))).collect();
     found.sort_by_key(|(log_id, _)| Reverse(*log_id));

@@ -243,7 +243,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 format!("the snapshot's metadata is {}, but {meta} was expected", snapshot.meta());
             return Err(StoreError::SnapshotRefused { what }.into_io());
         }
-        // During startup the error is returned to the caller, so the fatal hook is not needed.
+        // A failed snapshot install is reported as a fatal fault only on a running replica. During
+        // startup, the caller handles the error.
         let running = snapshot.is_temporary();
         self.install(snapshot).await.map_err(|fault| {
             if running {

@@ -39,7 +39,7 @@ impl SnapshotJob {
         let (meta, snapshots) = (self.meta.clone(), Arc::clone(&self.snapshots));
         let body = move || {
             let outcome = write(&snapshots, meta, image.as_ref());
-            // Dropping a large state is slow, so it happens on this thread.
+            // Freeing a large copy of the state is slow, so it is done on the snapshot thread.
             drop(image);
             outcome
         };

@@ -18,8 +18,8 @@ use crate::{
     tls::{PeerTls, TlsError},
 };
 
-/// A silently dropped connection is detected after the keepalive interval plus the timeout. Its
-/// streams would otherwise hang forever.
+/// The HTTP/2 keepalive interval. A silently dropped connection is detected after this interval
+/// plus the keepalive timeout, so that its streams do not hang forever.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for connecting and the TLS handshake. It is short compared with a caller's deadline.
@@ -43,7 +43,7 @@ pub(crate) enum Lane {
     Snapshot,
     /// Calls relayed to the leader.
     Relay,
-    /// Calls outside of Raft: hello and join.
+    /// Calls outside of Raft, which identify a peer or invite it to join the group.
     Control,
 }
 
@@ -60,8 +60,8 @@ impl Channels {
         Self { network, tls, open: Mutex::new(HashMap::new()) }
     }
 
-    /// Returns a client for `lane` to `address` (`HOST:PORT`), which connects on first use. Call
-    /// this on the Raft runtime, which then drives the connection.
+    /// Returns a client for the traffic type `lane` to `address` (`HOST:PORT`), which connects on
+    /// first use. Call this on the Raft runtime, which then drives the connection.
     pub(crate) fn client(
         &self,
         address: &str,

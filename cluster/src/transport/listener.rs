@@ -66,7 +66,7 @@ impl PeerPort {
             Some((accepted, port))
         });
         let incoming = match self.tls {
-            Some(tls) => secured(incoming.boxed(), tls, clock),
+            Some(tls) => accept_tls(incoming.boxed(), tls, clock),
             None => incoming.boxed(),
         };
         let served = server_builder()
@@ -84,7 +84,7 @@ impl PeerPort {
 }
 
 /// Performs TLS handshakes concurrently, so that a slow client does not block others.
-fn secured(
+fn accept_tls(
     incoming: BoxStream<'static, io::Result<PeerStream>>,
     tls: Arc<PeerTls>,
     clock: Clock,

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn legacy_leadership_transfer_flag_applies_only_to_the_leader_of_the_previous_term() {
+    fn leadership_transfer_from_an_older_release_is_attributed_to_the_previous_terms_leader() {
         let own = Vote::new_committed(4, 1);
         for (term, leadership_transfer, expected) in
             [(5, true, Some(own)), (5, false, None), (4, true, None), (6, true, None)]

@@ -159,10 +159,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                     let check = |result| lost_entries::check(&self.context, &self.peer, result);
                     Ok(results?.map(move |result| result.and_then(check)).boxed())
                 }
-                Err(_) => {
-                    Err(self
-                        .rpc_error(&Status::unavailable("the append stream did not open in time")))
-                }
+                Err(_) => Err(self.rpc_error(&Status::unavailable(
+                    "the log replication stream did not open in time",
+                ))),
             }
         })
     }

@@ -39,7 +39,8 @@ pub(crate) struct JoinDecision {
     pub(crate) answer: tokio::sync::oneshot::Sender<Result<(), String>>,
 }
 
-/// The gRPC service on the peer port. Each call's envelope is checked before the call is processed.
+/// The gRPC service on the peer port. It checks the sender and recipient IDs of each call before
+/// processing the call.
 pub(crate) struct PeerPortService {
     context: Arc<Context>,
     reads: Arc<ReadIndexer>,
@@ -59,7 +60,8 @@ impl PeerPortService {
         Self { context, reads, handler, invitations, snapshots }
     }
 
-    /// Checks the envelope and returns the caller's replica ID and the running Raft state.
+    /// Checks a call's sender and recipient IDs, and returns the sender's replica ID and the
+    /// running Raft state.
     fn admit(&self, envelope: Option<&peer::Envelope>) -> Result<(u64, &Running), Status> {
         let from = self.context.admit(envelope)?;
         let running = self.context.running();
@@ -263,7 +265,9 @@ impl PeerService for PeerPortService {
 async fn first<T>(messages: &mut Streaming<T>) -> Result<T, Status> {
     let message = messages.next().await;
     message.unwrap_or_else(|| {
-        Err(Status::invalid_argument("the stream ended before its first message"))
+        Err(Status::invalid_argument(
+            "the peer replica closed the stream without sending a message",
+        ))
     })
 }
 

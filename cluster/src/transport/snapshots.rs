@@ -14,7 +14,8 @@ use crate::{
     types::{TypeConfig, Vote},
 };
 
-/// Streams `file` as chunks, after an opening chunk with the envelope and the leader's vote.
+/// Streams the snapshot `file` as chunks, after an opening chunk with the sender and recipient IDs
+/// and the leader's vote.
 pub(crate) fn outbound(
     envelope: peer::Envelope,
     vote: &Vote,

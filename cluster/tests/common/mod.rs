@@ -180,7 +180,7 @@ impl ReplicaSetup {
         self.start_with_clock(config, Clock::system()).await
     }
 
-    /// Starts the replica with `clock` as the callers' clock.
+    /// Starts the replica with `clock` as the clock for request deadlines and wall time.
     pub async fn start_with_clock(
         &self,
         config: ReplicaConfig,

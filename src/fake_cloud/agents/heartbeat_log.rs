@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 /// Maximum number of nodes in the heartbeat log, which exceeds the largest fleet tested. The oldest
 /// node is evicted first.
 const NODE_LIMIT: usize = 200_000;
-/// Maximum number of periods stored per node. The oldest period is evicted first.
+/// Maximum number of uninterrupted heartbeat periods stored per node. The oldest is evicted first.
 const PERIOD_LIMIT: usize = 16;
-/// A gap of this many heartbeat intervals ends a period. The control plane considers a node lost
-/// after three.
+/// A gap of this many heartbeat intervals is recorded as an interruption of a node's heartbeats.
+/// The control plane considers a node lost after three intervals.
 const LONGEST_GAP: u32 = 2;
 
 /// A period in which a node sent heartbeats without a gap, as recorded by its agent. Times are

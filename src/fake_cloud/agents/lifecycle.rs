@@ -14,7 +14,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a command poll. The control plane responds after at most 30 s.
 const POLL_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Shorter poll timeout, used while agents are queuing for poll slots.
+/// The shorter timeout for a command poll while the limit on concurrent polls is reached.
 const CROWDED_POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum delay before an agent registers again.
@@ -32,20 +32,22 @@ struct NotRegistered(Option<Duration>);
 pub(super) async fn live(shared: &Shared, machine: &Machine) {
     let Some((join_client, node_client, hash)) = shared.credentials.of(&machine.id, &shared.client)
     else {
-        return live_with(shared, shared, machine, &[]).await;
+        return run_agent(shared, shared, machine, &[]).await;
     };
     let joining = Shared { client: join_client, ..shared.clone() };
     let authenticated = Shared { client: node_client, ..shared.clone() };
-    live_with(&joining, &authenticated, machine, &hash).await;
+    run_agent(&joining, &authenticated, machine, &hash).await;
 }
 
-/// Runs one agent, using `joining` for its first registration and `shared` for all other calls.
-async fn live_with(joining: &Shared, shared: &Shared, machine: &Machine, secret: &[u8]) {
+/// Runs one simulated agent. It first registers with the client in `joining`, and makes all other
+/// calls with the client in `shared`.
+async fn run_agent(joining: &Shared, shared: &Shared, machine: &Machine, secret: &[u8]) {
     let mut executor = CommandExecutor::default();
     let (boot, repaired) = (rand::random(), Notify::new());
     loop {
         let config = register(joining, shared, machine, boot, secret).await;
-        // All three loops stop as soon as one of them finds that the node is not registered.
+        // The heartbeat, health report and command loops all stop as soon as one finds that the
+        // node is not registered.
         let NotRegistered(after) = tokio::select! {
             not_registered = send_heartbeats(shared, machine, interval(config.heartbeat_interval_seconds)) => not_registered,
             not_registered = report(shared, machine, &config, &repaired) => not_registered,
@@ -146,7 +148,7 @@ async fn send_heartbeats(
             }
             Err(error) => tracing::debug!(node = machine.id, %error, "heartbeat failed"),
         }
-        shared.clock.sleep(spread(interval, number)).await;
+        shared.clock.sleep(with_jitter(interval, number)).await;
     }
     NotRegistered(None)
 }
@@ -185,7 +187,7 @@ async fn report(
             }
         }
         tokio::select! {
-            () = shared.clock.sleep(spread(period, number)) => {}
+            () = shared.clock.sleep(with_jitter(period, number)) => {}
             () = ailments.wait_for_change(&machine.id, &fault) => {}
             () = repaired.notified() => {}
         }
@@ -195,7 +197,7 @@ async fn report(
 
 /// Adds jitter so that agents that booted together do not call together. The first delay is a
 /// random fraction of the period, and later delays are within 5% of it.
-fn spread(period: Duration, number: u64) -> Duration {
+fn with_jitter(period: Duration, number: u64) -> Duration {
     let share = if number == 0 { 0.0..=1.0 } else { 0.95..=1.05 };
     period.mul_f64(rand::random_range(share))
 }
@@ -232,7 +234,8 @@ async fn process(
 }
 
 async fn poll(shared: &Shared, machine: &Machine) -> Result<Vec<api::NodeCommand>, CallError> {
-    // The semaphore is never closed. If it were, polls would only become unlimited.
+    // The semaphore that limits concurrent polls is never closed, so its error is ignored. At
+    // worst, the limit would not apply.
     let crowded = shared.polls.available_permits() == 0;
     let _turn = shared.polls.acquire().await.ok();
     let timeout = if crowded { CROWDED_POLL_TIMEOUT } else { POLL_TIMEOUT };

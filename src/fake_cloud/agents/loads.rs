@@ -9,7 +9,7 @@ const INITIAL_UTILIZATION: f64 = 50.0;
 /// The simulated GPU utilization of each pool over time.
 #[derive(Debug)]
 pub struct Loads {
-    /// Utilization of pools that have no ramp, in percent.
+    /// The simulated GPU utilization, in percent, of pools whose load has never been changed.
     initial: f64,
     ramps: Mutex<BTreeMap<String, Ramp>>,
 }
@@ -29,7 +29,7 @@ impl Default for Loads {
 }
 
 impl Loads {
-    /// Creates loads in which every pool starts at the given utilization, in percent.
+    /// Starts every pool at the given simulated GPU utilization, in percent.
     pub fn new(initial: f64) -> Self {
         Self { initial, ramps: Mutex::default() }
     }

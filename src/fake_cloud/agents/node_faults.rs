@@ -61,7 +61,7 @@ impl NodeFaults {
     pub(super) async fn wait_for_change(&self, node_id: &str, known: &NodeFault) {
         let mut changes = self.changes.subscribe();
         while self.of(node_id) == *known {
-            // The wait cannot fail, because `self` owns the sender.
+            // The wait cannot fail, because `self` keeps the watch channel open.
             let _ = changes.changed().await;
         }
     }

@@ -6,7 +6,7 @@ use std::{
 use navarch_provider::timestamp;
 use serde::Serialize;
 
-/// Maximum number of stored receipts. The oldest is evicted first.
+/// Maximum number of stored command delivery records. The oldest is evicted first.
 const RECEIPT_LIMIT: usize = 100_000;
 
 /// The delivery and execution counts of one command on one simulated node.
@@ -36,19 +36,19 @@ pub struct Receipts(Mutex<Records>);
 
 #[derive(Debug, Default)]
 struct Records {
-    /// Receipts by node ID and command ID.
+    /// Command delivery records by node ID and command ID.
     receipts: HashMap<(String, String), Receipt>,
     order: VecDeque<(String, String)>,
 }
 
 impl Receipts {
-    /// Returns all receipts in order of first delivery.
+    /// Returns the delivery record of every command, in order of first delivery.
     pub fn all(&self) -> Vec<Receipt> {
         let records = self.lock();
         records.order.iter().filter_map(|key| records.receipts.get(key).cloned()).collect()
     }
 
-    /// Updates a command's receipt, creating it on first delivery.
+    /// Updates a command's delivery record, creating it on first delivery.
     pub(super) fn note(
         &self,
         node_id: &str,

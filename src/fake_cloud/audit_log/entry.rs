@@ -13,7 +13,7 @@ pub struct AuditLogEntry {
     pub at_ms: u64,
     /// The HTTP method.
     pub method: String,
-    /// The request's `navarch-session` header.
+    /// The request's `navarch-session` header, which identifies the leader that sent it.
     pub session: Option<u64>,
     /// The request's `idempotency-key` header. For a request about an existing machine, the key
     /// that launched it.

@@ -21,7 +21,8 @@ pub struct AuditLogFile {
 pub struct Replay {
     /// Sequence number of the last line, or 0 if the log is empty.
     pub last_seq: u64,
-    /// Number of bytes truncated from an incomplete last line. No response was sent for that line.
+    /// Number of bytes truncated from an incomplete last line. The request that this line records
+    /// was never answered.
     pub torn_bytes: u64,
 }
 

@@ -42,7 +42,7 @@ pub enum Change {
         /// The time at which the launch takes effect, in milliseconds since the Unix epoch.
         due_ms: u64,
     },
-    /// A delayed launch request was rejected when it was executed.
+    /// A launch request that an injected fault had delayed was rejected when it finally ran.
     Dropped {
         /// The request's idempotency key.
         key: String,

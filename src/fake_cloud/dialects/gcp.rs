@@ -30,7 +30,7 @@ type Operations = Arc<Mutex<BTreeMap<String, Operation>>>;
 
 #[derive(Clone)]
 struct Operation {
-    /// Number of times the operation was polled. It never finishes before the first poll.
+    /// Number of times the operation was polled. An operation never finishes before its first poll.
     polls: u32,
     /// The `requestId` of the request that started the operation.
     request: String,

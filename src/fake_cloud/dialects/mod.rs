@@ -39,8 +39,8 @@ impl Dialect {
         match self {
             Self::Http => MachineIds::Native,
             Self::Aws => MachineIds::Ec2,
-            // On Lambda and Google Cloud, the name is the only ID that a machine can read about
-            // itself.
+            // On Lambda and Google Cloud, a machine's name serves as its ID, because that is the
+            // only ID that the machine can read about itself.
             Self::Lambda | Self::Gcp => MachineIds::Names,
         }
     }

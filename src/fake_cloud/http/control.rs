@@ -115,7 +115,8 @@ pub(super) async fn restart(
     }
 }
 
-/// Handles `POST /v1/admin/instances/{id}/dead-port`.
+/// Handles `POST /v1/admin/instances/{id}/dead-port`, which makes the machine's `port-down` health
+/// check fail.
 pub(super) async fn dead_port(State(service): State<Service>, Path(id): Path<String>) -> Response {
     if service.cloud_state.is_on(&id).is_none() {
         return reply::no_such_machine(&id);
@@ -126,7 +127,8 @@ pub(super) async fn dead_port(State(service): State<Service>, Path(id): Path<Str
     Json(json!({})).into_response()
 }
 
-/// Handles `POST /v1/admin/power-on`, which revives all broken machines and lists their IDs.
+/// Handles `POST /v1/admin/power-on`, which restarts the agents of all machines that were marked as
+/// broken, and lists those machines' IDs.
 pub(super) async fn power_on(service: State<Service>, request_info: RequestInfo) -> Response {
     let broken = service.cloud_state.lock().broken.clone();
     let mut revived = Vec::new();
@@ -142,7 +144,7 @@ pub(super) async fn power_on(service: State<Service>, request_info: RequestInfo)
     Json(revived).into_response()
 }
 
-/// Handles `GET /v1/admin/receipts`.
+/// Handles `GET /v1/admin/receipts`, which lists the commands that simulated agents have received.
 pub(super) async fn receipts(State(service): State<Service>) -> Response {
     lines(service.receipts.all())
 }

@@ -60,8 +60,8 @@ pub(super) struct FaultScope {
 }
 
 impl FaultScope {
-    /// Draws the request's faults and applies any added latency. Returns `Err` with the response if
-    /// a fault prevents execution.
+    /// Selects the faults to inject into the request and applies any added latency. Returns `Err`
+    /// with the response if a fault prevents execution.
     pub(super) async fn begin(
         service: Service,
         request_info: RequestInfo,

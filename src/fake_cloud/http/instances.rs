@@ -40,7 +40,7 @@ pub(crate) async fn order(
     let body = match body {
         Ok(body) => body,
         Err(rejection) => {
-            let response = reply::invalid(format!("the body cannot be read: {rejection}"));
+            let response = reply::invalid(format!("cannot read the request body: {rejection}"));
             return scope.without_effect(response).await;
         }
     };
@@ -83,7 +83,7 @@ pub(crate) async fn list(
     let cloud_state = &scope.service.cloud_state;
     let response = match cloud_state.list(&scope.request_info, &filter, ago).await {
         Ok(page) => Json(json!({
-            "instances": shown(cloud_state, page.machines),
+            "instances": listing_entries(cloud_state, page.machines),
             "next_page_token": page.next.unwrap_or_default(),
         }))
         .into_response(),
@@ -92,9 +92,9 @@ pub(crate) async fn list(
     scope.end(response).await
 }
 
-/// Serializes machines for a listing. If the corresponding fault is active, some machines get a
-/// state that the protocol does not define.
-fn shown(cloud_state: &CloudState, machines: Vec<Machine>) -> Vec<Value> {
+/// Serializes machines for a listing. While the `OddListing` fault is injected, some machines get a
+/// state that the provider protocol does not define.
+fn listing_entries(cloud_state: &CloudState, machines: Vec<Machine>) -> Vec<Value> {
     let cloud = &cloud_state.lock().cloud;
     let show = |machine: Machine| {
         let mut shown = json!(machine);
@@ -112,7 +112,7 @@ fn filter(query: Vec<(String, String)>) -> Result<Filter, String> {
         match name.as_str() {
             "label" => {
                 let Some((label, wanted)) = value.split_once('=') else {
-                    return Err(format!("label is {value:?}; write it as name=value"));
+                    return Err(format!("invalid label filter {value:?}; write it as name=value"));
                 };
                 filter.labels.push((label.to_owned(), wanted.to_owned()));
             }

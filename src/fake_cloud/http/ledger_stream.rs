@@ -25,7 +25,7 @@ pub(super) async fn ledger(State(service): State<Service>) -> Response {
     let length = writer.committed();
     let file = match File::open(writer.path()).await {
         Ok(file) => BufReader::with_capacity(CHUNK, file.take(length)),
-        Err(error) => return reply::internal(&format!("the ledger cannot be read: {error}")),
+        Err(error) => return reply::internal(&format!("cannot read the audit log: {error}")),
     };
     let chunks = stream::try_unfold(file, |mut file| async move {
         let chunk = next_chunk(&mut file).await?;

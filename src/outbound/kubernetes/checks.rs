@@ -3,7 +3,7 @@ use rustls::{
     server::ParsedCertificate,
 };
 
-/// The maximum number of characters of a key that a message quotes.
+/// The maximum number of characters of a kubeconfig key that an error message quotes.
 const KEY_LIMIT: usize = 32;
 
 /// Returns the error message for an unsupported key in a kubeconfig section.

@@ -52,8 +52,8 @@ pub struct CredentialProgram {
 pub struct Credential {
     /// The bearer token.
     pub token: Option<SecretString>,
-    /// A client certificate from a credential plugin. It is the same allocation until the plugin
-    /// runs again.
+    /// A client certificate from a credential plugin. The same `Arc` is returned until the plugin
+    /// runs again, so a pointer comparison detects a new certificate.
     pub certificate: Option<Arc<ClientCertificate>>,
 }
 
@@ -116,7 +116,8 @@ impl CredentialProgram {
         Ok(self)
     }
 
-    /// Returns the cached token, running the plugin if that is missing or about to expire.
+    /// Returns the cached token. Runs the credential plugin first if the token is missing or about
+    /// to expire.
     pub async fn token(&self, clock: &Clock) -> Result<SecretString, String> {
         let Credential { token, .. } = self.credential(clock).await?;
         token.ok_or_else(|| {
@@ -131,7 +132,8 @@ impl CredentialProgram {
         *self.last.lock().await = None;
     }
 
-    /// Returns the cached credential, running the plugin if that is missing or about to expire.
+    /// Returns the cached credential. Runs the plugin first if the credential is missing or about
+    /// to expire.
     pub(super) async fn credential(&self, clock: &Clock) -> Result<Credential, String> {
         let mut last = self.last.lock().await;
         let now = clock.wall_ms();

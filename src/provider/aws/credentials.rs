@@ -13,7 +13,7 @@ const CACHE_TTL: Duration = Duration::from_secs(60);
 const REFRESH_MARGIN: Duration = Duration::from_secs(300);
 /// Minimum interval between key loads, so that a burst of calls does not repeat a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// The time limit for one attempt, which may run a `credential_process`.
+/// The timeout for loading AWS credentials once, which may run a `credential_process`.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Loads and caches the AWS access key.

@@ -22,7 +22,8 @@ pub(super) type Parameters = Vec<(String, String)>;
 #[derive(Clone, Copy)]
 pub(super) enum Purpose {
     Read,
-    /// The call modifies resources on behalf of a leader session.
+    /// The call modifies resources. `session` identifies the calling leader in the cloud's audit
+    /// log.
     Change {
         session: u64,
     },

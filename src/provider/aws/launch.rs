@@ -99,7 +99,8 @@ impl LaunchOptions {
         let fixed = template.placement.availability_zone.as_str();
         let is_placed = template.sets_subnet() || !fixed.is_empty();
         let mut zone = terms.spec.zone.as_str();
-        // A configured zone is always sent, so EC2 rejects a template's subnet in another zone.
+        // A zone that Navarch chose is omitted if the launch template sets a subnet or zone. A
+        // configured zone is always sent, so that EC2 rejects a template's subnet in another zone.
         if is_placed && !terms.option(OPTIONAL_ZONE).is_empty() {
             zone = "";
         }
@@ -182,7 +183,8 @@ impl Form {
         }
     }
 
-    /// Adds network interfaces. `public` is the value of `external_ip`.
+    /// Adds network interfaces to the launch request. `public` is the `external_ip` setting, which
+    /// controls whether the instance gets a public IP address.
     fn cards(
         &mut self,
         cards: &[Card],

@@ -95,7 +95,8 @@ fn unsupported_ec2_launch_settings_fail_with_a_specific_error() {
     assert!(refused(&long).contains("16384"));
 }
 
-/// Returns the parameters for a provider that sets everything, and a template with these contents.
+/// Returns the launch parameters for a provider with every setting configured, and the launch
+/// template in `xml`.
 fn with_template(xml: &str, keys: &[(&str, &str)]) -> BTreeMap<String, String> {
     let options = options(&[
         ("subnets.us-east-1a", "subnet-a"),

@@ -166,7 +166,9 @@ impl AwsProvider {
         let found = self.describe(region, tagged((labels::INSTANCE, &order.instance_id))).await;
         let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
         found.into_iter().next().ok_or_else(|| {
-            ProviderError::Ambiguous(format!("{why}, and no machine has the launch's tag yet"))
+            ProviderError::Ambiguous(format!(
+                "{why}, but EC2 does not list a machine for this launch yet"
+            ))
         })
     }
 }
@@ -184,7 +186,8 @@ impl Provider for AwsProvider {
         let terms = OrderTerms::of(order)?;
         let region = self.region(&terms)?;
         if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.services.clock) {
-            return self.find_launched(order, region, "the launch is too old to resend").await;
+            let why = "the launch is too old to resend without risking a duplicate";
+            return self.find_launched(order, region, why).await;
         }
         let (parameters, _) = self.run_parameters(&order.instance_id, region, &terms).await?;
         let answer = self.ec2.call(region, "RunInstances", &parameters, change).await;
@@ -294,8 +297,8 @@ impl Provider for AwsProvider {
     }
 
     async fn reservations(&self, id: &str) -> Result<Vec<crate::Reservation>, ProviderError> {
-        // An ARN is not looked up, because it names a group of reservations that may span several
-        // zones.
+        // A reservation given as an ARN is not looked up, because an ARN names a group of
+        // reservations that may span several zones.
         if id.starts_with("arn:") {
             return Ok(Vec::new());
         }

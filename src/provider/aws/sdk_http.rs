@@ -18,7 +18,8 @@ use crate::{call_kind::Kind, cloud::Services};
 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Returns the SDK's settings for calls through `services`. Like the providers, it never retries.
+/// Returns an AWS SDK configuration that sends requests through `services`, with retries disabled
+/// as for all provider calls.
 pub(super) fn sdk_config(services: Services, region: &str) -> ProviderConfig {
     let connector = SharedHttpConnector::new(Connector(services));
     ProviderConfig::without_region()

@@ -95,7 +95,7 @@ pub fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool
     let credential = credential.and_then(|rest| rest.split(',').next()).unwrap_or_default();
     let mut parts = credential.split('/');
     let (id, _, region, service) = (parts.next(), parts.next(), parts.next(), parts.next());
-    // The header uses the basic format of ISO 8601.
+    // The `x-amz-date` header uses the basic format of ISO 8601.
     let at: Option<Timestamp> = text("x-amz-date").parse().ok();
     let Some(at) = at.and_then(|at| u64::try_from(at.as_millisecond()).ok()) else {
         return false;

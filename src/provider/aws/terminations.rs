@@ -25,7 +25,8 @@ pub(super) struct Terminations {
 }
 
 struct Waiting {
-    /// The region and the leader session. Terminations share a call only if both match.
+    /// The region and the requesting leader's session ID. Terminations are batched into one EC2
+    /// call only if both match.
     group: (String, u64),
     id: String,
     outcome: oneshot::Sender<Outcome>,
@@ -66,7 +67,8 @@ impl Terminations {
     async fn send_batch(&self, ec2: &Ec2, group: &(String, u64)) {
         let batch: Vec<Waiting> = {
             let mut waiting = self.waiting();
-            // Abandoned requests are dropped, because their caller may have lost leadership.
+            // A termination whose caller has stopped waiting is not sent, because this replica may
+            // have lost leadership.
             waiting.retain(|one| !one.outcome.is_closed());
             waiting.extract_if(.., |one| one.group == *group).take(BATCH).collect()
         };

@@ -73,7 +73,9 @@ async fn pages(
         parameters.clone_from(&wanted);
         parameters.push(("NextToken".to_owned(), page.next_token));
     }
-    Err(ProviderError::Unanswered(format!("the topology of {region} has too many pages")))
+    Err(ProviderError::Unanswered(format!(
+        "cannot read the EC2 instance topology of {region}: the response has too many pages"
+    )))
 }
 
 #[cfg(test)]

@@ -274,7 +274,8 @@ pub(super) struct Type {
 }
 
 impl Type {
-    /// Converts an EC2 instance type to an offer, or returns `None` if it has no NVIDIA GPUs.
+    /// Converts an EC2 instance type to Navarch's format, or returns `None` if it has no NVIDIA
+    /// GPUs.
     pub(super) fn offer(self, region: &str, options: CloudOptions<'_>) -> Option<InstanceType> {
         let gpus = self.gpu_info.gpus.items;
         let gpu = gpus.into_iter().find(|gpu| gpu.manufacturer.eq_ignore_ascii_case("nvidia"))?;

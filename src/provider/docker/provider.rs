@@ -169,7 +169,8 @@ impl Provider for DockerProvider {
             return Ok(found.into());
         }
         if let Some(why) = self.start(name, &ca, session).await.map_err(after_acceptance)? {
-            // A failure to start counts as final only after the container has been removed.
+            // A container that cannot start is removed before the launch is reported as failed, so
+            // that it cannot start later.
             self.remove(name).await.map_err(after_acceptance)?;
             return Err(ProviderError::Invalid(format!("the container cannot start: {why}")));
         }

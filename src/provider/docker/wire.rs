@@ -23,7 +23,7 @@ pub(super) struct ContainerDefaults {
     pub(super) network: String,
     /// Whether containers get the host's real GPUs instead of fake ones.
     pub(super) has_gpus: bool,
-    /// GPU count for instance types that are not abstract types.
+    /// GPU count for instance types that are not in Navarch's catalog.
     pub(super) gpu_count: u32,
 }
 

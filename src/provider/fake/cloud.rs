@@ -149,7 +149,7 @@ impl SimulatedCloud {
     pub fn order(&mut self, key: &str, body: &[u8], now_ms: u64) -> Result<Ordered, Refusal> {
         if key.is_empty() || key.len() > KEY_LIMIT {
             return Err(Refusal::Invalid(format!(
-                "the idempotency key must have 1 to {KEY_LIMIT} bytes, it has {}",
+                "the idempotency key must have 1 to {KEY_LIMIT} bytes, but has {}",
                 key.len()
             )));
         }
@@ -254,8 +254,8 @@ impl SimulatedCloud {
         }
     }
 
-    /// Returns the machine and its request body, which a ledger can store and later pass to
-    /// [`SimulatedCloud::restore`].
+    /// Returns the machine and its launch request body, which the caller can persist and later pass
+    /// to [`SimulatedCloud::restore`].
     pub fn record(&self, id: &str) -> Option<(Machine, Value)> {
         self.machines.get(id).map(|one| (one.machine.clone(), one.body.clone()))
     }

@@ -54,7 +54,8 @@ impl MachineHost {
         let boot = slots.boots;
         let id = machine.id.clone();
         let slot = Slot { boot, booting: None, agent: None };
-        // Dropping the old slot is safe here, because its destructor does not take this lock.
+        // The machine's previous entry can be dropped while the lock is held, because its
+        // destructor does not take that lock.
         drop(slots.machines.insert(id.clone(), slot));
         let host = self.clone();
         let task = self.spawner.spawn("machine-boot", async move {

@@ -31,7 +31,7 @@ pub enum MachineIds {
     Native,
     /// `i-` followed by 17 hex digits, as on EC2.
     Ec2,
-    /// The launch request's key, which is also the machine's name.
+    /// The launch request's idempotency key, which is also the machine's name.
     Names,
 }
 
@@ -60,7 +60,7 @@ impl Default for CloudOptions {
     }
 }
 
-/// Returns the catalog's abstract types, at a made-up price of 2 US dollars per GPU-hour.
+/// Returns the cloud-independent instance types, at a made-up price of 2 US dollars per GPU-hour.
 fn abstract_types() -> Vec<InstanceType> {
     catalogue::abstract_types()
         .map(|known| InstanceType {

@@ -18,7 +18,7 @@ pub enum Refusal {
         capacity: u32,
     },
     /// The requested type has a capacity outage.
-    #[error("type {0:?} is out of capacity")]
+    #[error("instance type {0:?} is out of capacity")]
     SoldOut(String),
     /// The account has reached its machine quota.
     #[error("the account has reached its quota of {0} machines")]

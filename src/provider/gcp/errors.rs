@@ -90,8 +90,8 @@ pub(super) fn failed(code: &str, message: &str) -> ProviderError {
         _ if code.contains("IP_SPACE_EXHAUSTED") || is_full_reservation(message) => {
             ProviderError::Capacity(error_text)
         }
-        // A retry with the same request ID would return this operation again, so even a rate limit
-        // is final.
+        // A rate limit is reported as a quota error, which is not retried, because a retry with the
+        // same request ID would return the same failed operation.
         "LIMIT_EXCEEDED" | "RESOURCE_OPERATION_RATE_EXCEEDED" => ProviderError::Quota(error_text),
         _ if code.contains("QUOTA") => ProviderError::Quota(error_text),
         "PERMISSIONS_ERROR" => ProviderError::Unauthorized(error_text),

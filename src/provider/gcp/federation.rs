@@ -79,7 +79,10 @@ impl Federation {
         fetched.unwrap_or_else(|failure| Err(format!("the exchange {failure}"))).map_err(|error| {
             let hint = match CloudOptions(&services.spec).text("proxy") {
                 "" => "",
-                _ => "; this exchange uses the replica's HTTPS_PROXY instead of `proxy`",
+                _ => {
+                    "; the token exchange uses the replica's HTTPS_PROXY instead of the provider's \
+                     `proxy` setting"
+                }
             };
             let (identity, error) = (self.identity(), quote_up_to(error.as_bytes(), 600));
             ProviderError::Unauthorized(format!("cannot get a token for {identity}: {error}{hint}"))

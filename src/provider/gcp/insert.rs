@@ -189,8 +189,8 @@ fn disk_type(machine_type: &str) -> &'static str {
     if newer { "hyperdisk-balanced" } else { "pd-balanced" }
 }
 
-/// Returns the scheduling options for a market. GPU machines cannot be live-migrated, so they stop
-/// for host maintenance.
+/// Returns the scheduling options for the launch's purchasing option, such as spot. GPU machines
+/// cannot be live-migrated, so they stop for host maintenance.
 fn scheduling(terms: &OrderTerms) -> Result<Value, ProviderError> {
     let mut scheduling = json!({ "onHostMaintenance": "TERMINATE" });
     match terms.market.as_str() {
@@ -221,8 +221,8 @@ fn scheduling(terms: &OrderTerms) -> Result<Value, ProviderError> {
 }
 
 fn metadata(order: &OrderSpec) -> Vec<Value> {
-    // Google accepts only literal `USER:KEY` entries. Key names are meant for the pool's other
-    // providers.
+    // Google accepts SSH keys only as literal `USER:KEY` entries. Key names in `ssh_keys` are
+    // skipped, because they are meant for the pool's other providers.
     let keys: Vec<_> = order.ssh_keys.iter().filter(|key| key.contains(':')).cloned().collect();
     let all_labels = serde_json::to_string(&order.labels).unwrap_or_default();
     let items = [

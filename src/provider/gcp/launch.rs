@@ -74,7 +74,8 @@ impl GcpProvider {
     ) -> Result<Machine, ProviderError> {
         let (zone, name) = (zone_of(terms)?, terms.spec.name.as_str());
         if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.api.clock) {
-            return self.find_launched(zone, name, "the launch request is too old to resend").await;
+            let why = "the launch request is too old to resend without risking a duplicate";
+            return self.find_launched(zone, name, why).await;
         }
         let body = self.insert.body(terms, zone, &self.template(terms).await?)?;
         let mut query = vec![("requestId", request_id(&order.instance_id).to_string())];
@@ -145,7 +146,9 @@ impl GcpProvider {
         let found = self.read(zone, name).await;
         let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
         found.ok_or_else(|| {
-            ProviderError::Ambiguous(format!("{why}, and there is no machine {name} yet"))
+            ProviderError::Ambiguous(format!(
+                "{why}, but Compute Engine shows no machine {name} yet"
+            ))
         })
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     call_kind::{Kind, after_acceptance},
 };
 
-/// How long one call waits for an operation.
+/// How long a provider call waits for an asynchronous Compute Engine operation to finish.
 pub(super) const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 

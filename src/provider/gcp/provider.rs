@@ -44,7 +44,8 @@ pub(crate) struct GcpProvider {
     pub(super) insert: InsertOptions,
     pub(crate) operation_timeout: Duration,
     pub(super) templates: Recent<Template>,
-    /// The zone and name of each insert operation that outlasted its call, by machine name.
+    /// The zone and name of each insert operation that was still running when the launch call
+    /// returned, by machine name.
     pub(super) unfinished: Mutex<BTreeMap<String, (String, String)>>,
     /// Cache of each machine's zone, by machine name.
     zones: Mutex<HashMap<String, String>>,
@@ -326,8 +327,8 @@ impl Provider for GcpProvider {
             self.request(Method::POST, &path).await?.query(&[("requestId", id)]).json(&body);
         let reply = self.send(self.api.with_session(request, session), Kind::Change).await?;
         match reply.status {
-            // The operation takes minutes, but wait briefly, because a rejection shows up as an
-            // early operation error.
+            // Reporting a faulty host takes minutes. A short wait is enough to see a rejection,
+            // which appears as an early operation error.
             StatusCode::OK => {
                 self.follow(&zone, Kind::Change.decode_proto(&reply)?).await.map(|_| Restart::Begun)
             }

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_instance_template_is_merged_without_panic() {
+    fn fuzz_gcp_instance_template_is_merged_into_a_launch_request_without_panic() {
         const WORDS: [&str; 2] = ["ssh-keys", "user-data"];
         let seed = r#"{"disks": [{"boot": true, "initializeParams": {"diskType": "d"}}, 1],
             "tags": 2, "metadata": {"items": [{"key": "k", "value": "v"}, {"key": "l"}, 3]}}"#;

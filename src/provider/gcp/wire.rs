@@ -244,7 +244,7 @@ impl MachineType {
         last(&self.zone)
     }
 
-    /// Converts a machine type to an offer, or returns `None` if it has no GPUs.
+    /// Converts a Google machine type to an instance type, or returns `None` if it has no GPUs.
     pub(super) fn offer(self, options: CloudOptions<'_>) -> Option<InstanceType> {
         let gpu = self.accelerators.into_iter().next()?;
         Some(InstanceType {

@@ -25,7 +25,8 @@ impl Kind {
         }
         match reply.status {
             StatusCode::TOO_MANY_REQUESTS => rate_limited(error_text, reply),
-            // The key was used with a different body, so a machine may already exist for it.
+            // The idempotency key was used with a different body, so a machine may already exist
+            // for that key.
             StatusCode::CONFLICT => self.unsettled(error_text),
             status if status.is_client_error() || status.is_server_error() => match code.as_str() {
                 "insufficient_capacity" => ProviderError::Capacity(error_text),

@@ -37,7 +37,8 @@ pub struct HttpProvider {
     base: Url,
     authorization: Option<HeaderValue>,
     options: HttpOptions,
-    /// Whether a launch response or a listing has contained a location.
+    /// Whether the cloud has reported the network topology of any machine, in a launch response or
+    /// a listing.
     has_topology: AtomicBool,
 }
 
@@ -83,7 +84,7 @@ impl HttpProvider {
         }
     }
 
-    /// Sends a request with the `navarch-session` header, which is 0 for reads.
+    /// Sends a request with the leader's session ID in the `navarch-session` header. Reads send 0.
     async fn send(
         &self,
         request: RequestBuilder,
@@ -256,7 +257,8 @@ impl Provider for HttpProvider {
         }
     }
 
-    /// Uses an optional endpoint of the protocol. A cloud that lacks it does not support restarts.
+    /// Restarts a machine through an optional endpoint of the protocol. A cloud without that
+    /// endpoint does not support restarts.
     async fn restart(&self, provider_ref: &str, session: u64) -> Result<Restart, ProviderError> {
         check_ref(provider_ref)?;
         let request = self.request(Method::POST, &["instances", provider_ref, "restart"]);

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use crate::{Machine, MachineLocation, call_kind::quote};
 
-/// A machine with its location. A location that is not a string is ignored, so that it does not
-/// make the whole entry invalid.
+/// A machine with its network topology location. A location that is not a string is ignored, so
+/// that it does not make the whole entry invalid.
 #[derive(Deserialize)]
 pub(super) struct Entry {
     #[serde(flatten)]

@@ -29,7 +29,7 @@ pub(super) struct PodDefaults {
     pub(super) image: String,
     /// Whether agents simulate GPUs instead of requesting real ones.
     pub(super) fake_gpus: bool,
-    /// GPU count for instance types that are not abstract types.
+    /// GPU count for instance types that are not in Navarch's catalog.
     pub(super) gpu_count: u32,
     /// The node selector for each instance type, as comma-separated `LABEL=VALUE` pairs.
     pub(super) node_selectors: BTreeMap<String, String>,
@@ -114,8 +114,8 @@ impl PodDefaults {
                     pairs.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())),
                 );
             }
-            // Only a provider-specific instance type can match the Kubernetes node label. An
-            // abstract type determines only the GPU count.
+            // Only a provider-specific instance type can match the Kubernetes node label. A
+            // cloud-independent type, such as `h100-8x`, determines only the GPU count.
             None if abstract_type(kind).is_none() => {
                 selector.insert(NODE_TYPE.to_owned(), kind.clone());
             }

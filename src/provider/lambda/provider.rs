@@ -125,7 +125,7 @@ impl LambdaProvider {
     }
 
     /// Describes a newly launched machine using only the data in its launch request.
-    fn ordered(order: &Order, spec: OrderSpec) -> Machine {
+    fn machine_from_request(order: &Order, spec: OrderSpec) -> Machine {
         Machine {
             id: spec.name.clone(),
             name: spec.name,
@@ -194,7 +194,7 @@ impl Provider for LambdaProvider {
                 idempotency_key: order.instance_id.clone(),
                 ..instance.into_machine(spec.name.clone())
             },
-            Err(_) => Self::ordered(order, terms.spec),
+            Err(_) => Self::machine_from_request(order, terms.spec),
         })
     }
 

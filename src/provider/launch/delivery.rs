@@ -11,7 +11,7 @@ use crate::{
 pub struct AgentDelivery {
     /// The addresses at which agents reach the group, if known.
     pub group: Option<GroupAddress>,
-    /// The key from which join credentials are derived, if there is one.
+    /// The key that signs the registration credentials of new machines, if there is one.
     pub join_key: Option<JoinKey>,
     /// Whether this replica generated the join key itself, so that no other replica has it.
     pub key_is_local: bool,
@@ -20,7 +20,8 @@ pub struct AgentDelivery {
 /// Why the agent of a new machine could never register.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DeliveryFault {
-    /// The agent needs a join credential, and this replica has no shared join key.
+    /// The agent needs a credential to register, but this replica has no signing key (join key)
+    /// that the other replicas share.
     NoJoinKey,
     /// The machine cannot reach the replicas. Contains the explanation.
     Unreachable(String),
@@ -62,8 +63,8 @@ impl AgentDelivery {
         Ok(group.map(|group| compose(pool, provider, instance_id, group)).unwrap_or_default())
     }
 
-    /// Returns the scope of the replicas' addresses (loopback or private) and an explanation, if a
-    /// pool's machines probably cannot connect to those addresses.
+    /// If a pool's machines probably cannot connect to the replicas, returns whether the replicas'
+    /// addresses are loopback or private, and an explanation.
     pub fn doubt(&self, pool: &PoolSpec, provider: &ProviderSpec) -> Option<(Reach, String)> {
         // A cloud API at a loopback address is an emulator. Its machines run on this host, so they
         // can reach the replicas.
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn locally_generated_join_key_is_valid_only_for_single_replica() {
+    fn locally_generated_key_for_agent_credentials_is_unusable_with_several_replicas() {
         for (key_is_local, replicas, expected) in
             [(true, 1, true), (true, 3, false), (false, 3, true)]
         {

@@ -20,11 +20,11 @@ pub(crate) const OPTIONAL_ZONE: &str = "optional_zone";
 /// One location where a pool's next machine can be launched.
 #[derive(Clone)]
 pub struct Place<'a> {
-    /// The pool.
+    /// The pool's configuration.
     pub pool: &'a PoolSpec,
-    /// The pool's entry for the provider.
+    /// The pool's settings for this provider.
     pub entry: &'a PoolProvider,
-    /// The provider.
+    /// The provider's configuration.
     pub provider: &'a ProviderSpec,
     /// The region. Empty lets the provider choose.
     pub region: String,
@@ -38,29 +38,29 @@ pub struct Place<'a> {
     pub is_full: bool,
 }
 
-/// Why a pool's provider entry has no launch location.
+/// Why a pool has no region or zone to launch in at one of its providers.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NoPlace {
     /// The provider needs a zone, but has listed none that offers the instance type.
     NoZoneOffered,
-    /// None of the pool's zones is in the entry's regions.
+    /// None of the pool's zones is in the regions that the pool uses at this provider.
     ZonesOutsideRegions,
     /// The reservation or the pool's `single_zone` setting excludes this provider entry. The string
     /// gives the reason.
     Excluded(String),
 }
 
-/// The inputs that determine the launch locations of one of a pool's provider entries.
+/// The inputs that determine the regions and zones in which a pool can launch at one provider.
 pub struct Places<'a> {
-    /// The pool.
+    /// The pool's configuration.
     pub pool: &'a PoolSpec,
-    /// The pool's entry for the provider.
+    /// The pool's settings for this provider.
     pub entry: &'a PoolProvider,
-    /// The provider.
+    /// The provider's configuration.
     pub provider: &'a ProviderSpec,
     /// The provider's name for the instance type.
     pub native_type: &'a str,
-    /// The entry's reservation, if it has been read.
+    /// The state of the pool's capacity reservation at this provider, if it has been fetched.
     pub reading: Option<Arc<Reading>>,
 }
 
@@ -106,7 +106,8 @@ impl<'a> Places<'a> {
         Ok(places.collect())
     }
 
-    /// Returns the zones in which the entry's reservation is open, or `None` if they are unknown.
+    /// Returns the zones in which the pool's capacity reservation accepts launches, or `None` if
+    /// they are unknown.
     fn reserved_zones(&self, now: LogTime) -> Result<Option<Vec<String>>, NoPlace> {
         let Some(reading) = &self.reading else { return Ok(None) };
         let (mut zones, mut why) = (Vec::new(), None);
@@ -122,7 +123,8 @@ impl<'a> Places<'a> {
         }
     }
 
-    /// Returns the zones to try in a region, and whether they are configured or reserved zones.
+    /// Returns the zones to try in a region, and whether the configuration or a capacity
+    /// reservation requires those zones.
     fn zones_in(
         &self,
         region: &str,

@@ -54,7 +54,7 @@ fn every_allowed_zone_of_the_region_is_a_launch_candidate() {
 }
 
 #[test]
-fn single_zone_pool_without_a_configured_zone_launches_one_machine_before_the_others() {
+fn single_zone_pool_waits_for_its_first_launch_to_determine_the_zone() {
     let planned = plan("type: aws", "provider: c, single_zone: true", Vec::new(), 2);
     assert!(planned[0].is_empty() && planned[1].contains("first launch"), "{planned:?}");
 }

@@ -47,7 +47,7 @@ struct Zone {
     failing: bool,
 }
 
-/// The zone that a pool with `single_zone` stays in.
+/// The zone to which the `single_zone` setting confines a pool's launches.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Home {
     /// Whether the provider has confirmed the launch of a machine in this zone.
@@ -78,7 +78,8 @@ impl PlacementState {
                 || !entry.reservation.is_empty()
                 || options.into_iter().flatten().any(|key| key.starts_with("subnets."))
         };
-        // Scanning a large pool is slow, so it is done only if the instances affect the location.
+        // Scanning a large pool's instances is slow, so it is done only if they can affect where
+        // the next machine is launched.
         if pool.zones.len() > 1 || pool.providers.iter().any(has_choice) {
             fleet.instances_in_pool(&pool.name).for_each(|instance| state.add(instance));
         }
@@ -116,8 +117,8 @@ impl PlacementState {
         }
     }
 
-    /// Returns whether launches in a zone are refused or failing. Such a zone ranks last, because it
-    /// would otherwise always have the fewest machines.
+    /// Returns whether launches in a zone are refused or failing. Such a zone is tried last,
+    /// because balancing by machine count would keep choosing it.
     pub(super) fn avoids(&self, zone: &str) -> bool {
         self.zones.get(zone).is_some_and(|zone| zone.failing || zone.refused > zone.launched)
     }

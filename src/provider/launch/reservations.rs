@@ -14,7 +14,7 @@ use crate::{ProviderError, Reservation};
 const REFRESH_MS: u64 = 20_000;
 /// Age after which cached reservation data is ignored.
 const STALE_MS: u64 = 600_000;
-/// Timeout for a query, during which launches wait.
+/// Timeout for querying a provider for a capacity reservation. Launches wait for the query.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum time that a new machine must have for booting and running jobs before it is drained for
 /// the end of its reservation.
@@ -37,8 +37,8 @@ pub struct Reservations(Mutex<BTreeMap<String, Cached>>);
 type Cached = (LogTime, Option<Arc<Reading>>);
 
 impl Reservations {
-    /// Awaits `query`, unless the reservation was queried recently. A failure keeps the cached
-    /// result.
+    /// Refreshes a cached capacity reservation by awaiting `query`, unless it was queried recently.
+    /// A failure keeps the cached result.
     pub async fn refresh(
         &self,
         id: &str,
@@ -58,8 +58,10 @@ impl Reservations {
                 let reading = (!found.is_empty()).then(|| Arc::new(Reading { at: now, found }));
                 cache().insert(id.to_owned(), (now, reading));
             }
-            Ok(Err(error)) => tracing::warn!(reservation = id, %error, "cannot read a reservation"),
-            Err(_) => tracing::warn!(reservation = id, "timed out reading a reservation"),
+            Ok(Err(error)) => {
+                tracing::warn!(reservation = id, %error, "cannot read a capacity reservation")
+            }
+            Err(_) => tracing::warn!(reservation = id, "timed out reading a capacity reservation"),
         }
     }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::power::ManagementController;
 use crate::{Machine, MachineLocation, MachineState, catalogue::abstract_type};
 
-/// The content of a host's claim file, which identifies the instance that uses the host.
+/// The content of a host's claim file, which marks the host as allocated to one instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Claim {
     /// The instance ID of the launch request.
@@ -17,21 +17,22 @@ pub(super) struct Claim {
     pub(super) order: String,
     #[serde(default)]
     pub(super) claimed_at_ms: u64,
-    /// The leader session that made the claim.
+    /// The session ID of the leader that allocated the host.
     #[serde(default)]
     pub(super) session: u64,
     #[serde(default)]
     pub(super) labels: BTreeMap<String, String>,
 }
 
-/// The claim status that a host reports.
+/// The allocation status that a host reports over SSH.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct HostReport {
-    /// The host's current claim. A manually written claim has an empty `order`.
+    /// The host's current allocation. If an operator wrote the claim file by hand, `order` is
+    /// empty.
     pub(super) claim: Option<Claim>,
-    /// Whether the host is being released.
+    /// Whether the host is being released for reuse, after its instance was terminated.
     pub(super) leaving: bool,
-    /// The error that is blocking the release, if any.
+    /// The error that prevents the host from being released for reuse, if any.
     pub(super) failed: Option<String>,
     pub(super) ended: Vec<Claim>,
 }
@@ -49,7 +50,8 @@ impl HostReport {
                 "failed" => report.failed = Some(rest.to_owned()),
                 "ended" => report.ended.extend(serde_json::from_str::<Claim>(rest)),
                 "end" => {
-                    // The claim may have ended while the script was printing its report.
+                    // The host may have been released while it printed its status, so the same
+                    // allocation can appear as both current and ended.
                     let ended = report.ended.iter().map(|one| &one.order);
                     let has_ended = ended
                         .into_iter()
@@ -80,7 +82,7 @@ pub(super) struct Host {
     pub(super) spec: StaticHost,
     pub(super) controller: Option<ManagementController>,
     pub(super) known: Mutex<HostStatus>,
-    /// Set while this replica is claiming the host for a launch.
+    /// Set while this replica is allocating the host to a launch.
     pub(super) is_reserved: AtomicBool,
 }
 
@@ -114,7 +116,7 @@ impl Host {
         MachineLocation::new(machine, self.spec.topology.split('/'), &self.spec.nvlink_domain)
     }
 
-    /// Returns the machine that represents a current or past claim on this host.
+    /// Returns the machine that represents a current or past allocation of this host.
     pub(super) fn machine(&self, claim: Claim, state: MachineState, region: &str) -> Machine {
         Machine {
             id: claim.order.clone(),
@@ -140,9 +142,9 @@ impl Host {
 mod tests {
     use super::*;
 
-    /// A truncated report could make a claimed host appear free.
+    /// Truncated status output could make an allocated host appear free.
     #[test]
-    fn static_host_status_output_is_parsed_only_if_it_has_the_end_marker() {
+    fn static_host_status_output_is_parsed_if_complete_and_rejected_if_truncated() {
         let claim = r#"navarch claim {"order":"i-1","labels":{"a":"b"}}"#;
         assert_eq!(HostReport::read(claim), None);
         let whole = HostReport::read(&format!("Welcome!\n{claim}\nnavarch leaving\nnavarch end\n"))

@@ -31,15 +31,16 @@ const RECENT: Duration = Duration::from_secs(5);
 const OFFER_AGE: Duration = Duration::from_secs(600);
 /// Time that a host has to become reachable after it is powered on.
 const BOOT_TIME: Duration = Duration::from_secs(900);
-/// Maximum age of a launch request that may claim a host. Hosts keep records of released claims for
-/// two days.
+/// Maximum age of a launch request that may still be allocated a host. Hosts remember past
+/// allocations for two days.
 const MAX_REQUEST_AGE: Duration = Duration::from_secs(40 * 3_600);
 
 /// The provider for a fixed set of existing hosts.
 pub(crate) struct StaticProvider {
     rack: Rack,
     wipe_command: String,
-    /// Launches whose claim got no response, mapped to the index of the target host.
+    /// The launches whose attempt to allocate a host got no response, each with the index of that
+    /// host.
     lost: Mutex<HashMap<String, usize>>,
     /// Hosts powered on for a launch, with the launch's instance ID and the power-on time.
     woken: Mutex<HashMap<String, (String, Instant)>>,
@@ -78,7 +79,7 @@ impl StaticProvider {
     }
 
     /// Validates a launch request and returns the hosts that match its type and zone.
-    fn fitting(&self, order: &Order, spec: &OrderSpec) -> Result<Vec<&Host>, ProviderError> {
+    fn matching_hosts(&self, order: &Order, spec: &OrderSpec) -> Result<Vec<&Host>, ProviderError> {
         let is_plain = |one: u8| one.is_ascii_alphanumeric() || b"-_".contains(&one);
         if order.instance_id.is_empty() || !order.instance_id.bytes().all(is_plain) {
             let message =
@@ -108,8 +109,9 @@ impl StaticProvider {
         Ok(fitting)
     }
 
-    /// Resolves an earlier claim attempt that got no response, by polling its host.
-    async fn settle(&self, order: &str) -> Result<(), ProviderError> {
+    /// If an earlier attempt to allocate a host to this launch got no response, polls that host to
+    /// learn the result.
+    async fn resolve_lost_claim(&self, order: &str) -> Result<(), ProviderError> {
         let lost = || self.lost.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(host) = lost().get(order).and_then(|at| self.rack.hosts.get(*at)) else {
             return Ok(());
@@ -129,7 +131,7 @@ impl StaticProvider {
         }
     }
 
-    /// Tries to claim `host` for a launch. Another launch may have claimed it first.
+    /// Tries to allocate `host` to a launch. Another launch may have taken the host first.
     async fn claim(
         &self,
         host: &Host,
@@ -146,15 +148,15 @@ impl StaticProvider {
         let document = document(&claim);
         let action = Action::Claim { order, document: &document, user_data: &spec.user_data };
         match self.rack.run_action(host, action).await {
-            // An unreachable host is marked as such, so the caller's next attempt chooses another
-            // one.
+            // A failure to connect is not an error here: the host is now marked as unreachable, so
+            // the next attempt chooses another host.
             Ok(_) | Err(TransportError::NotSent(_)) => Ok(()),
             Err(TransportError::Lost(why)) => {
                 let at = self.rack.hosts.iter().position(|one| std::ptr::eq(one, host));
                 let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
                 lost.extend(at.map(|at| (order.to_owned(), at)));
                 Err(ProviderError::Ambiguous(format!(
-                    "lost the connection while claiming host {}: {why}",
+                    "lost the SSH connection while allocating host {}: {why}",
                     host.name()
                 )))
             }
@@ -227,8 +229,8 @@ impl StaticProvider {
 impl Provider for StaticProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
         let (id, spec) = (order.instance_id.as_str(), order.spec()?);
-        let fitting = self.fitting(order, &spec)?;
-        self.settle(id).await?;
+        let fitting = self.matching_hosts(order, &spec)?;
+        self.resolve_lost_claim(id).await?;
         let mut is_fresh = self.rack.take_over(session).await;
         self.rack.poll_all(RECENT).await;
         if self.rack.find(id).is_some()
@@ -244,7 +246,7 @@ impl Provider for StaticProvider {
             }
             if is_older(id, MAX_REQUEST_AGE, &self.rack.clock) {
                 let message =
-                    "the launch request is too old to resend, and no host is claimed for it";
+                    "the launch request is too old to resend, and no host is allocated to it";
                 return Err(ProviderError::Invalid(message.to_owned()));
             }
             let Some(reservation) = self.rack.choose(&fitting, id) else {
@@ -285,8 +287,8 @@ impl Provider for StaticProvider {
         if machine.state == MachineState::Terminated {
             return Ok(Termination::Gone);
         }
-        // The claim is identified by the machine's name, which is always the instance ID. The
-        // machine ID may differ from it if one launch claimed two hosts.
+        // The allocation to release is identified by the machine's name, which is always the
+        // instance ID. The machine ID may differ if one launch was allocated two hosts.
         let order = machine.name.as_str();
         let action = Action::Release { order, wipe_command: &self.wipe_command };
         let report =

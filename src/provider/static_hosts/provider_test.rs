@@ -136,7 +136,7 @@ async fn listing_machines_fails_while_any_static_host_is_unreachable() {
         );
         assert!(leader.terminate("i-1", 1).await.is_err());
     }
-    // Other hosts can still be claimed.
+    // Launches can still use the other hosts.
     let other = leader.order(&order("i-2"), 1).await.unwrap();
     assert_ne!(other.ssh_port, machine.ssh_port);
     spec.hosts[at].out_of_service = true;
@@ -152,7 +152,7 @@ async fn launch_that_reserved_two_static_hosts_keeps_the_host_reserved_last() {
     let first = provider(&spec).order(&order("i-1"), 1).await.unwrap();
     let at = racks.hosts.iter().position(|host| Some(host.port) == first.ssh_port).unwrap();
     racks.hosts[at].stop();
-    // A new leader cannot know that this launch already claimed a host.
+    // A new leader cannot know that this launch was already allocated a host.
     let second = provider(&spec).order(&order("i-1"), 2).await.unwrap();
     assert_ne!(second.ssh_port, first.ssh_port);
     racks.hosts[at].start().await;
@@ -179,7 +179,7 @@ impl Controller {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let system = async |State(Self(requests)): State<Self>, headers: HeaderMap| {
-            // The header encodes `navarch:secret`.
+            // The Basic authentication header encodes `navarch:secret`.
             if headers.get("authorization").is_none_or(|it| it != "Basic bmF2YXJjaDpzZWNyZXQ=") {
                 return Err(StatusCode::UNAUTHORIZED);
             }

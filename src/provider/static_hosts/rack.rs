@@ -19,9 +19,9 @@ use crate::{Machine, MachineState, ProviderError};
 
 /// Maximum number of hosts that are polled concurrently.
 const MAX_CONCURRENT_POLLS: usize = 32;
-/// Limits on the attempts and time that a new leader spends on an unreachable host before it
-/// launches on the others.
+/// How many times a new leader polls an unreachable host before it launches on the other hosts.
 const TAKE_OVER_TRIES: usize = 8;
+/// How long a new leader polls an unreachable host before it launches on the other hosts.
 const TAKE_OVER_TIME: Duration = Duration::from_secs(15);
 /// Maximum number of hosts named in an error message.
 const MAX_HOSTS_IN_ERROR: usize = 3;
@@ -34,11 +34,11 @@ pub(super) struct Rack {
     pub(super) region: String,
     /// When all hosts were last polled.
     pub(super) polled_at: Mutex<Option<Instant>>,
-    /// The leader session of the most recent launch.
+    /// The leader's session ID at the most recent launch, which is used to detect a leader change.
     pub(super) session: tokio::sync::Mutex<u64>,
 }
 
-/// A guard that reserves a host while this replica claims it, so that concurrent launches choose
+/// A guard that reserves a host while this replica allocates it, so that concurrent launches choose
 /// other hosts.
 pub(super) struct HostReservation<'a> {
     pub(super) host: &'a Host,
@@ -59,8 +59,9 @@ impl Rack {
         action: Action<'_>,
     ) -> Result<HostReport, TransportError> {
         let answer = self.ssh.run(&host.spec, &action.script()).await.and_then(|stdout_text| {
-            HostReport::read(&stdout_text)
-                .ok_or_else(|| TransportError::Lost("the host's response was truncated".to_owned()))
+            HostReport::read(&stdout_text).ok_or_else(|| {
+                TransportError::Lost("the host's status output was truncated".to_owned())
+            })
         });
         let mut known = host.known();
         match &answer {
@@ -72,7 +73,8 @@ impl Rack {
         answer
     }
 
-    /// Polls all hosts for their claims, unless the last poll is more recent than `since`.
+    /// Polls all hosts for their allocation status, unless the last poll is more recent than
+    /// `since`.
     pub(super) async fn poll_all(&self, since: Duration) {
         let mut polled_at = self.polled_at.lock().await;
         let now = self.clock.now();
@@ -81,16 +83,17 @@ impl Rack {
         }
         futures::stream::iter(&self.hosts)
             .for_each_concurrent(MAX_CONCURRENT_POLLS, async |host| {
-                // The error is recorded in the host's cached status.
+                // A failed poll is ignored here, because its error is recorded in the host's cached
+                // status.
                 let _ = self.run_action(host, Action::Status).await;
             })
             .await;
         *polled_at = Some(now);
     }
 
-    /// Polls the hosts for claims made by earlier leaders, once per leadership term. Returns `true`
-    /// if this call polled the hosts. Failed polls are retried, because missing a claim could make
-    /// one launch claim a second host.
+    /// Polls the hosts for allocations made by earlier leaders, once per leadership term. Returns
+    /// `true` if this call polled the hosts. Failed polls are retried, because a missed allocation
+    /// could give one launch a second host.
     pub(super) async fn take_over(&self, session: u64) -> bool {
         let mut known = self.session.lock().await;
         if *known == session {
@@ -117,7 +120,7 @@ impl Rack {
     /// # Errors
     /// Fails with the names of the unreachable hosts.
     pub(super) fn check_all_reachable(&self) -> Result<(), ProviderError> {
-        unreachable_error(&self.silent())
+        unreachable_error(&self.unreachable_hosts())
     }
 
     /// Checks that every host either responded to its last poll or is powered off. Listings may
@@ -126,7 +129,7 @@ impl Rack {
     /// # Errors
     /// Fails with the names of the unreachable hosts that may be powered on.
     pub(super) async fn check_running_hosts_reachable(&self) -> Result<(), ProviderError> {
-        let silent = self.silent().into_iter().map(async |(host, why)| {
+        let silent = self.unreachable_hosts().into_iter().map(async |(host, why)| {
             let Some(controller) = &host.controller else { return Some((host, why)) };
             match controller.is_off().await {
                 Ok(is_off) => (!is_off).then_some((host, why)),
@@ -138,15 +141,15 @@ impl Rack {
     }
 
     /// Returns the unreachable hosts with their errors.
-    fn silent(&self) -> Vec<(&Host, String)> {
+    fn unreachable_hosts(&self) -> Vec<(&Host, String)> {
         let silent =
             self.hosts.iter().filter_map(|host| Some((host, host.known().poll_error.clone()?)));
         silent.collect()
     }
 
-    /// Returns all machines by ID, based on the cached host statuses. If one launch claimed two
-    /// hosts, the later leader's claim gets the ID. The earlier claim is listed as a separate,
-    /// orphaned machine.
+    /// Returns all machines by ID, based on the cached host statuses. If two leaders allocated
+    /// different hosts to one launch, the later leader's host gets the ID. The other host is listed
+    /// as a separate, orphaned machine.
     pub(super) fn machines(&self) -> BTreeMap<String, (&Host, Machine)> {
         let mut claims = Vec::new();
         for host in &self.hosts {
@@ -198,7 +201,7 @@ impl Rack {
                 self.run_action(host, Action::Status).await
             {
                 let message = format!(
-                    "host {}, which is claimed as machine {id}, does not respond: {why}",
+                    "host {}, which is in use as machine {id}, does not respond: {why}",
                     host.name()
                 );
                 return Err(ProviderError::Unanswered(message));
@@ -254,7 +257,7 @@ fn unreachable_error(silent: &[(&Host, String)]) -> Result<(), ProviderError> {
     )))
 }
 
-/// Serializes a claim for the host's claim file.
+/// Serializes the content of the file that marks a host as allocated.
 pub(super) fn document(claim: &Claim) -> String {
     // Serializing strings, numbers and a string map cannot fail.
     serde_json::to_string(claim).unwrap_or_default()

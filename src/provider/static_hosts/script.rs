@@ -7,12 +7,13 @@ use crate::user_data::{File, INSTALL_PATH};
 const HOST: &str = include_str!("host.sh");
 const STOP_AGENT: &str = include_str!("stop_agent.sh");
 
-/// An operation to run on a host. After each one, the host reports its claim status.
+/// An operation to run on a host. After each one, the host reports its allocation status.
 #[derive(Clone, Copy)]
 pub(super) enum Action<'a> {
-    /// Only reports the claim status.
+    /// Only reports whether the host is allocated, and to which instance.
     Status,
-    /// Claims the host for `order` if it is free, and runs the user data.
+    /// Allocates the host, if it is free, to the instance whose ID is `order`, and runs the user
+    /// data.
     Claim { order: &'a str, document: &'a str, user_data: &'a str },
     /// Stops what the launch started, runs the wipe command and frees the host.
     Release { order: &'a str, wipe_command: &'a str },

@@ -14,12 +14,13 @@ use crate::call_kind::quote;
 
 /// Timeout for one SSH command, including connection setup.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Maximum size of a host's output in bytes. It holds the current claim and the claims released in
-/// the last two days.
+/// Maximum size of a host's output in bytes. The output lists the host's current allocation and
+/// those released in the last two days.
 const ANSWER_LIMIT: usize = 1024 * 1024;
 
 /// The remote command. It has its own timeout, because killing the SSH client does not stop it. A
-/// non-root user runs it with `sudo`, unless `NAVARCH_CLAIMS` overrides the claims directory.
+/// non-root user runs it with `sudo`, unless `NAVARCH_CLAIMS` overrides the directory of the host's
+/// allocation records.
 const REMOTE: &str = r#"sh -c 'exec $([ "$(id -u)" = 0 ] || [ -n "$NAVARCH_CLAIMS" ] || echo sudo -n) timeout -s KILL 50 sh -s'"#;
 
 /// Marker that the SSH client prints after authenticating. A failure before this marker had no

@@ -1,4 +1,4 @@
-//! Test hosts. Each is a separate local `sshd` with a separate claims directory.
+//! Test hosts. Each is a separate local `sshd` with its own directory of allocation records.
 
 use std::{
     collections::BTreeMap,
@@ -73,7 +73,7 @@ impl Sshd {
         }
     }
 
-    /// Returns the path of a file in this host's claims directory.
+    /// Returns the path of a file in this host's directory of allocation records.
     pub(super) fn claims(&self, file: &str) -> PathBuf {
         self.folder.join("claims").join(file)
     }

@@ -174,8 +174,8 @@ impl Api {
             }
         }
         let message = format!(
-            "the list of {kind} expired {LIST_ATTEMPTS} times before its last page was read; check \
-             the API server's load"
+            "the pagination token for the list of {kind} expired {LIST_ATTEMPTS} times before the \
+             last page was read; check the API server's load"
         );
         Err(SchedulerError::Failed(message))
     }
@@ -224,7 +224,7 @@ fn target(path: &[&str], query: &[(&str, &str)]) -> Result<String, SchedulerErro
     }
     // Only the path and the query are used. `kube` prepends the server's URL.
     let mut url = Url::parse("http://localhost").map_err(|error| invalid_request(&error))?;
-    // This never fails: every HTTP URL has a path.
+    // Getting the path segments cannot fail, because every HTTP URL has a path.
     if let Ok(mut segments) = url.path_segments_mut() {
         segments.pop_if_empty().extend(path);
     }

@@ -20,7 +20,8 @@ use crate::SchedulerError;
 
 /// The interval between list requests if Navarch lacks the permission to watch.
 const LIST_PAUSE: Duration = Duration::from_secs(4);
-/// The interval at which a forbidden watch or an unavailable optional collection is tried again.
+/// The retry interval after the API server has forbidden a watch, or an optional resource type is
+/// unavailable.
 const RECHECK: Duration = Duration::from_secs(180);
 /// The minimum and maximum retry delay. The delay doubles with each consecutive failure.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -33,8 +34,8 @@ pub(super) struct Entry<T> {
     /// The namespace and the name, or only the name of a cluster-scoped object.
     pub key: String,
     pub version: String,
-    /// The earliest resource version since which no significant change can have occurred. See
-    /// [`Source::is_significant`].
+    /// The resource version since which the object has had no change that matters to the cache's
+    /// reader, as defined by [`Source::is_significant`].
     pub stable_since: String,
     pub object: Arc<T>,
 }
@@ -57,8 +58,8 @@ pub(super) struct Source<T> {
     pub collection: Collection,
     /// Whether it is normal for the cluster to lack this resource type, or to forbid listing it.
     pub is_optional: bool,
-    /// Returns whether an update from the first object to the second resets
-    /// [`Entry::stable_since`].
+    /// Returns whether the change from an old object (first argument) to its new version matters to
+    /// the cache's reader. Such a change resets [`Entry::stable_since`].
     pub is_significant: fn(&T, &T) -> bool,
 }
 
@@ -185,7 +186,8 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Updater<T> {
                 _ if started < watch_from => backoff.max(LIST_PAUSE),
                 _ => backoff,
             };
-            // An expired resource version is routine, so readers wait for the new list.
+            // An expired resource version is routine, so it is not reported as an error. Readers
+            // wait until the objects have been listed again.
             let is_expired = failure.status == Some(StatusCode::GONE);
             self.set(if is_expired { Status::Loading } else { Status::Failed(failure.error) });
             clock.sleep(pause).await;

@@ -95,8 +95,8 @@ struct SlicePool {
     generation: i64,
 }
 
-/// Returns the slices with the highest generation of their pool. The others are being replaced.
-/// Source: `ResourcePool` in the Kubernetes API reference.
+/// Returns the resource slices with the highest generation of their device pool. Older slices are
+/// being replaced. Source: `ResourcePool` in the Kubernetes API reference.
 fn current(slices: &[Arc<Slice>]) -> impl Iterator<Item = &SliceSpec> {
     let specs = slices.iter().map(|slice| &slice.spec);
     let mut newest = HashMap::new();
@@ -145,7 +145,7 @@ impl Class {
     }
 }
 
-/// A cluster's claims and devices.
+/// A cluster's resource claims and devices under dynamic resource allocation.
 pub(super) struct Devices<'a> {
     claims: HashMap<(&'a str, &'a str), &'a Claim>,
     /// The driver of each `DeviceClass`, if the class's selector names a driver.
@@ -162,7 +162,7 @@ pub(super) struct Claimed {
     /// Whether the Pod is assumed to need a whole node, because a claim takes all devices of a
     /// class or an unknown number of devices.
     pub(super) is_exclusive: bool,
-    /// The class of each request, and whether the request takes all its devices.
+    /// The device class of each request, and whether the request takes all devices of that class.
     classes: Vec<(String, bool)>,
 }
 

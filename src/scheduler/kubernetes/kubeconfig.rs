@@ -28,7 +28,8 @@ pub(super) struct Settings {
     /// The configuration for `kube`, without a token or a credential plugin.
     pub config: Config,
     pub token: Token,
-    /// A digest of the files that are read only once, which changes if one of them is replaced.
+    /// A hash of the kubeconfig and the other files that are read only once, for detecting that one
+    /// of them has changed.
     pub digest: Vec<u8>,
 }
 

@@ -76,7 +76,8 @@ struct Metadata {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Annotations {
-    /// Set together with Navarch's taint. It remains if an operator removes the taint.
+    /// The reason for Navarch's cordon, which is set together with its taint. The annotation
+    /// remains if an operator removes the taint.
     #[serde(rename = "navarch.dev/reason")]
     reason: Option<String>,
     #[serde(rename = "navarch.dev/topology-labels")]
@@ -216,7 +217,8 @@ impl Node {
         }
     }
 
-    /// Returns the node's shape. The requests of its daemons are subtracted later.
+    /// Returns the node's resources, labels and taints. The requests of its daemon Pods are
+    /// subtracted later.
     fn shape(&self, devices: Option<&Devices<'_>>) -> NodeShape {
         let mut resources = self.status.allocatable.clone();
         if let Some(claimable) = devices.and_then(|devices| devices.of_node(&self.metadata.name)) {
@@ -316,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_protected_only_if_a_known_annotation_is_true() {
+    fn node_is_protected_from_scale_down_only_if_an_opt_out_annotation_is_true() {
         for name in
             ["cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt"]
         {

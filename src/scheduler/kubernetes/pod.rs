@@ -222,8 +222,8 @@ impl Pod {
         if fixed || !(is_disposable || RESCHEDULING_OWNERS.contains(&owner)) {
             return Role::RunToCompletion;
         }
-        // A Pod that tolerates the taint would return after each eviction. Karpenter also skips
-        // such Pods.
+        // A Pod that tolerates Navarch's cordon taint is not evicted, because it would return to
+        // the node each time. Karpenter also skips such Pods.
         let returns =
             !owner.is_empty() && self.spec.tolerations.iter().any(|one| one.covers(&our_taint()));
         if returns && !self.has_devices() { Role::NodeBound } else { Role::Reschedulable }
@@ -273,7 +273,8 @@ impl Pod {
             let limit_ms = self.spec.active_deadline_seconds?.saturating_mul(1_000);
             Some(started?.saturating_add(limit_ms))
         };
-        // An end time in the past is dropped, because the Pod is overdue.
+        // An expected end time that has already passed is omitted, because the Pod is still
+        // running.
         let ends_by_ms = deleted_by_ms.or_else(deadline_ms).filter(|at| *at > now_ms);
         let is_work = is_leaving || self.is_always_work() || self.is_still_protected(now_ms);
         is_work.then(|| Work { id: self.id(), ends_by_ms, ..Work::default() })

@@ -164,7 +164,7 @@ fn do_not_disrupt_annotation_with_a_duration_protects_a_pod_until_the_duration_e
 }
 
 #[tokio::test]
-async fn graceful_drain_does_not_evict_a_pod_that_is_still_protected() {
+async fn graceful_drain_does_not_evict_a_pod_before_its_do_not_disrupt_duration_elapses() {
     use crate::{Eviction, Scheduler as _};
     let metadata = json!({
         "namespace": "web", "name": "one", "annotations": { "karpenter.sh/do-not-disrupt": "1h" },

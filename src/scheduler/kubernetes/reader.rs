@@ -44,10 +44,11 @@ pub(super) struct Reader {
     claims: Cache<Claim>,
     slices: Cache<Slice>,
     classes: Cache<Class>,
-    /// The nodes whose cached version may predate a write, and the number of such writes.
+    /// The nodes that Navarch has modified and whose cached copy may be outdated, each with the
+    /// number of writes.
     written: Mutex<BTreeMap<String, u64>>,
-    /// The cordoned nodes whose Pods are all cached, and the [`Entry::stable_since`] for which that
-    /// was confirmed. The lock also serializes reads.
+    /// The cordoned nodes for which the Pod cache was verified against the API server, each with
+    /// the node's [`Entry::stable_since`] at that time. The lock also serializes reads.
     confirmed: tokio::sync::Mutex<BTreeMap<String, String>>,
 }
 
@@ -72,7 +73,8 @@ impl Reader {
         }
     }
 
-    /// Records that a write to `node` has ended. A write that failed may also have taken effect.
+    /// Marks the cached copy of `node` as possibly outdated after a write. A failed write counts
+    /// too, because it may have taken effect.
     pub(super) fn record_write(&self, node: &str) {
         *self.written().entry(node.to_owned()).or_default() += 1;
     }

@@ -22,7 +22,8 @@ pub(super) fn build(
     let mut nodes: Vec<SchedulerNode> = nodes.iter().map(|node| node.describe(devices)).collect();
     let names = nodes.iter().enumerate().map(|(index, node)| (node.name.clone(), index));
     let names: HashMap<String, usize> = names.collect();
-    // Pods with the same owner and equal requirements are counted together, under one reason.
+    // Pending Pods with the same owner and equal requirements are counted together, with the first
+    // Pod's pending reason.
     let mut pending: BTreeMap<WaitingWork, (u32, String)> = BTreeMap::new();
     for pod in pods {
         if pod.spec.node_name.is_empty() {

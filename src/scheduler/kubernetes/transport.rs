@@ -32,7 +32,8 @@ const SHORTEST_WAIT: Duration = Duration::from_secs(1);
 pub(super) struct Transport {
     config: Config,
     token: Token,
-    /// The client, and the credential plugin's certificate that it presents.
+    /// The `kube` client, and the client certificate from a credential plugin that it was built
+    /// with.
     client: Mutex<Option<(Client, Option<Arc<ClientCertificate>>)>>,
     pub clock: Clock,
     pub timeout: Duration,
@@ -169,7 +170,8 @@ impl Transport {
 fn bearer(token: &SecretString) -> Result<HeaderValue, SchedulerError> {
     let header = HeaderValue::try_from(format!("Bearer {}", token.expose_secret()));
     let mut header = header.map_err(|_| {
-        let message = "the token contains a line break or another control character; correct it";
+        let message =
+            "the Kubernetes token contains a line break or another control character; correct it";
         SchedulerError::Refused(message.to_owned())
     })?;
     header.set_sensitive(true);

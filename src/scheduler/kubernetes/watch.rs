@@ -49,8 +49,8 @@ pub(super) struct Collection {
 /// An object of type `T`, and the metadata that identifies it and its version.
 pub(super) struct Object<T> {
     pub metadata: ObjectMeta,
-    /// A decoding error is kept here, because `kube` would log the whole response, and Pods may
-    /// contain secrets.
+    /// The decoded object or its decoding error. The error is hidden from `kube`, which would log
+    /// the whole response, and Pods may contain secrets.
     pub content: Result<Arc<T>, SchedulerError>,
 }
 

@@ -149,7 +149,8 @@ impl Api {
         let path = [&["slurm", &version][..], path].concat();
         let reply = self.send(method, &path, body).await?;
         if reply.status == StatusCode::NOT_FOUND {
-            // Slurm was upgraded and dropped this version, so the next call negotiates again.
+            // Slurm was upgraded and no longer serves the API version in use, so the next call
+            // negotiates a version again.
             self.version.store(0, Ordering::Relaxed);
             let message = format!("slurmrestd no longer supports API version {version}");
             return Err(SchedulerError::Failed(message));
@@ -207,7 +208,7 @@ impl Api {
         let token = credential.token(user, clock.wall_ms(), environment);
         let token = token.map_err(SchedulerError::Refused)?;
         let mut url = self.server.clone();
-        // This never fails, because every HTTP URL has a path.
+        // Getting the path segments cannot fail, because every HTTP URL has a path.
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
         }
@@ -244,7 +245,8 @@ async fn decode_list<T>(reply: Reply, kind: &str) -> Result<Vec<T>, SchedulerErr
 where
     T: DeserializeOwned + Send + 'static,
 {
-    // Decoding megabytes of JSON would block other tasks on this thread.
+    // The response is decoded on a blocking thread, because megabytes of JSON would stall other
+    // async tasks.
     let read = task::spawn_blocking(move || decode::<Listing<T>>(&reply)).await;
     let list = read.map_err(|error| SchedulerError::Failed(error.to_string()))??;
     match (list.items, list.errors.first()) {
@@ -295,7 +297,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slurm_api_version_is_parsed_only_from_the_nodes_endpoint_path() {
+    fn slurm_api_version_is_parsed_from_the_node_list_url_and_other_urls_are_ignored() {
         assert_eq!(version_of("/slurm/v0.0.42/nodes/"), Some(42));
         assert_eq!(version_of("/slurm/v0.0.45/nodes"), Some(45));
         for other in ["/slurm/v0.0.42/node/{node_name}", "/slurmdb/v0.0.42/nodes/", "/slurm/nodes"]

@@ -91,11 +91,12 @@ pub(super) struct Job {
     node_count: Number,
     #[serde(default)]
     required_nodes: String,
-    /// Up to API v0.0.44, `none` means that the job needs exclusive nodes.
+    /// The job's node sharing mode, up to API v0.0.44. `none` means that the job needs exclusive
+    /// nodes.
     #[serde(default)]
     shared: Value,
-    /// The announced successor of `shared`, which Slurm 26.05.3 does not send yet. Source of the
-    /// values: `job_exclusive_display_string`.
+    /// The job's node exclusivity mode, which is announced to replace `shared`. Slurm 26.05.3 does
+    /// not send it yet. Source of the values: `job_exclusive_display_string`.
     #[serde(default)]
     exclusive: Value,
     #[serde(default)]

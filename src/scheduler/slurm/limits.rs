@@ -86,8 +86,8 @@ pub(super) struct Limits {
     pub(super) licenses: Arc<[License]>,
     pub(super) reservations: Arc<[Reservation]>,
     pub(super) qos: QosUsage,
-    /// The licenses of the running jobs, by name. A job can start between the requests for jobs and
-    /// for licenses, so Slurm's own count could include a job that is listed as pending.
+    /// The number of licenses that running jobs use, by name. Slurm's own count is not used,
+    /// because it could include a job that started after it was listed as pending.
     pub(super) used_licenses: HashMap<String, u64>,
 }
 
@@ -136,7 +136,7 @@ impl Limits {
         self.qos = usage;
     }
 
-    /// Applies the limits to a pending job.
+    /// Applies Slurm's partition, reservation, license and QOS limits to a pending job.
     pub(super) fn apply(&self, job: &Job, work: &mut WaitingWork) {
         if work.not_for_machines.is_none() {
             work.not_for_machines = self.reservation(job).or_else(|| self.restrict(job, work));

@@ -225,14 +225,15 @@ impl Scheduler for Slurm {
         }
     }
 
-    /// Sets the node down at the deadline, because Slurm cannot move a running job. Slurm then
-    /// requeues the jobs that allow it.
+    /// Sets the node down at the drain deadline, because Slurm cannot move a running job. Slurm
+    /// then requeues the jobs that allow it.
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
         if eviction == Eviction::Graceful {
             return Ok(());
         }
         match self.node(node).await? {
-            // The existing reason is kept, even if an operator set it.
+            // The node keeps its drain reason when it is set down, even if an operator wrote that
+            // reason.
             Some(current) if current.is_held() && !current.is_down() => {
                 self.set_down(node, &current.reason).await
             }

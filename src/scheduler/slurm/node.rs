@@ -43,8 +43,8 @@ const AUTOMATIC_REASONS: [&str; 20] = [
     "Could not unpack gres data",
 ];
 
-/// The reasons that follow a name such as `gres/gpu` after an invalid registration. Source:
-/// `src/interfaces/gres.c` in Slurm 26.11.
+/// The drain reasons that Slurm sets, after a resource name such as `gres/gpu`, when a node
+/// registers with invalid generic resources. Source: `src/interfaces/gres.c` in Slurm 26.11.
 const GRES_REASONS: [&str; 5] = [
     "count too low",
     "count reported lower than configured",

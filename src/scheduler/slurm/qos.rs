@@ -147,7 +147,8 @@ impl QosUsage {
 
     /// Returns the quotas of a pending job.
     pub(super) fn quotas(&self, job: &Job, partition_qos: &str) -> Vec<Quota> {
-        // A job that names several QOS may run in any of them.
+        // No limit is applied unless the job names exactly one known QOS, because a job that names
+        // several may run in any of them.
         if !self.all.contains_key(&job.qos) {
             return Vec::new();
         }

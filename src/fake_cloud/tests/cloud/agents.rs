@@ -197,7 +197,8 @@ async fn simulated_agents_register_and_send_heartbeats_and_reports() {
     let labels = &node.metadata.as_ref().unwrap().labels;
     assert_eq!((labels["pool"].as_str(), labels["navarch.instance"].as_str()), ("p", "i-1"));
     assert_eq!((node.provider.as_str(), node.gpus.len()), ("mine", 1));
-    // The first gap is skipped because it is a random fraction of the interval.
+    // The gap between the first two heartbeats is not checked, because it is a random fraction of
+    // the interval.
     for pair in received.heartbeats[1..].windows(2) {
         let interval = (pair[1].1 - pair[0].1).as_secs_f64();
         // The interval is 10 s. The tolerance covers 5% jitter and the test clock's coarse steps.

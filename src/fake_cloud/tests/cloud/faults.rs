@@ -45,7 +45,7 @@ async fn launch_delayed_by_injected_fault_completes_after_the_delay_or_when_retr
         assert_eq!(cloud.order(key, &body("p", "l4-1x")).await.error(), (500, "internal"));
     }
     assert_eq!(live(&cloud).await, 0);
-    // The retry executes immediately, because its key already has a delayed launch.
+    // A retry with the same idempotency key makes the delayed launch take effect immediately.
     assert_eq!(cloud.order("asked", &body("p", "l4-1x")).await.status, 201);
     assert_eq!(live(&cloud).await, 1);
     cloud.time.advance(Duration::from_secs(9)).await;

@@ -78,7 +78,8 @@ async fn rejected_requests_return_documented_status_and_error_codes() {
         let answer = cloud.send(Method::POST, "/v1/instances", &headers, text.to_owned()).await;
         assert_eq!(answer.error(), (422, "invalid_request"));
     }
-    // A rejected key can be reused, and `instance_type` is the only required field.
+    // The idempotency key of a rejected launch can be reused, and `instance_type` is the only
+    // required field.
     assert_eq!(cloud.order("b", &json!({"instance_type": "a10-1x"})).await.status, 201);
     assert_eq!(cloud.order("c", &body("p", "a10-1x")).await.error(), (403, "quota_exceeded"));
     assert_eq!(cloud.get("/v2").await.error(), (404, "not_found"));

@@ -81,7 +81,7 @@ impl Cloud {
 
     /// Stops the cloud gracefully. Returns its directory and clock for a restart.
     pub(crate) async fn stop(self) -> (Arc<TempDir>, Arc<FakeClock>) {
-        // Idle connections would delay the shutdown.
+        // The client is dropped first, because its idle connections would delay the shutdown.
         drop(self.client);
         self.stop.cancel();
         let time = Arc::clone(&self.time);

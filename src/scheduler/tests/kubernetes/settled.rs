@@ -43,7 +43,8 @@ impl Kubernetes {
         Self { watching: client(kubeconfig.clone(), Clock::system()).unwrap(), kubeconfig }
     }
 
-    /// Returns the first snapshot that equals that of a new client, which lists all objects.
+    /// Polls until the client's cached view of the cluster matches a fresh listing by a new client,
+    /// and returns that view.
     pub(crate) async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let attempt = async || {
             let listing = client(self.kubeconfig.clone(), Clock::system()).unwrap();

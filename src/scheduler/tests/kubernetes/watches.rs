@@ -59,7 +59,7 @@ impl Fixture {
         Self { proxy, time, scheduler }
     }
 
-    /// Returns a client with the bundled permissions whose five watches are open.
+    /// Returns a client that uses the bundled RBAC rules, once all five of its watches are open.
     async fn watching(cluster: &Cluster) -> Self {
         let fixture = Self::new(cluster, &cluster.token().await).await;
         fixture.snapshot().await;
