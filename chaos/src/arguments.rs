@@ -33,8 +33,8 @@ pub(crate) struct GlobalArguments {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run the real control plane in simulated time; each seed applies load and faults, recovers,
-    /// and checks invariants
+    /// Run the real control plane in simulated time, once per random seed; each run applies load
+    /// and faults, waits for recovery, and checks invariants
     Sim(runs::SimOptions),
     /// Generate an HTML report and a Markdown summary from a directory of run records
     Report(page::PageOptions),
@@ -44,7 +44,7 @@ pub(crate) enum Command {
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
-    /// Check a history file that a run wrote with --history
+    /// Rerun the consistency checks on the client calls that a run saved with --history
     Recheck {
         /// Path of the history file
         file: PathBuf,
@@ -78,7 +78,7 @@ pub(crate) enum BinaryCommand {
     Upgrade(runs::UpgradeOptions),
     /// Kill replicas at random while they form a group
     Formation {
-        /// Number of kills
+        /// Total number of times to kill a replica
         #[arg(long, default_value_t = 50)]
         kills: usize,
     },
@@ -131,10 +131,12 @@ pub(crate) enum BinaryCommand {
     /// Crash the leader at every controller step while the cloud returns ambiguous errors; checks
     /// for duplicate, leaked or wrongly terminated instances
     Steps {
-        /// Maximum number of crash points to test [default: all that are reached]
+        /// Maximum number of crash points (hooks before and after controller steps) to test
+        /// [default: all that are reached]
         #[arg(long)]
         points: Option<usize>,
-        /// How long to wait for crash points that have not been reached yet
+        /// How long to wait for a leader to reach the remaining crash points (hooks before and
+        /// after controller steps)
         #[arg(long, default_value = "10m", value_parser = duration)]
         limit: Duration,
         /// Duration of the final phase, which kills leaders at random
@@ -170,8 +172,8 @@ pub(crate) enum BinaryCommand {
     Silence(runs::SilenceOptions),
     /// Fail over while nodes with skewed clocks send heartbeats; no node may be declared lost
     Clocks(runs::ClocksOptions),
-    /// Test a binary built with --features planted-bugs; each bug must be detected by its expected
-    /// invariant
+    /// Test a binary with deliberate bugs (built with --features planted-bugs); each bug must be
+    /// detected by its expected invariant
     Mutants(runs::MutantsOptions),
     /// Trace system calls: each acknowledged write must have been synced on a majority
     Durability {

@@ -21,7 +21,7 @@ pub enum ChaosError {
         what: String,
         /// The timeout.
         limit: Duration,
-        /// The last observed status.
+        /// The status that the last poll before the timeout reported.
         last: String,
     },
     /// A process exited unexpectedly.

@@ -8,7 +8,8 @@ use navarch_proto::api;
 
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(5);
-/// How long a breaker is forced closed. Longer than any recovery phase.
+/// How long a circuit breaker is forced closed. Longer than any test waits for the fleet to
+/// recover.
 const FORCED_MS: u64 = 3_600_000;
 
 /// Simulates a human operator, who performs the recovery actions that Navarch does not automate.
@@ -38,8 +39,8 @@ impl Operator {
         self.call::<IssueCommand>(request).await;
     }
 
-    /// Uncordons unhealthy nodes whose health reports have recovered, because such nodes are not
-    /// replaced automatically.
+    /// Uncordons nodes that are still marked unhealthy although their health checks pass again,
+    /// because Navarch does not replace such nodes automatically.
     pub(crate) async fn uncordon_recovered_nodes(&self) {
         let listed = self.call::<ListNodes>(api::ListNodesRequest::default()).await;
         let recovered = listed.into_iter().flat_map(|listed| listed.nodes).filter(|node| {
@@ -63,8 +64,9 @@ impl Operator {
         }
     }
 
-    /// Forces every open circuit breaker to close. A breaker closes automatically only when few
-    /// nodes miss heartbeats, and dead nodes are not replaced while it is open.
+    /// Forces every open circuit breaker to close. A breaker could otherwise stay open
+    /// indefinitely: it closes only when few nodes miss heartbeats, but dead nodes are not replaced
+    /// while it is open.
     pub(crate) async fn close_breakers(&self) {
         let listed = self.call::<ListBreakers>(api::ListBreakersRequest::default()).await;
         let open = listed.into_iter().flat_map(|listed| listed.breakers).filter(|one| one.open);

@@ -49,7 +49,7 @@ impl Preload {
                 .arg("-ldl")
                 .output()
                 .await;
-            // If this compiler is not installed, the next one may be.
+            // A C compiler that is not installed is skipped in favor of the next candidate.
             let Ok(output) = built else { continue };
             if output.status.success() {
                 return Ok(Ok(Self { library, _folder: Arc::new(folder) }));

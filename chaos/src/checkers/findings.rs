@@ -64,7 +64,7 @@ impl Findings {
     }
 
     /// Returns `Violated` if there is any violation, `Unknown` if the check was inconclusive or
-    /// empty, and `Held` otherwise.
+    /// examined no items, and `Held` (passed) otherwise.
     pub fn verdict(&self) -> Verdict {
         if !self.violations.is_empty() {
             Verdict::Violated

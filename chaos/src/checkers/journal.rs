@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn watch_check_detects_skipped_and_repeated_events() {
+    fn event_log_watch_that_skips_or_repeats_an_event_is_a_violation() {
         let table: [(u64, &[u64], Verdict); 5] = [
             (4, &[5, 6, 7], Held),
             (4, &[], Unknown),

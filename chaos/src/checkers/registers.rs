@@ -67,8 +67,8 @@ mod tests {
         record::Verdict::{self, Held, Unknown, Violated},
     };
 
-    /// An operation and the value in its response.
-    type Answered = (Operation, Option<Value>);
+    /// A register operation and the value that it returned.
+    type CompletedCall = (Operation, Option<Value>);
 
     fn write(value: u64) -> Operation {
         Operation::Write { key: "k".to_owned(), value }
@@ -86,7 +86,7 @@ mod tests {
         Some(Value::Register(Some(value)))
     }
 
-    fn sequential_history(steps: &[Answered]) -> Recorder {
+    fn sequential_history(steps: &[CompletedCall]) -> Recorder {
         let recorder = Recorder::default();
         for (operation, value) in steps {
             recorder.invoke(0, 0, operation.clone()).ok(0, value.clone(), None);
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn linearizability_check_accepts_valid_histories_and_rejects_stale_reads_and_lost_writes() {
         let swapped = |description| Some(Value::Swapped(description));
-        let table: [(&str, Verdict, &[Answered]); 9] = [
+        let table: [(&str, Verdict, &[CompletedCall]); 9] = [
             ("no calls", Unknown, &[]),
             ("last write read", Held, &[(write(1), None), (write(2), None), (read(), shown(2))]),
             ("initial value read", Held, &[(read(), shown(9)), (read(), shown(9))]),
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_old_value_after_new_value_is_a_violation() {
+    fn reading_an_old_register_value_after_a_newer_one_violates_linearizability() {
         for (second, expected) in [(1, Held), (0, Violated)] {
             let recorder = sequential_history(&[(write(0), None)]);
             let open = recorder.invoke(1, 1, write(1));

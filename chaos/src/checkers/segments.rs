@@ -16,12 +16,13 @@ pub(super) type Call = CheckerOperation<RegisterModel>;
 
 /// Splits one register's calls, sorted by start time, into segments.
 pub(super) fn of(calls: &[&PastCall<'_>]) -> Vec<Vec<Call>> {
-    let mut stretches = Vec::new();
+    let mut segments = Vec::new();
     let (mut present, mut open): (Vec<Call>, Vec<Call>) = (Vec::new(), Vec::new());
-    // `latest` is the latest return time of any completed call so far.
+    // `latest` is the latest return time of the completed calls so far. A call that starts after
+    // that time overlaps none of them.
     let mut latest = -1;
     for (index, past) in calls.iter().enumerate() {
-        let Some(call) = searched(past) else { continue };
+        let Some(call) = to_checker_call(past) else { continue };
         let next_begins = calls.get(index + 1).map_or(i64::MAX, |next| position(next.began));
         let alone = call.call_time > latest && call.return_time < next_begins;
         latest = if call.return_time == i64::MAX { latest } else { latest.max(call.return_time) };
@@ -31,19 +32,20 @@ pub(super) fn of(calls: &[&PastCall<'_>]) -> Vec<Vec<Call>> {
         let cut = alone && matches!(call.op, Step::Read(_)) && present.len() >= MIN_SEGMENT_CALLS;
         present.push(call.clone());
         if cut {
-            stretches.push(std::mem::take(&mut present));
-            // The next segment starts with this read, which establishes the register's value.
+            segments.push(std::mem::take(&mut present));
+            // The read at which the history is split also starts the next segment, to establish the
+            // register's initial value there.
             present.push(call);
             present.extend(open.iter().cloned());
         }
     }
-    stretches.push(present);
-    stretches
+    segments.push(present);
+    segments
 }
 
 /// Converts a call for the linearizability checker. Returns `None` if the call had no effect and
 /// returned no value.
-fn searched(past: &PastCall<'_>) -> Option<Call> {
+fn to_checker_call(past: &PastCall<'_>) -> Option<Call> {
     let (value, return_time) = match past.end {
         End::Ok { at, value, .. } => (value, position(at)),
         End::Unknown => (None, i64::MAX),

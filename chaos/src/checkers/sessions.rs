@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use super::{Findings, journal};
 use crate::history::{End, Event, Operation, PastCall, Value};
 
-/// Finds responses with a lower index than an earlier response to the same client.
+/// Finds responses with a lower log index than an earlier response to the same client.
 pub fn check_forward(history: &[Event]) -> Findings {
     let mut findings = Findings::default();
-    // For each client, this map stores each response's position in the history and the highest
-    // index that the client had seen by then.
+    // For each client, this map stores each response's position in the call history and the highest
+    // log index that the client had seen by then.
     let mut shown: BTreeMap<u32, Vec<(usize, u64)>> = BTreeMap::new();
     for call in PastCall::all(history) {
         let End::Ok { at, index: Some(index), .. } = call.end else { continue };
@@ -68,7 +68,7 @@ mod tests {
         for (client, index) in [(1, 5), (2, 3), (1, 5), (2, 4)] {
             recorder.invoke(0, client, read()).ok(0, None, Some(index));
         }
-        // Concurrent calls from one client may return indices in any order.
+        // Concurrent calls from one client may return log indices in any order.
         let open = recorder.invoke(0, 2, read());
         recorder.invoke(0, 2, read()).ok(0, None, Some(9));
         open.ok(0, None, Some(8));

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::Findings;
 use crate::history::{End, Event, Operation, PastCall, Value};
 
-/// Finds acknowledged elements that are missing from a later scan.
+/// Finds elements whose addition was acknowledged but that are missing from a later read of the
+/// set.
 pub fn check_kept(history: &[Event]) -> Findings {
     let calls = PastCall::all(history);
     let (mut findings, mut scans) = (Findings::default(), 0);
@@ -54,7 +55,7 @@ pub fn check_phantoms(history: &[Event]) -> Findings {
     findings
 }
 
-/// Finds elements that appear more than once in a scan.
+/// Finds elements that appear more than once in a read of the whole set.
 pub fn check_single(history: &[Event]) -> Findings {
     let calls = PastCall::all(history);
     let mut findings = Findings::default();
@@ -70,7 +71,7 @@ pub fn check_single(history: &[Event]) -> Findings {
     findings
 }
 
-/// A successful scan of a set on one replica.
+/// A successful read of all elements of a set from one replica.
 struct Scan<'a> {
     replica: &'a str,
     set: &'a str,
@@ -108,7 +109,8 @@ mod tests {
         let elements = elements.iter().map(|&(element, times)| (element.to_owned(), times));
         let scan = Operation::Scan { set: "s".to_owned(), replica: "r1".to_owned() };
         let scan = recorder.invoke(2, 0, scan);
-        // This element is acknowledged after the scan started, so the scan may omit it.
+        // The addition of `late` is acknowledged after the read of the set started, so the read may
+        // omit that element.
         recorder.invoke(2, 1, add("late")).ok(3, None, None);
         scan.ok(4, Some(Value::Elements(elements.collect())), None);
         recorder.events()

@@ -11,7 +11,7 @@ pub struct AppliedState {
     pub replica: String,
     /// The last applied log index.
     pub index: u64,
-    /// The hash of the replica's state at that index.
+    /// The hash of the replica's state at its last applied log index.
     pub hash: String,
 }
 

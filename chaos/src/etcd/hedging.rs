@@ -71,7 +71,8 @@ impl HedgingClient {
             tries.push(self.attempt(at, key.clone()));
             at = (at + 1) % self.channels.len();
             let next = self.host.clock.now() + HEDGE_DELAY;
-            // After a rejection, the loop waits briefly and tries the next replica.
+            // If an etcd member rejects the put, the client waits briefly and tries the next
+            // member.
             match self.host.clock.timeout_at(next, tries.next()).await {
                 Ok(Some(Ok(replica))) => return self.preferred.store(replica, Ordering::Relaxed),
                 Ok(Some(Err(_)) | None) => self.host.clock.sleep(RETRY_DELAY).await,

@@ -25,8 +25,8 @@ pub async fn ledger(host: &Host, cloud: &str) -> Result<Vec<AuditLogEntry>, Stri
 }
 
 /// Returns whether Navarch, rather than the test run, terminated an instance. A request from
-/// Navarch is recognized by its `DELETE` method or, on other cloud APIs, by a nonzero leader
-/// session number.
+/// Navarch is recognized by its `DELETE` method or, on other cloud APIs, by a nonzero session
+/// number, which identifies the sender's period of leadership.
 pub(crate) fn is_terminated_by_navarch(entry: &AuditLogEntry) -> bool {
     let by_leader = entry.session.is_some_and(|session| session > 0);
     entry.effect == Effect::Terminated && (entry.method == "DELETE" || by_leader)

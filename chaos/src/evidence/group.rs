@@ -55,7 +55,8 @@ pub async fn equal_states(
     .await
 }
 
-/// Samples replica states repeatedly, for a group whose controllers never stop writing.
+/// Samples the replicas' state hashes repeatedly, to obtain hashes from the same log index although
+/// the controllers keep writing.
 pub async fn sample_states(host: &Host, group: &impl Members) -> Vec<AppliedState> {
     let mut seen = Vec::new();
     for _ in 0..STATE_SAMPLES {

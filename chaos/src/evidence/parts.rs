@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 pub struct Watch {
     /// The name of the watcher.
     pub watcher: String,
-    /// The index after which the watch started.
+    /// The event log index after which the watch started.
     pub since: u64,
     /// The number of times that the watch reconnected.
     pub resumed: u64,
@@ -49,7 +49,8 @@ pub struct CutOff {
     pub percent: u32,
     /// The period from the start of the partition until its last possible effect on the pool.
     pub window: Window,
-    /// The maximum number of replacement instances that may be launched in the window.
+    /// The maximum number of replacement instances that may be launched while the partition affects
+    /// the pool.
     pub most_replaced: u32,
 }
 

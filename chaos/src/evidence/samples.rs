@@ -6,14 +6,14 @@ use navarch_proto::{api, timestamp::from_unix_ms};
 use super::Evidence;
 use crate::history::{Operation, Recorder, Value};
 
-/// Returns a cloud audit log entry in which the leader session `session` launches the instance
-/// `m-<order>`.
+/// Returns a cloud audit log entry for the launch of the instance `m-<order>`. `session` identifies
+/// the sender's period of leadership.
 pub(crate) fn launched(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
     entry(at_ms, session, order, "POST", Effect::Created)
 }
 
-/// Returns a cloud audit log entry in which the leader session `session` terminates the instance
-/// `m-<order>`.
+/// Returns a cloud audit log entry for the termination of the instance `m-<order>`. `session`
+/// identifies the sender's period of leadership.
 pub(crate) fn terminated(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
     entry(at_ms, session, order, "DELETE", Effect::Terminated)
 }
@@ -51,7 +51,7 @@ pub(crate) fn changing(mut event: api::FleetEvent, field: &str, after: &str) -> 
     event
 }
 
-/// Returns the `session-opened` event for `session`.
+/// Returns the `session-opened` event, which starts the period of leadership numbered `session`.
 pub(crate) fn opening(at: u64, session: u64) -> api::FleetEvent {
     changing(event(at, "fleet", "session-opened", ""), "session", &session.to_string())
 }
@@ -62,8 +62,8 @@ pub(crate) fn evidence_from(journal: Vec<api::FleetEvent>, ledger: Vec<AuditLogE
     Evidence { journals, ledger: Some(ledger), ..Evidence::default() }
 }
 
-/// Builds a history in which a client adds `a` to a set and the final scan returns `elements` with
-/// their counts.
+/// Builds a call history in which a client adds `a` to a set, and the final read of the set returns
+/// `elements` with their counts.
 pub(crate) fn set_evidence(elements: &[(&str, u64)]) -> Evidence {
     let recorder = Recorder::default();
     let add = Operation::Add { set: "nodes".to_owned(), element: "a".to_owned() };

@@ -29,7 +29,7 @@ pub const LEADER_IN_MINORITY: &str = "leader-in-minority";
 /// One hour in milliseconds.
 const HOUR_MS: i64 = 3_600_000;
 
-/// Returns all faults, in the order of the coverage table.
+/// Returns all faults, in the order in which the fault coverage report lists them.
 pub fn all() -> Vec<Box<dyn Fault>> {
     let mut all = processes();
     all.extend(network());

@@ -16,8 +16,8 @@ pub(super) struct ClockJump {
 }
 
 impl ClockJump {
-    /// Creates a jump of `offset_ms` that toggles every `strobe_ms`, or stays fixed if `strobe_ms`
-    /// is 0.
+    /// Creates a fault that shifts the wall clock by `offset_ms`. The shift is switched on and off
+    /// every `strobe_ms`, or stays on if `strobe_ms` is 0.
     pub(super) fn new(name: &'static str, offset_ms: i64, strobe_ms: i64) -> Self {
         Self { name, offset_ms, strobe_ms, affected: None }
     }
@@ -30,7 +30,7 @@ impl Fault for ClockJump {
     }
 
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        // The leader is the target because its clock timestamps the log entries.
+        // The fault shifts the leader's clock, because that clock timestamps the Raft log entries.
         let Some(&victim) = KillTarget::Leader.of(cluster).await?.first() else {
             return Ok(InjectOutcome::Skipped("no leader is running".to_owned()));
         };

@@ -31,8 +31,8 @@ impl CloudApiFault {
             FaultKind::SuccessThenTimeout => &["POST", "DELETE"],
             FaultKind::DelayedCommit | FaultKind::NoCapacity => &["POST"],
             FaultKind::StaleList => &["GET"],
-            // A spurious 404 affects only requests for a single instance. GET is omitted because it
-            // could also be a list request.
+            // The injected 404 response affects only requests for a single instance. GET is not
+            // listed as affected, because a GET could also be a request for all instances.
             FaultKind::Spurious404 => &["DELETE"],
             FaultKind::RateLimited
             | FaultKind::ErrorBefore

@@ -66,7 +66,8 @@ impl Fault for Kill {
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         self.victims = self.target.of(cluster).await?;
         for &victim in &self.victims {
-            // `kill` waits for the process to exit, which confirms the fault's effect.
+            // The fault always counts as effective, because injecting it waits for the killed
+            // processes to exit.
             cluster.group.kill(victim).await?;
         }
         Ok(InjectOutcome::Injected(cluster.names(&self.victims)))

@@ -60,7 +60,8 @@ impl PartitionScope {
                 both_ways(&one, &endpoints)
             }
             Self::LeaderInMinority => {
-                // The leader already counts as one member of the minority.
+                // The minority side of the partition includes the leader, so it needs one follower
+                // fewer than its size.
                 let further = ((count - 1) / 2).saturating_sub(1);
                 let (with, against) = rest.split_at(further);
                 let minority: Vec<_> = one.iter().chain(with).copied().collect();
@@ -91,8 +92,8 @@ impl PartitionScope {
     }
 }
 
-/// Returns the links to cut so that each replica reaches only enough ring neighbors to form a
-/// majority.
+/// Arranges the replicas in a ring, and returns the links to cut so that each replica reaches only
+/// enough neighbors to form a majority.
 fn ring(all: &[LinkEndpoint]) -> BTreeSet<(LinkEndpoint, LinkEndpoint)> {
     let reach = (all.len() / 2).div_ceil(2);
     let mut cut = BTreeSet::new();

@@ -42,7 +42,8 @@ impl PowerLoss {
         Self { survivors: Some(survivors), ..self }
     }
 
-    /// Creates a fault that tears one replica's last writes at sector boundaries.
+    /// Creates a power loss on one replica whose last writes reach the disk only partly, in whole
+    /// sectors.
     pub fn torn_tail() -> Self {
         Self::new("torn-tail", PowerLossTarget::One).surviving(UnsyncedWrites::Some { sector: 512 })
     }

@@ -26,7 +26,8 @@ impl Fault for RollingRestart {
     }
 
     async fn heal(&mut self, _: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        // `inject` already waited for every replica to exit and become ready again.
+        // The fault always counts as effective, because `inject` waited for every replica to exit
+        // and become ready again.
         Ok(EffectCheck::Yes)
     }
 }
@@ -49,7 +50,8 @@ impl Fault for TwoVersions {
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         };
         let (_, others) = cluster.leader_and_others().await?;
-        // Only a minority switches builds, so that both versions take part in voting.
+        // Only a minority of the replicas switches to the other binary, so that both versions take
+        // part in Raft voting.
         for &index in others.iter().take(cluster.group.len() / 2) {
             self.changed.push(index);
             change(cluster, index, &other).await?;

@@ -56,8 +56,9 @@ impl Fault for FrequentSnapshots {
     }
 }
 
-/// Waits for a snapshot past index `before` and returns its index. This first snapshot is due
-/// immediately after the restart, so it does not prove that the shorter snapshot interval works.
+/// Waits until a restarted replica has a snapshot past log index `before`, and returns the
+/// snapshot's index. This snapshot serves only as a baseline: it is due immediately after the
+/// restart, so it does not prove that the shortened snapshot interval works.
 async fn first_after(cluster: &TestCluster, index: usize, before: u64) -> Result<u64, ChaosError> {
     until(&cluster.host, "a snapshot", LIMIT, || async {
         let last = last_in_snapshot(cluster, index).await.map_err(|error| error.to_string())?;

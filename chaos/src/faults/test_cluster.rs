@@ -9,7 +9,8 @@ use crate::{
     shim::{Counter, FaultControls, FaultSwitch},
 };
 
-/// How long a fault waits for a leader to target. A partitioned group may have none.
+/// How long a fault that targets the leader waits for one to be elected. A partitioned group may
+/// have no leader.
 const LEADER_LIMIT: Duration = Duration::from_secs(10);
 
 /// The cluster that faults are injected into.

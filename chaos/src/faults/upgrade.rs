@@ -16,7 +16,8 @@ use crate::{checkers::states, error::ChaosError, evidence::group, record::Verdic
 
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);
-/// Duration of the timed pool pause, an operation that requires feature level 1.
+/// How long the test pauses pools. A pause with a duration requires feature level 1, so it shows
+/// whether that level is active.
 const PAUSE_MS: u64 = 500;
 
 /// Performs a rolling upgrade or downgrade, and compares replica states while the builds are mixed.
@@ -54,7 +55,8 @@ impl Fault for Upgrade {
     }
 
     async fn heal(&mut self, _: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        // `inject` already waited for every replica to exit and become ready again.
+        // The fault always counts as effective, because `inject` waited for every replica to exit
+        // and become ready again.
         Ok(EffectCheck::Yes)
     }
 }
@@ -131,7 +133,7 @@ impl Fault for RaiseLevel {
         Ok(InjectOutcome::Injected(cluster.names(&all)))
     }
 
-    /// Checks that the timed pool pause has expired.
+    /// Checks that the pools that `inject` paused for a limited time have resumed automatically.
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let client = cluster.group.client()?;
         let resumed = crate::until(&cluster.host, "expiry of the pool pause", LIMIT, || async {
@@ -147,7 +149,8 @@ impl Fault for RaiseLevel {
     }
 }
 
-/// Briefly pauses every pool through the first replica, which runs the newer build.
+/// Pauses every pool for a limited time, which requires feature level 1. The requests go to the
+/// first replica, which runs the newer build.
 async fn pause(cluster: &TestCluster) -> Result<(), CallError> {
     let (client, options) = (cluster.group.client_of(0), CallOptions::within(LIMIT));
     let pools = client.call::<ListPools>(api::ListPoolsRequest {}, &options).await?.message.pools;

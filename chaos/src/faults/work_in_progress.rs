@@ -73,7 +73,8 @@ impl Fault for WorkInProgress {
         let mut targets = vec![self.cordoned.insert(cordoned).clone()];
         let options = CallOptions::within(LIMIT);
         match client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await {
-            // The first release has no feature levels, repairs or interruption notices.
+            // Navarch's first release does not implement `GetLevel`. It also lacks repairs and
+            // cloud interruption notices, so only the cordon is tested on it.
             Err(error) if error.code() == tonic::Code::Unimplemented => {
                 return Ok(InjectOutcome::Injected(targets));
             }
@@ -118,8 +119,8 @@ impl Fault for WorkInProgress {
         for node_id in [self.cordoned.take(), self.noticed.take()].into_iter().flatten() {
             issue(&client, &node_id, NodeCommandType::Uncordon).await?;
         }
-        // The fault counts as effective, because `inject` fails if it cannot start its node
-        // operations.
+        // The fault always counts as effective, because `inject` returns an error if it cannot
+        // start the cordon, the GPU reset or the drain.
         Ok(EffectCheck::Yes)
     }
 }

@@ -22,7 +22,7 @@ impl Recorder {
     /// the run.
     pub fn invoke(&self, at_us: u64, client: u32, operation: Operation) -> OpenCall {
         let mut events = self.lock();
-        // The position of the start event serves as a unique call ID.
+        // The position of the call's start event in the history serves as a unique call ID.
         let call = events.len() as u64;
         events.push(Event {
             at_us,

@@ -51,7 +51,8 @@ impl Invariant for CommandsOnce {
         let issued: BTreeSet<_> =
             evidence.commands.iter().map(|one| one.command_id.as_str()).collect();
         for receipt in receipts.iter().filter(|receipt| receipt.executions > 1) {
-            // A command that the API never acknowledged may still run, but at most once.
+            // A node command may run even if the request that issued it was never acknowledged, but
+            // it must not run twice.
             findings.expect(issued.contains(receipt.command_id.as_str()), || {
                 format!("{} executed {} more than once", receipt.node_id, receipt.command_id)
             });

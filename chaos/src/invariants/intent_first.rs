@@ -5,7 +5,8 @@ use navarch_fake_cloud::audit_log::Effect;
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// Event kinds that record an instance before it is launched, or when it is adopted.
+/// The event kinds that record Navarch's decision to launch an instance or to adopt an existing
+/// one.
 const DECISIONS: [&str; 2] = ["instance-requested", "instance-adopted"];
 
 /// Checks that the event log records a launch request or an adoption for every launched instance.

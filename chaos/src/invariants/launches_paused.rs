@@ -22,7 +22,7 @@ impl Invariant for LaunchesPaused {
 
     fn check(&self, evidence: &Evidence) -> Findings {
         let mut findings = Findings::default();
-        // This maps each pool to the end of its backoff, in milliseconds.
+        // This maps each pool to the time at which its launch backoff ends, in milliseconds.
         let mut waits: BTreeMap<&str, u64> = BTreeMap::new();
         for event in evidence.journal() {
             let at_ms = event.time.as_ref().map_or(0, to_unix_ms);
@@ -33,7 +33,8 @@ impl Invariant for LaunchesPaused {
                     waits.insert(pool, at_ms + pause_ms);
                     findings.checked(1);
                 }
-                // A manual retry or a configuration change ends the backoff immediately.
+                // An operator's retry or a configuration change ends the pool's launch backoff
+                // immediately.
                 "pool-retried" | "pool-changed" | "pool-removed" => drop(waits.remove(pool)),
                 "provider-changed" => waits.clear(),
                 "instance-requested" => {

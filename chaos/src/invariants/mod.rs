@@ -110,7 +110,7 @@ mod tests {
     use crate::{evidence::Evidence, record::Verdict};
 
     #[test]
-    fn invariant_names_are_unique_and_no_invariant_passes_without_evidence() {
+    fn invariant_names_are_unique_and_no_invariant_passes_without_data_to_check() {
         let names: Vec<_> = all().iter().map(|invariant| invariant.name()).collect();
         assert!(names.is_sorted_by(|one, next| one < next), "{names:?}");
         let records = judge(&all(), &Evidence::default());

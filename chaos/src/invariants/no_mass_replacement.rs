@@ -59,7 +59,8 @@ struct Replacement<'a> {
     breaker_was_open: bool,
 }
 
-/// Returns all replacements in `events`, noting for each whether a breaker was open at the time.
+/// Returns all instance replacements in `events`, noting for each whether a circuit breaker was
+/// open at the time.
 fn replacements(events: &[FleetEvent]) -> Vec<Replacement<'_>> {
     let (mut replacements, mut open) = (Vec::new(), BTreeSet::new());
     for event in events {

@@ -4,7 +4,8 @@ use crate::{
     evidence::Evidence,
 };
 
-/// Checks that the state contains no data that was never sent or was rejected.
+/// Checks that the replicas contain no data that clients never wrote, and no data from rejected
+/// writes.
 #[derive(Clone, Copy, Debug)]
 pub struct NoPhantom;
 

@@ -60,8 +60,8 @@ impl Invariant for OneSessionActs {
     }
 }
 
-/// The leader session that first decided on each instance's launch and termination. An event
-/// belongs to the last session that was opened before it.
+/// The session (period of leadership) in which each instance's launch and termination were first
+/// decided. An event belongs to the last session that started before it.
 #[derive(Default)]
 struct Decisions<'a> {
     launches: BTreeMap<&'a str, u64>,
@@ -117,10 +117,10 @@ mod tests {
         let table = [
             (vec![], Unknown),
             (vec![launched(1, 10, "i1"), launched(2, 20, "i2")], Held),
-            // The older leader session launches its instance late, which is allowed because that
-            // session decided on the launch.
+            // The deposed leader's launch reaches the cloud late. That is allowed, because it
+            // decided on the launch while it was still the leader.
             (vec![launched(1, 20, "i2"), launched(2, 10, "i1")], Held),
-            // The newer session completes a launch that the older session decided on.
+            // The new leader completes a launch that the previous leader decided on.
             (vec![launched(1, 20, "i1")], Held),
             (vec![launched(1, 10, "i2")], Violated),
             (vec![launched(1, 20, "i2"), launched(2, 10, "i3")], Violated),

@@ -62,7 +62,8 @@ struct PoolAccounts<'a> {
     live: BTreeMap<&'a str, (&'a str, Option<&'a str>)>,
 }
 
-/// A pool's current target, and its previous targets with their end times in milliseconds.
+/// A pool's current target size, and each previous target size with the time at which it was
+/// replaced, in milliseconds.
 #[derive(Default)]
 struct Targets {
     present: u64,
@@ -70,8 +71,8 @@ struct Targets {
 }
 
 impl<'a> PoolAccounts<'a> {
-    /// Applies one event. For a launch request that is not a replacement, returns the pool, its new
-    /// size and its allowed target.
+    /// Updates pool sizes and target sizes from one event. If the event requests an instance that
+    /// is not a replacement, returns the pool's name, its new size and its largest allowed size.
     fn take(&mut self, event: &'a FleetEvent) -> Option<(&'a str, u64, u64)> {
         let change = |field: &str| event.changes.iter().find(|change| change.field == field);
         let after = |field: &str| change(field).map(|change| change.after.as_str());
@@ -115,7 +116,8 @@ impl<'a> PoolAccounts<'a> {
         of_pool.filter(once).count() as u64
     }
 
-    /// Returns the pool's largest target within the grace period before `at_ms`.
+    /// Returns the largest target size that the pool had in the `GRACE_MS` milliseconds up to
+    /// `at_ms`.
     fn wanted(&self, pool: &str, at_ms: u64) -> u64 {
         let Some(targets) = self.pools.get(pool) else { return 0 };
         let late = targets.past.iter().filter(|(_, ended_ms)| ended_ms + GRACE_MS >= at_ms);
@@ -145,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn launch_request_beyond_pool_target_is_a_violation() {
+    fn requesting_more_instances_than_the_pool_target_size_is_a_violation() {
         let late = |at: u64| FleetEvent { index: 4, ..order(at, "i2", "") };
         let table = [
             (vec![], Unknown),

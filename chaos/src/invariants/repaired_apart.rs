@@ -56,8 +56,8 @@ impl Invariant for RepairsDoNotOverlap {
     }
 }
 
-/// Returns the ID of the event's command if it is a repair. The ID's prefix identifies the repair
-/// type.
+/// Returns the ID of the node command that `event` refers to, if that command is a repair. The ID's
+/// prefix identifies the repair type.
 fn repair(event: &FleetEvent) -> Option<&str> {
     let (id, _) = event.reason.strip_prefix("command ")?.split_once(' ')?;
     ["reset-gpu-", "reboot-", "repair-host-", RESTART]

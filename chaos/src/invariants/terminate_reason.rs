@@ -45,7 +45,8 @@ impl Invariant for TerminateReason {
     }
 }
 
-/// Returns the IDs of instances and orphans that have a termination reason in the event log.
+/// Returns the IDs of the instances, including orphaned ones, that have a termination reason in the
+/// event log.
 fn reasons(events: &[FleetEvent]) -> BTreeSet<&str> {
     const KINDS: [&str; 3] = ["instance-terminating", "instance-failed", "orphan-found"];
     let with_reason =

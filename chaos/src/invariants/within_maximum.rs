@@ -44,7 +44,7 @@ mod tests {
     };
 
     #[test]
-    fn briefly_exceeding_pool_maximum_is_a_violation() {
+    fn pool_that_briefly_exceeds_its_maximum_size_is_a_violation() {
         for (maximum, expected) in [(Some(1), Held), (Some(0), Violated), (None, Unknown)] {
             let mut evidence = evidence_from(Vec::new(), vec![launched(1, 1, "i1")]);
             evidence.maxima =

@@ -45,19 +45,20 @@ const INVARIANTS: [&dyn Invariant; 9] = [
 pub struct Checked {
     /// The number of nodes on the replica that has the fewest.
     pub nodes: usize,
-    /// The number of command requests that were checked for duplicates.
+    /// The number of requests to issue a node command that were checked for creating duplicate
+    /// commands.
     pub orders: usize,
     /// The log index that all replicas have applied.
     pub applied_index: u64,
-    /// The state hash at that index.
+    /// The hash of the replicas' state at `applied_index`.
     pub state_hash: String,
     /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
 }
 
 impl Checked {
-    /// Returns the violations in `history` that are missing from the invariant results. The caller
-    /// must report these violations in addition to those results.
+    /// Returns the violations in `history` that `self.invariants` does not already report. The
+    /// caller must report both lists.
     pub fn beside(&self, history: &History) -> Vec<String> {
         let mut violations = history.violations();
         let is_covered = |violation: &String| {
@@ -106,8 +107,8 @@ pub async fn check(
     Ok(Checked { nodes, orders, applied_index, state_hash, invariants: records })
 }
 
-/// Records a final scan of one replica: its set of registered nodes and the value of each register.
-/// Returns the number of nodes.
+/// Reads all test nodes from one replica at the end of the run. Adds their IDs and version labels
+/// to the call history for the consistency checks, and returns the number of nodes.
 async fn scan_nodes(
     replica: &str,
     client: &Client,
@@ -138,14 +139,16 @@ fn registers(recorder: &Recorder) -> (u64, BTreeSet<String>) {
     let events = recorder.events();
     let calls = PastCall::all(&events);
     let node = |call: &PastCall<'_>| match call.operation {
-        // Keys that contain a space are skipped, because they name pool settings, not nodes.
+        // Register keys that contain a space are skipped, because they name pool settings, not
+        // nodes.
         Operation::Write { key, .. } if !key.contains(' ') => Some(key.clone()),
         _ => None,
     };
     (events.last().map_or(0, |event| event.at_us), calls.iter().filter_map(node).collect())
 }
 
-/// Records how many commands each command request created, and returns the number of requests.
+/// Records how many node commands each request ID created, so that duplicates can be detected.
+/// Returns the number of request IDs.
 async fn scan_commands(client: &Client, history: &History) -> Result<usize, ChaosError> {
     let (orders, recorder) = (history.orders(), history.recorder());
     let (at_us, _) = registers(recorder);

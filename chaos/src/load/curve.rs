@@ -30,8 +30,8 @@ impl Curve {
         Self { start, slices: BTreeMap::new() }
     }
 
-    /// Adds the results of clients that ran from `from` to `until`. Slices in that range without
-    /// any acknowledgment count as zero throughput, not as missing data.
+    /// Adds the write results of clients that ran from `from` to `until`. A time slice in that
+    /// range without an acknowledged write counts as zero throughput, not as missing data.
     pub fn add(&mut self, results: &Acknowledged, (from, until): (Instant, Instant)) {
         for number in self.number(from)..=self.number(until) {
             self.slices.entry(number).or_default();
@@ -60,8 +60,8 @@ impl Curve {
     pub fn dip(&self, fault: Instant) -> Option<Dip> {
         let at = self.number(fault);
         let count = |slice: &Slice| slice.took.len() as u64;
-        // The slice that contains the fault counts as neither before nor after it. Unmeasured
-        // slices are skipped.
+        // The baseline throughput is the mean of the measured time slices just before the fault.
+        // The slice that contains the fault counts as neither before nor after it.
         let before = (at.saturating_sub(BEFORE)..at).filter_map(|number| self.slices.get(&number));
         let before: Vec<_> = before.map(count).collect();
         let usual = before.iter().sum::<u64>() / (before.len() as u64).max(1);
@@ -88,16 +88,17 @@ impl Curve {
     }
 }
 
-/// Number of slices before a fault that determine the baseline throughput.
+/// Number of time slices before a fault that determine the baseline throughput.
 const BEFORE: u64 = 5;
 
-/// Throughput counts as recovered at this many tenths of the baseline.
+/// Throughput counts as recovered at this many tenths of its level before the fault.
 const RECOVERED_TENTHS: u64 = 9;
 
 /// The drop and recovery of throughput after a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dip {
-    /// The lowest throughput in any slice, as a percentage of the baseline.
+    /// The lowest throughput in any time slice after the fault, as a percentage of the throughput
+    /// before the fault.
     pub lowest_percent: u64,
     /// The time from the fault until throughput returned to 90% of the baseline, or `None` if it
     /// did not during the measurement.

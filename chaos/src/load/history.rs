@@ -40,7 +40,7 @@ struct Record {
     counts: Counts,
     /// Nodes whose registration was acknowledged, in order of acknowledgment.
     nodes: Vec<String>,
-    /// Registers that were set at least once.
+    /// The keys of the linearizability test's registers that were written at least once.
     registers: BTreeSet<String>,
     orders: Vec<CommandRequest>,
     /// The start time of the most recent acknowledged write.
@@ -50,7 +50,8 @@ struct Record {
     failures: Vec<String>,
 }
 
-/// A command request that was sent several times with the same request ID.
+/// A request to issue a node command, which was sent several times with the same request ID to test
+/// deduplication.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct CommandRequest {
     /// The target node, which receives no other command.
@@ -108,7 +109,7 @@ impl History {
         record.nodes.push(node_id);
     }
 
-    /// Records an acknowledged register write.
+    /// Records an acknowledged write to a register of the linearizability test.
     pub(super) fn has_register(&self, register: &str, begun: Instant) {
         let mut record = self.lock();
         record.wrote(begun);
@@ -117,7 +118,8 @@ impl History {
         }
     }
 
-    /// Records a command request and the number of times that it was acknowledged.
+    /// Records a request to issue a node command, and how many of its repeated attempts were
+    /// acknowledged.
     pub(super) fn ordered(&self, order: CommandRequest, acknowledged: u64, begun: Instant) {
         let mut record = self.lock();
         if acknowledged > 0 {
@@ -158,12 +160,13 @@ impl History {
         record.nodes.get(any).cloned()
     }
 
-    /// Returns a random register that was written at least once.
+    /// Returns the key of a random register of the linearizability test that was written at least
+    /// once.
     pub(super) fn some_register(&self) -> Option<String> {
         self.lock().registers.iter().choose(&mut rand::rng()).cloned()
     }
 
-    /// Returns all recorded command requests.
+    /// Returns all recorded requests to issue a node command.
     pub(super) fn orders(&self) -> Vec<CommandRequest> {
         self.lock().orders.clone()
     }

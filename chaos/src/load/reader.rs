@@ -34,8 +34,9 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Reads the newest node, a random node and a register in turn, and occasionally the event log,
-    /// until `stop` is canceled.
+    /// Cycles through three reads until `stop` is canceled: the most recently registered node, a
+    /// random node, and a register of the linearizability test. Occasionally reads the event log
+    /// instead.
     pub(super) async fn run(self, stop: CancellationToken) {
         let mut last_index = 0;
         for turn in 0_u64.. {
@@ -69,7 +70,8 @@ impl Reader {
         self.recorder.record_response(call, result);
     }
 
-    /// Reads an acknowledged node, and records a violation if the replica does not have it.
+    /// Reads a node whose registration was acknowledged, and records a violation if the replica
+    /// does not have it.
     async fn read_node(&self, node_id: &str) {
         let result = self.get_version(node_id).await;
         self.history.read(result.is_ok());
@@ -100,8 +102,8 @@ impl Reader {
         last.unwrap_or(since)
     }
 
-    /// Returns the node's version, or `None` if it does not exist, and the log index of the
-    /// response.
+    /// Returns the value of the node's version label, or `None` if the node does not exist, and the
+    /// log index of the response.
     async fn get_version(&self, node_id: &str) -> Result<(Option<u64>, Option<u64>), CallError> {
         let request = api::GetNodeRequest { node_id: node_id.to_owned() };
         match self.client.call::<GetNode>(request, &CallOptions::within(LIMIT)).await {
@@ -112,7 +114,8 @@ impl Reader {
     }
 }
 
-/// Returns the value of the node's version label, if it has one.
+/// Returns the counter that the test's writers store in the node's `version` label, if the node has
+/// that label.
 pub(super) fn version_of(node: Option<&api::NodeInfo>) -> Option<u64> {
     node?.metadata.as_ref()?.labels.get(VERSION_LABEL)?.parse().ok()
 }

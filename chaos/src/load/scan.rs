@@ -12,9 +12,9 @@ const PAGE: u32 = 5_000;
 /// A test node's state on one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct NodeVersion {
-    /// The value of the node's version label.
+    /// The counter that the test's writers store in the node's `version` label.
     pub(super) version: u64,
-    /// The number of registrations that took effect.
+    /// The number of times that a registration of this node took effect.
     pub(super) incarnation: u64,
 }
 

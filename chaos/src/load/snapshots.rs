@@ -29,9 +29,9 @@ pub struct Snapshots {
 /// The period in which a replica was writing a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
-    /// When the temporary file was first seen.
+    /// When the snapshot's temporary file was first seen.
     pub since: Instant,
-    /// When the temporary file was last seen.
+    /// When the snapshot's temporary file was last seen.
     pub until: Instant,
 }
 
@@ -85,7 +85,8 @@ async fn follow(
     }
 }
 
-/// Extends the span at `present` to `now`, or starts a new span. Returns the span's index.
+/// Records that a snapshot is being written at `now`, by extending the period `spans[present]` or
+/// starting a new period. Returns the period's index.
 fn extend_span(spans: &Mutex<Vec<Span>>, present: Option<usize>, now: Instant) -> usize {
     let mut spans = spans.lock().unwrap_or_else(PoisonError::into_inner);
     let at = present.unwrap_or_else(|| {

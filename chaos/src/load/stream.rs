@@ -32,7 +32,7 @@ pub struct Stream {
     tasks: Vec<TaskHandle>,
 }
 
-/// The write results that a stream collected since they were last taken.
+/// The acknowledged and failed writes since the last call to `Stream::take`.
 #[derive(Clone, Debug, Default)]
 pub struct Acknowledged {
     /// The acknowledged writes, in order of acknowledgment.
@@ -96,7 +96,7 @@ impl Stream {
         Self { host: host.clone(), write, run, shared, stop, tasks }
     }
 
-    /// Sends one additional write and returns its latency.
+    /// Sends one write alongside those of the background writers, and returns its latency.
     ///
     /// # Errors
     ///

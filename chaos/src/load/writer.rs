@@ -19,14 +19,16 @@ const LIMIT: Duration = Duration::from_secs(25);
 /// The node label that writers increment. It serves as a register for the linearizability check.
 pub(super) const VERSION_LABEL: &str = "version";
 
-/// The set name under which node registrations are recorded in the call history.
+/// The name of the set that models registered nodes in the call history. Each registration is
+/// recorded as an addition to this set.
 pub(super) const NODES: &str = "nodes";
 
-/// The set name under which command request IDs are recorded in the call history.
+/// The name of the set that models node commands in the call history. Each command's request ID is
+/// recorded as an addition to this set.
 pub(super) const ORDERS: &str = "orders";
 
-/// Number of versions written to a register before switching to a new one, which keeps each
-/// register's history short enough for the linearizability check.
+/// Number of times that a writer increments one node's version label before it switches to a new
+/// node. This keeps each label's history short enough for the linearizability check.
 const VERSIONS: u64 = 500;
 
 /// The command parameter that stores the request ID.
@@ -48,8 +50,8 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Writes until `stop` is canceled. Of every ten writes, `new_nodes` register a new node, one
-    /// issues a diagnostic command to the newest node or the register's node, and the rest
-    /// increment the client's register.
+    /// issues a diagnostic command, and the rest increment the version label of a dedicated node.
+    /// The command goes to the newest node, or else to the dedicated node.
     pub(super) async fn run(self, stop: CancellationToken) {
         let (mut version, mut newest) = (0, None);
         for turn in 0_u64.. {
@@ -63,7 +65,7 @@ impl Writer {
                 }
                 0..9 => {
                     version += 1;
-                    self.count_up(version).await;
+                    self.write_version(version).await;
                 }
                 _ => {
                     let register = (version > 0).then(|| self.register_id(version));
@@ -95,7 +97,7 @@ impl Writer {
         }
     }
 
-    async fn count_up(&self, version: u64) {
+    async fn write_version(&self, version: u64) {
         let key = self.register_id(version);
         let call =
             self.recorder.record_request(Operation::Write { key: key.clone(), value: version });
@@ -110,7 +112,7 @@ impl Writer {
         }
     }
 
-    /// Returns the ID of the register that `version` is written to.
+    /// Returns the ID of the node whose version label receives the value `version`.
     fn register_id(&self, version: u64) -> String {
         format!("{}-register-{}", self.prefix, version / VERSIONS)
     }

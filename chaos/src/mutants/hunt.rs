@@ -2,14 +2,15 @@ use std::time::Duration;
 
 use navarch_host::planted::Bug;
 
-/// A planted bug, the run that should expose it, and the invariants that should detect it.
+/// A deliberately injected bug, the test run that should expose it, and the invariants that should
+/// detect it.
 #[derive(Clone, Copy, Debug)]
 pub struct BugHunt {
-    /// The planted bug.
+    /// The deliberate bug to enable.
     pub bug: Bug,
     /// The run that should expose the bug.
     pub run: BugHuntRun,
-    /// The invariants of which at least one must report a violation.
+    /// The bug counts as detected if at least one of these invariants is violated.
     pub found_by: &'static [&'static str],
     /// The time limit for detecting the bug.
     pub limit: Duration,
@@ -17,13 +18,14 @@ pub struct BugHunt {
     pub gap: Option<&'static str>,
 }
 
-/// Explains why the planted bug `drop-fence` goes undetected. Fencing matters only if a proposal
-/// from an older leader session reaches the log after a newer session opened. Raft already blocks
-/// deposed leaders, so this requires a replica that is re-elected immediately.
+/// Explains why no test detects the deliberate bug `drop-fence`, which lets a controller write
+/// after its period of leadership has ended. The bug matters only if such a write reaches the Raft
+/// log after a newer period has begun. Raft already blocks deposed leaders, so this requires a
+/// replica that is re-elected immediately.
 const DROP_FENCE_GAP: &str = "neither the 60 simulated seeds nor the controller crash points delay a proposal until its \
      replica leads a later session; only the fleet's unit tests cover fencing";
 
-/// The kind of run that is used to expose a planted bug.
+/// The kind of test run that is used to expose a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BugHuntRun {
     /// Leaders are killed while clients write and read.
@@ -32,7 +34,7 @@ pub enum BugHuntRun {
     KillsOfAll,
     /// Nodes with skewed clocks send heartbeats.
     Clocks,
-    /// Simulation of up to this many seeds.
+    /// Deterministic simulation runs, with up to this many random seeds.
     Simulation(u64),
 }
 

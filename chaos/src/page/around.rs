@@ -18,8 +18,8 @@ const MIN_FAULTS: usize = 3;
 const PLOT: (f64, f64) = (170.0, 990.0);
 const HEIGHT: f64 = 150.0;
 
-/// Minimum, median and maximum throughput across all faults at one time offset, in acknowledgments
-/// per second.
+/// The minimum, median and maximum throughput at one time offset from the start of a fault, across
+/// all faults of a run, in acknowledged calls per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct OffsetThroughput {
     ms: f64,
@@ -35,17 +35,17 @@ pub(super) fn around(run: &RunRecord) -> Markup {
         fault.injection == Injection::Injected && !theirs
     });
     let faults: Vec<_> = ours.collect();
-    let distances = distances(&faults, &run.load);
-    if faults.len() < MIN_FAULTS || distances.is_empty() {
+    let offsets = offsets(&faults, &run.load);
+    if faults.len() < MIN_FAULTS || offsets.is_empty() {
         return html! {};
     }
-    let most = distances.iter().map(|distance| distance.most).fold(1.0, f64::max);
+    let most = offsets.iter().map(|offset| offset.most).fold(1.0, f64::max);
     let rates = Axis::even((HEIGHT, 4.0), 0.0, most * 1.05);
     let time = Axis::even(PLOT, -(BEFORE_MS as f64), AFTER_MS as f64);
     let line = |of: fn(&OffsetThroughput) -> f64| {
-        distances.iter().map(|it| Some((time.at(it.ms), rates.at(of(it))))).collect::<Vec<_>>()
+        offsets.iter().map(|it| Some((time.at(it.ms), rates.at(of(it))))).collect::<Vec<_>>()
     };
-    let mut band = line(|distance| distance.most);
+    let mut band = line(|offset| offset.most);
     band.extend(line(|distance| distance.least).into_iter().rev());
     let id = format!("around-{}-{}", run.started_unix_ms, run.took_ms);
     html! {
@@ -64,12 +64,12 @@ pub(super) fn around(run: &RunRecord) -> Markup {
     }
 }
 
-fn distances(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<OffsetThroughput> {
+fn offsets(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<OffsetThroughput> {
     let length_ms = load.first().map_or(0, |point| point.length_ms).max(1);
     let slices = (BEFORE_MS + AFTER_MS) / length_ms;
     let at = |number: u64| {
-        // Each fault contributes the throughput measured at the same time offset from its start, if
-        // there is such a measurement.
+        // For each fault, this looks up the throughput at the given time offset from the fault's
+        // start. Faults without a measurement at that offset are skipped.
         let rates = faults.iter().filter_map(|fault| {
             let moment_ms = (fault.from_ms + number * length_ms).checked_sub(BEFORE_MS)?;
             let later = load.partition_point(|point| point.at_ms <= moment_ms);
@@ -113,7 +113,7 @@ mod tests {
             why: String::new(),
         };
         let faults = [fault(1_000), fault(5_000)];
-        let found = distances(&faults.iter().collect::<Vec<_>>(), &load);
+        let found = offsets(&faults.iter().collect::<Vec<_>>(), &load);
         let silent: Vec<_> = found.iter().filter(|it| it.middle == 0.0).map(|it| it.ms).collect();
         assert_eq!(silent, [0.0, 100.0, 200.0, 300.0, 400.0, 500.0]);
         assert!((found[0].ms, found[0].least) == (-500.0, 400.0), "{:?}", found[0]);

@@ -11,7 +11,7 @@ pub struct Coverage {
     pub simulated: u64,
     /// The number of times that the fault was skipped.
     pub skipped: u64,
-    /// The number of attempts with no observed effect.
+    /// The number of attempts to inject the fault that had no observed effect.
     pub indeterminate: u64,
     /// The reasons why attempts to inject the fault were skipped or had no observed effect.
     pub why: BTreeSet<String>,

@@ -26,7 +26,7 @@ pub struct Digest {
     pub runs: Vec<RunRecord>,
     /// The result for each invariant, violations first.
     pub findings: Vec<Finding>,
-    /// The coverage of each fault, by name.
+    /// How often each fault was injected or skipped, by fault name.
     pub coverage: BTreeMap<String, Coverage>,
     /// The simulation results, if any.
     pub simulated: Option<Simulated>,
@@ -41,11 +41,11 @@ pub struct Digest {
 pub enum Outcome {
     /// An invariant was violated or a simulation seed failed.
     Violated,
-    /// A check was inconclusive or had no evidence.
+    /// An invariant check was inconclusive or had no data to examine.
     Unknown,
     /// All invariants held, but a measurement missed its target.
     Missed,
-    /// No invariants or seeds were checked.
+    /// No invariant was checked and no simulation was run.
     Nothing,
     /// All checked invariants held.
     Held,
@@ -167,7 +167,7 @@ impl Digest {
         availability(&self.runs)
     }
 
-    /// Returns the newest result for each planted bug, sorted by name.
+    /// Returns the newest detection result for each deliberately injected bug, sorted by name.
     pub(super) fn bugs(&self) -> impl Iterator<Item = &BugRecord> {
         let newest: BTreeMap<&str, &BugRecord> =
             self.runs.iter().flat_map(|run| &run.bugs).map(|bug| (&*bug.bug, bug)).collect();

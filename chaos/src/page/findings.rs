@@ -18,8 +18,8 @@ pub struct Finding {
     pub unknown: u64,
     /// The total number of items checked.
     pub checked: u64,
-    /// Pairs of run title and evidence: one per failing or inconclusive run, or a single example if
-    /// all passed.
+    /// Pairs of a run's title and the details of its check result. There is one pair per failing or
+    /// inconclusive run, or a single example if all runs passed.
     pub evidence: Vec<(String, String)>,
 }
 
@@ -67,9 +67,10 @@ impl Finding {
     }
 }
 
-/// Returns whether a run's verdict still counts in the report. A simulation verdict no longer
-/// counts once newer runs have repeated all of its seeds, or all of its failed seeds. The report
-/// lists such superseded failures in its section on seeds.
+/// Returns whether the report should include a run's result for an invariant. A simulation's result
+/// is omitted once newer runs have repeated all of its random seeds. A result other than a pass is
+/// also omitted once they have repeated the failed seeds; the report's simulation section lists
+/// such superseded failures.
 fn counts(run: &RunRecord, newest: &Newest, record: &InvariantRecord) -> bool {
     let Some(seeds) = &run.seeds else { return true };
     let superseded = seeds.failed.iter().all(|failed| !newest.has(failed.seed));
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn report_drops_a_violation_once_newer_runs_pass_every_seed_that_triggered_it() {
+    fn report_omits_a_violation_once_every_failed_simulation_seed_passes_in_a_newer_run() {
         let seeds = |first, run, failed: &[u64]| {
             let failed = failed.iter().map(|&seed| FailedSeed {
                 seed,

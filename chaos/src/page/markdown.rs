@@ -10,7 +10,7 @@ use crate::{
     sim::REGRESSIONS,
 };
 
-/// Maximum number of evidence entries shown per invariant.
+/// Maximum number of runs whose check details are shown for each invariant.
 const MAX_EVIDENCE: usize = 5;
 
 /// Maximum number of runs of one kind to list individually. Larger sets are summarized.

@@ -38,7 +38,7 @@ impl Newest {
     }
 }
 
-/// Returns a record's seeds as disjoint half-open ranges.
+/// Returns the simulation seeds that a run used, as disjoint half-open ranges.
 fn ranges(record: &SeedsRecord) -> impl Iterator<Item = (u64, u64)> {
     let from = |seed: u64, count| (seed, seed.saturating_add(count));
     let known = record.known.iter().map(move |seed| from(*seed, 1));

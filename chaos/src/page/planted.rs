@@ -2,7 +2,8 @@ use maud::{Markup, html};
 
 use super::{Digest, format::duration};
 
-/// Renders the section on planted bugs and the invariants that detected them, if any were tested.
+/// Renders the section on deliberately injected bugs and the invariants that detected them, if any
+/// were tested.
 pub(super) fn planted(digest: &Digest) -> Markup {
     html! {
         @if digest.bugs().next().is_some() {

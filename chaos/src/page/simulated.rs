@@ -17,8 +17,8 @@ pub struct Simulated {
     pub failed: Vec<FailedSeed>,
     /// The seeds that failed in an older run but passed in a newer one.
     pub fixed: Vec<FailedSeed>,
-    /// The highest simulation rate of any record. Slower records probably shared the machine with
-    /// other work.
+    /// The speed of the fastest recorded simulation run. Slower runs probably shared the machine
+    /// with other work.
     pub seeds_per_minute_and_core: f64,
     /// The median simulation rate, in seeds per minute per core.
     pub median_rate: f64,
@@ -26,7 +26,7 @@ pub struct Simulated {
     pub simulated_ms: u64,
     /// The number of injections of each fault.
     pub injected: BTreeMap<String, u64>,
-    /// Trace hashes of the seeds that were run twice.
+    /// The hash of the event trace of each seed that was run twice to verify determinism.
     pub repeated: BTreeMap<u64, String>,
 }
 
@@ -73,7 +73,7 @@ impl Simulated {
         Some(all)
     }
 
-    /// Returns a message if the simulation rate misses its target.
+    /// Returns a message if the simulation runs fewer seeds per minute per core than its target.
     pub(super) fn miss(&self) -> Option<String> {
         let pace = self.seeds_per_minute_and_core;
         (pace < TARGET_RATE).then(|| {

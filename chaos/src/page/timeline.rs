@@ -24,7 +24,8 @@ const SPACE: f64 = 22.0;
 pub(super) struct Column {
     /// The column's midpoint, in milliseconds since the start of the run.
     pub(super) at_ms: f64,
-    /// The mean rate of acknowledgments per second. `lowest` is the rate in the worst slice.
+    /// The mean rate of acknowledged calls per second. `lowest` is the rate in the column's slowest
+    /// time slice.
     pub(super) rate: f64,
     pub(super) lowest: f64,
     pub(super) failed: u64,
@@ -99,7 +100,7 @@ fn lane(name: &str, faults: &[&FaultRecord], time: &Axis, top: f64) -> Markup {
     }
 }
 
-/// Returns the label for an injection outcome.
+/// Returns the chart label that shows whether a fault took effect.
 pub(super) fn word(injection: Injection) -> &'static str {
     match injection {
         Injection::Injected => "injected",
@@ -224,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeline_chart_column_keeps_the_lowest_throughput_of_its_time_slices() {
+    fn downsampling_for_the_timeline_chart_preserves_the_lowest_throughput() {
         let point = |at_ms, acknowledged| LoadPoint {
             at_ms,
             length_ms: 100,
@@ -239,7 +240,7 @@ mod tests {
         let hit = columns[150].unwrap();
         assert!((hit.lowest, hit.rate) == (0.0, 250.0), "{hit:?}");
         assert!((columns[149].unwrap().lowest - 500.0).abs() < 1e-9);
-        // The first half of this run has no measurements.
+        // With only the second half of the samples, the first half of the chart must stay empty.
         let late = super::columns(&load[400..], 80_000);
         assert_eq!((late[10], late[300].map(|column| column.rate)), (None, Some(500.0)));
     }

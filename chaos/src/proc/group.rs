@@ -41,7 +41,7 @@ pub(super) struct Member {
     pub(super) paths: ReplicaPaths,
     pub(super) process: Process,
     pub(super) client: Client,
-    /// A client that bypasses the proxies.
+    /// A client that connects directly to the replica, bypassing the fault injection proxies.
     pub(super) probe: Client,
     controls: Option<FaultControls>,
 }
@@ -285,7 +285,7 @@ impl Group {
         Ok(index)
     }
 
-    /// Kills the last replica and stops tracking it. The caller must remove it from Raft.
+    /// Kills and forgets the most recently added replica. The caller must remove it from Raft.
     pub fn retire_last(&mut self) {
         self.members.pop();
     }

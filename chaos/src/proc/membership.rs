@@ -30,7 +30,8 @@ impl Group {
             &format!("addition of {} to the group", self.name(index)),
             limit,
             || async {
-                // An earlier attempt may have succeeded even though its response was lost.
+                // An earlier attempt to add the replica may have succeeded even though its response
+                // was lost.
                 if self.voters().await?.iter().any(|(_, name)| *name == request.name) {
                     return Ok(());
                 }

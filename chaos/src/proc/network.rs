@@ -5,7 +5,8 @@ use super::{
 };
 use crate::error::ChaosError;
 
-/// Number of ports reserved for processes. The proxies' ports follow them.
+/// Number of ports reserved for the replicas and the fake cloud. In the group's port list, the
+/// proxies' ports come after these.
 const PROCESS_PORTS: usize = 2 * MAX_REPLICAS + 1;
 
 impl Group {

@@ -26,7 +26,7 @@ pub struct GroupOptions {
     pub shim: Option<Shim>,
     /// The shortest election timeout of the replicas. `None` keeps the default timings.
     pub election_timeout: Option<Duration>,
-    /// Unindented lines for the `cluster:` section.
+    /// Unindented YAML lines for the `cluster:` section of each replica's configuration.
     pub cluster: Vec<String>,
     /// The certificates and tokens, or `None` for a group without TLS and authentication.
     pub security: Option<Security>,
@@ -54,7 +54,7 @@ impl GroupOptions {
 /// The part of the configuration files that all replicas share.
 #[derive(Clone, Debug)]
 pub struct FleetFile {
-    /// Unindented lines for the `server:` section.
+    /// Unindented YAML lines for the `server:` section of each replica's configuration.
     pub server: Vec<String>,
     /// Additional YAML sections. `{cloud}` is a placeholder for the fake cloud's `host:port`.
     pub sections: String,

@@ -292,7 +292,8 @@ mod tests {
             let ups = process.log_tail().matches("up").count();
             std::future::ready(if ups == 2 { Ok(()) } else { Err(ups.to_string()) })
         });
-        // The first process may have been paused before printing `up`, so this wait may time out.
+        // The wait for a second `up` in the log may time out, because the process may have been
+        // paused and killed before it printed the first.
         drop(host.clock.timeout(Duration::from_millis(300), up).await);
         let ended = process.terminate(&host, Duration::from_secs(10)).await.unwrap();
         assert_eq!(ended, "ended with code 7");

@@ -172,7 +172,8 @@ impl Shared {
         let (mut parts, body) = request.into_parts();
         let path = parts.uri.path().to_owned();
         let (body, _) = gather(body).await?;
-        // The path and target come from valid URIs, so parsing cannot fail.
+        // The request path and the replica's address come from valid URIs, so the combined URI
+        // always parses.
         parts.uri = Uri::try_from(format!("http://{}{path}", self.target)).unwrap_or_default();
         let mut calls = calls.ready().await?;
         let (answer, mut sending) = calls.send_request(Request::from_parts(parts, ()), false)?;

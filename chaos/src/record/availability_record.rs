@@ -22,8 +22,8 @@ pub struct AvailabilityRecord {
     /// The time from the fault until a controller on the new leader completed its first
     /// reconciliation.
     pub first_act: Option<Spread>,
-    /// The time from the fault until throughput returned to 90% of the baseline. Its count is the
-    /// number of faults after which recovery was observed.
+    /// The time from the fault until throughput returned to 90% of its earlier level. The sample
+    /// count is the number of faults after which throughput recovered.
     #[serde(default)]
     pub recovery: Option<Spread>,
     /// The throughput in the worst 100 ms after a fault, as a percentage of the baseline. The value

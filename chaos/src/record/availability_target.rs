@@ -12,10 +12,10 @@ pub struct AvailabilityTarget {
 }
 
 impl AvailabilityTarget {
-    /// The target when the leader is killed.
+    /// The downtime target for a leader that is killed.
     const KILL: Self = Self { p50_ms: Some(750.0), max_ms: 1_500.0, no_failed_call: false };
 
-    /// The target when the leader transfers leadership before stopping.
+    /// The downtime target for a leader that transfers leadership before stopping.
     const HAND_OVER: Self = Self { p50_ms: None, max_ms: 20.0, no_failed_call: true };
 
     /// Returns the target for `fault`, named as in an [`AvailabilityRecord`].

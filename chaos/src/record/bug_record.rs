@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 
-/// Maximum number of characters of evidence to show. Violations tend to repeat, so the first few
-/// suffice.
+/// Maximum number of characters of violation messages to show. Violations tend to repeat, so the
+/// first few suffice.
 const MAX_EVIDENCE_CHARS: usize = 300;
 
 /// Whether the test suite detected one deliberately injected bug.
@@ -9,9 +9,9 @@ const MAX_EVIDENCE_CHARS: usize = 300;
 pub struct BugRecord {
     /// The bug's name.
     pub bug: String,
-    /// The expected invariants that detected the bug. Empty if the bug was missed.
+    /// The invariants that were expected to detect the bug and did. Empty if the bug was missed.
     pub found_by: Vec<String>,
-    /// The evidence from the first invariant that detected the bug.
+    /// The violation messages of the first invariant that detected the bug.
     #[serde(rename = "told")]
     pub evidence: String,
     /// The reason why the bug is known to go undetected. Empty if the bug must be detected.
@@ -21,7 +21,8 @@ pub struct BugRecord {
 }
 
 impl BugRecord {
-    /// Returns the truncated evidence, or the reason why the bug was missed.
+    /// Returns the truncated violation messages that revealed the bug, or the reason why the bug
+    /// was missed.
     pub fn outcome(&self) -> String {
         match (self.found_by.is_empty(), self.gap.is_empty()) {
             (false, _) if self.evidence.chars().count() > MAX_EVIDENCE_CHARS => {

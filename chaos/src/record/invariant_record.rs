@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// The invariant held, and there was evidence to check.
+    /// The check examined at least one item and found no violation.
     Held,
     /// The invariant was violated.
     Violated,
-    /// The check was inconclusive or had no evidence. This does not count as a pass.
+    /// The check was inconclusive or had no data to examine. This does not count as a pass.
     Unknown,
 }
 

@@ -41,7 +41,7 @@ pub struct RunRecord {
     /// Recovery times of wiped replicas, or empty if not measured.
     #[serde(default)]
     pub rejoin: Vec<RejoinRecord>,
-    /// The results for planted bugs, if any were tested.
+    /// Whether each deliberately injected bug was detected, if any were tested.
     #[serde(default)]
     pub bugs: Vec<BugRecord>,
     /// The simulation results, or `None` for a run with real processes.

@@ -20,11 +20,12 @@ pub struct SeedsRecord {
     pub first: u64,
     /// The number of consecutive seeds that were run.
     pub run: u64,
-    /// The seeds outside the consecutive range that were also run, because they once found a bug.
+    /// The regression seeds, which once found a bug, that were run in addition to the batch's
+    /// consecutive seeds.
     pub known: Vec<u64>,
     /// The seeds that found a violation.
     pub failed: Vec<FailedSeed>,
-    /// The simulation rate.
+    /// The number of seeds simulated per minute per CPU core.
     pub seeds_per_minute_and_core: f64,
     /// The total simulated time of all seeds, in milliseconds.
     pub simulated_ms: u64,

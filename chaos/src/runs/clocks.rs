@@ -130,8 +130,8 @@ async fn register(client: &Client, node_id: &str) -> Result<(), ChaosError> {
     response.map(drop).map_err(ChaosError::call("register a node"))
 }
 
-/// Sends heartbeats until `stop` is canceled. Returns the period since the last failed heartbeat,
-/// and the number of acknowledged heartbeats.
+/// Sends heartbeats until `stop` is canceled. Returns the final period in which no heartbeat
+/// failed, and the total number of acknowledged heartbeats.
 async fn send_heartbeats(
     host: Host,
     client: Client,
@@ -164,7 +164,8 @@ fn prepared(group: GroupOptions) -> GroupOptions {
     let server = vec![
         format!("heartbeat_interval: {}ms", HEARTBEAT.as_millis()),
         format!("heartbeat_timeout: {}ms", TIMEOUT.as_millis()),
-        // The breaker is disabled because it would mask many nodes being wrongly declared lost.
+        // The circuit breaker is disabled, because it would hide a bug that wrongly declares many
+        // nodes lost.
         "breaker: {open_above_percent: 100}".to_owned(),
     ];
     GroupOptions { fleet: FleetFile { server, sections: String::new() }, ..group }

@@ -123,7 +123,8 @@ async fn until_registered(host: &Host, client: &Client, node_id: &str) -> Result
     .await
 }
 
-/// Issues all commands directly to the replicas, and returns a map from command ID to node ID.
+/// Issues all node commands, bypassing the proxies that drop responses. Returns a map from command
+/// ID to node ID.
 async fn issue_all(
     host: &Host,
     client: &Client,

@@ -46,8 +46,8 @@ pub struct EtcdReport {
     pub etcd_version: String,
     /// The results of each round, in order.
     pub rounds: Vec<EtcdRound>,
-    /// The median ratios for each client count. Targets apply to medians because a shared machine's
-    /// speed varies between rounds.
+    /// The median ratios of Navarch's results to etcd's, for each client count. Performance targets
+    /// apply to medians because a shared machine's speed varies between rounds.
     pub medians: Vec<Ratios>,
     /// Failed writes, and missed targets if `--judge` is set.
     pub violations: Vec<String>,
@@ -75,11 +75,11 @@ pub struct EtcdRound {
 pub struct Ratios {
     /// The number of clients.
     pub clients: usize,
-    /// The ratio of write rates.
+    /// Navarch's write rate divided by etcd's.
     pub rate: f64,
-    /// The ratio of median latencies.
+    /// Navarch's median latency divided by etcd's.
     pub p50: f64,
-    /// The ratio of p99 latencies.
+    /// Navarch's p99 latency divided by etcd's.
     pub p99: f64,
 }
 
@@ -186,7 +186,8 @@ impl EtcdRound {
 }
 
 impl Ratios {
-    /// Returns the median ratios of the rounds that used `clients` clients.
+    /// Returns the median ratios of Navarch's results to etcd's, over the rounds that used
+    /// `clients` clients.
     fn median(clients: usize, rounds: &[EtcdRound]) -> Self {
         let middle = |ratio: fn(&EtcdRound) -> f64| {
             let alike = rounds.iter().filter(|round| round.clients == clients);
@@ -285,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn etcd_comparison_uses_median_of_rounds() {
+    fn etcd_comparison_uses_the_median_of_repeated_benchmark_rounds() {
         let round = |rate| EtcdRound::new(64, load(rate, 5.0), load(1_000.0, 10.0));
         let rounds = [round(2_000.0), round(500.0), round(1_400.0)];
         assert!((Ratios::median(64, &rounds).rate - 1.4).abs() < 1e-9);

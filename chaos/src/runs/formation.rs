@@ -17,8 +17,8 @@ use crate::{
 /// Timeout for a group to form after the last kill.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Maximum number of kills per group. After that, the group is allowed to form and a new one is
-/// started.
+/// Maximum number of times that replicas are killed while one group forms. The test then lets that
+/// group form and continues with a new group.
 const KILLS_PER_GROUP: usize = 10;
 
 /// Maximum delay between kills, in milliseconds. A replica starts in tens of milliseconds and a

@@ -60,7 +60,7 @@ impl Victims {
 /// Options for `navarch-chaos kills`.
 #[derive(Args, Clone, Debug)]
 pub struct KillsOptions {
-    /// Number of rounds
+    /// Number of times to kill and restart replicas
     #[arg(long, default_value_t = 100)]
     pub count: usize,
     /// Replicas to kill in each round
@@ -72,8 +72,8 @@ pub struct KillsOptions {
     /// How long a killed replica stays down
     #[arg(long, default_value = "500ms", value_parser = parse_duration)]
     pub down: Duration,
-    /// Number of pools whose targets serve as registers, each read and written by three concurrent
-    /// clients
+    /// Number of pools for the linearizability check; three concurrent clients read and write each
+    /// pool's target size
     #[arg(long, default_value_t = 4)]
     pub registers: u32,
     /// File to write the history of client calls to, one JSON object per line
@@ -84,7 +84,7 @@ pub struct KillsOptions {
 /// The results of `navarch-chaos kills`.
 #[derive(Clone, Debug, Serialize)]
 pub struct KillsReport {
-    /// The number of rounds.
+    /// The number of times that replicas were killed and restarted.
     pub kills: usize,
     /// The replicas killed in each round.
     pub victims: Victims,
@@ -94,7 +94,7 @@ pub struct KillsReport {
     pub failures: Vec<String>,
     /// The time from a kill until a new write was acknowledged.
     pub gap: Spread,
-    /// The summary of the final check.
+    /// The summary of the end-of-run consistency check.
     pub checked: Checked,
     /// The violations found.
     pub violations: Vec<String>,
@@ -128,10 +128,10 @@ pub async fn kills(
     );
     let registers = registers.await?;
     let mut gaps = Vec::new();
-    let struck = kill_repeatedly(host, &mut group, &history, &options, &mut gaps).await;
+    let kill_result = kill_repeatedly(host, &mut group, &history, &options, &mut gaps).await;
     registers.stop().await;
     let history = workload.stop().await;
-    let checked = match struck {
+    let checked = match kill_result {
         Ok(()) => conclude(host, &group, &history, follower).await,
         Err(error) => Err(error),
     };

@@ -29,7 +29,8 @@ const DOWNTIME: Duration = Duration::from_secs(3);
 /// run and never send heartbeats, to prove that loss detection works. This ratio keeps their number
 /// below the limit on nodes declared lost per minute.
 const NODES_PER_CONTROL_NODE: usize = 20;
-/// Duration passed to the heartbeat generator. The run stops it much earlier.
+/// The run time passed to the process that sends the nodes' heartbeats. It is effectively
+/// unlimited, because the test stops that process itself.
 const LOAD_DURATION: &str = "24h";
 
 /// Options for `navarch-chaos leaders`.
@@ -41,7 +42,8 @@ pub struct LeadersOptions {
     /// Heartbeat interval; a node is declared lost after three intervals without a heartbeat
     #[arg(long, default_value = "2s", value_parser = parse_duration)]
     pub interval: Duration,
-    /// Number of leaders to pause, each for five intervals, which exceeds the heartbeat timeout
+    /// Number of times to pause the leader; each pause lasts five heartbeat intervals, which
+    /// exceeds the heartbeat timeout
     #[arg(long, default_value_t = 5)]
     pub freezes: usize,
     /// Duration of the phase that kills leaders
@@ -61,7 +63,7 @@ pub struct LeadersReport {
     pub frozen: usize,
     /// The number of leaders killed.
     pub killed: usize,
-    /// The number of leader sessions in the event log.
+    /// The number of periods of leadership that the event log records.
     pub sessions: usize,
     /// The number of nodes declared lost although they sent heartbeats.
     pub lost: usize,

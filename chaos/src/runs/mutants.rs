@@ -35,22 +35,22 @@ pub struct MutantsOptions {
 /// The results of `navarch-chaos mutants`.
 #[derive(Clone, Debug, Serialize)]
 pub struct MutantsReport {
-    /// The result for each bug, in catalog order.
+    /// The result for each deliberately injected bug, in the order of `HUNTS`.
     pub bugs: Vec<BugHuntResult>,
     /// One message for each bug that its expected invariants did not detect.
     pub violations: Vec<String>,
 }
 
-/// The result of testing one planted bug.
+/// The result of testing one deliberately injected bug.
 #[derive(Clone, Debug, Serialize)]
 pub struct BugHuntResult {
     /// The bug's name.
     pub bug: String,
-    /// The invariants of which at least one should report a violation.
+    /// The bug counts as detected if at least one of these invariants is violated.
     pub found_by: Vec<String>,
     /// The invariants that reported a violation.
     pub broken: Vec<String>,
-    /// The evidence from the first expected invariant that was violated.
+    /// The violation messages of the first invariant that detected the bug as expected.
     #[serde(rename = "told")]
     pub evidence: String,
     /// The reason why the bug is known to go undetected. Empty if the bug must be detected.
@@ -61,11 +61,12 @@ pub struct BugHuntResult {
     pub took_s: f64,
 }
 
-/// Runs the binary with each planted bug and reports whether the expected invariant detects it.
+/// Enables each of the binary's deliberate bugs in turn, and reports whether the expected invariant
+/// detects it.
 ///
 /// # Errors
 ///
-/// Fails if the binary has no planted bugs or an unknown bug is requested.
+/// Fails if the binary was built without the `planted-bugs` feature or an unknown bug is requested.
 pub async fn mutants(
     host: &Host,
     group: GroupOptions,
@@ -109,8 +110,8 @@ pub async fn mutants(
     Ok(report)
 }
 
-/// Checks that the binary was built with planted bugs, since every bug would otherwise be reported
-/// as missed.
+/// Checks that the binary was built with the `planted-bugs` feature. Without it, every deliberate
+/// bug would be reported as undetected.
 fn check_program(program: &Path) -> Result<(), ChaosError> {
     let read = fs::read(program).map_err(ChaosError::system("read the binary"))?;
     if read.windows(VARIABLE.len()).any(|bytes| bytes == VARIABLE.as_bytes()) {
@@ -186,13 +187,13 @@ impl BugHuntResult {
         }
     }
 
-    /// Returns the expected invariants that detected the bug.
+    /// Returns the invariants that were expected to detect the bug and did.
     fn found(&self) -> impl Iterator<Item = &str> {
         self.broken.iter().filter(|name| self.found_by.contains(name)).map(String::as_str)
     }
 
-    /// Returns a violation if the bug was unexpectedly missed, or was detected despite being listed
-    /// as a known gap.
+    /// Returns a violation if the bug should have been detected but was not, or was detected
+    /// although it is listed as known to go undetected.
     fn violation(&self) -> Option<String> {
         let Self { bug, found_by, broken, problem, .. } = self;
         let is_found = self.found().next().is_some();

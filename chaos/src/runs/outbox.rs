@@ -123,7 +123,8 @@ pub async fn outbox(
                 Err(format!("{missing} missing"))
             })
         });
-    // A timeout is ignored here because missing events are reported as violations below.
+    // A timeout while waiting for the agents' health events is ignored, because missing events are
+    // reported as violations below.
     let _ = all.await;
     let delivered_after = host.clock.now().since(healed);
     let mut report = build_report(&written, &seen.lock());
@@ -144,7 +145,7 @@ fn append(directory: &Path, text: &str) -> Result<(), ChaosError> {
     written.map_err(ChaosError::system("write a kernel log"))
 }
 
-/// Appends XID number `number` to a node's kernel log, in the driver's format.
+/// Appends the test's `number`th XID error to a node's kernel log, in the NVIDIA driver's format.
 fn write_xid(
     node: &str,
     directory: &Path,
@@ -189,7 +190,7 @@ async fn begin(
     .await
 }
 
-/// Runs the disconnected phase, generating events throughout while killing and restarting each
+/// Generates XID errors while the agents are disconnected, and repeatedly kills and restarts each
 /// agent.
 async fn inject_faults(
     host: &Host,
@@ -198,7 +199,8 @@ async fn inject_faults(
     written: &mut BTreeSet<(String, String)>,
 ) -> Result<(), ChaosError> {
     let began = host.clock.now();
-    // Each agent runs for three quarters of a round and is down for the last quarter.
+    // In each kill-and-restart cycle, an agent runs for three quarters of the time and is down for
+    // the last quarter.
     let round = options.events.div_ceil(options.kills + 1).max(1);
     for number in 0..options.events {
         host.clock.sleep_until(began + options.cut * number / options.events).await;

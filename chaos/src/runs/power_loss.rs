@@ -21,11 +21,12 @@ use crate::{
 /// Timeout for the group to become ready again.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Range of the random load duration before each power loss, in milliseconds, so that losses hit
-/// syncs, snapshots and elections at any point.
+/// Range of the random time for which clients write before each power loss, in milliseconds. The
+/// randomness lets power fail at any point of a sync, snapshot or election.
 const LOAD_MS: (usize, usize) = (200, 1_500);
 
-/// Extra sync latency in every other round, in microseconds, similar to a spinning disk.
+/// Latency added to disk syncs before every second power loss, in microseconds, similar to a
+/// spinning disk.
 const SLOW_SYNC_US: i64 = 25_000;
 
 /// Options for `navarch-chaos power-loss`.
@@ -34,7 +35,7 @@ pub struct PowerLossOptions {
     /// Replicas that lose power in each round
     #[arg(long, value_enum, default_value_t)]
     pub victims: PowerLossTarget,
-    /// Number of rounds
+    /// Number of power losses to simulate
     #[arg(long, default_value_t = 20)]
     pub rounds: usize,
     /// Number of writing clients
@@ -60,13 +61,13 @@ pub struct PowerLossReport {
     pub seed: u64,
     /// The number of power losses.
     pub cuts: usize,
-    /// The total damage to the replicas' files.
+    /// The counts of unsynced, lost and partially written file changes, across all power losses.
     pub damage: Damage,
     /// The number of times that a replica lost power with unsynced data.
     pub with_unsynced: usize,
     /// The counts of client calls.
     pub counts: Counts,
-    /// The summary of the final check, or `None` if the group did not recover.
+    /// The summary of the end-of-run consistency check, or `None` if the group did not recover.
     pub checked: Option<Checked>,
     /// The violations found.
     pub violations: Vec<String>,
@@ -159,8 +160,8 @@ impl Run<'_> {
             for victim in victims {
                 if let Err(error) = self.cluster.group.wait_ready(victim, LIMIT).await {
                     self.report.violations.push(format!("after a power loss: {error}"));
-                    // Other replicas that exited are reported too, because the replica that is not
-                    // ready may only be missing a quorum.
+                    // A replica may fail to become ready only because others have exited and it has
+                    // no quorum, so those exits are reported too.
                     for other in self.cluster.indices().filter(|&other| other != victim) {
                         let ended = self.cluster.group.check_exited(other);
                         self.report.violations.extend(ended.map(|error| error.to_string()));
@@ -244,8 +245,8 @@ impl Run<'_> {
                         self.report.violations.extend(invariants::unmet(&checked.invariants));
                         self.report.checked = Some(checked);
                     }
-                    // The final check can fail because data was lost, so its error is reported as a
-                    // violation.
+                    // Data loss can keep the end-of-run consistency check from completing, so an
+                    // error from that check is reported as a violation.
                     Err(error) if !history.violations().is_empty() => {
                         self.report.violations.push(error.to_string());
                     }

@@ -11,7 +11,7 @@ use crate::{
     report::Report,
 };
 
-/// The invariants that need only a client history.
+/// The invariants that can be checked from recorded client calls alone.
 const INVARIANTS: [&dyn Invariant; 5] = [
     &invariants::AcknowledgedKept,
     &invariants::AppliedOnce,
@@ -77,7 +77,8 @@ mod tests {
                 .iter()
                 .any(|one| one.starts_with("registers-linearizable: the history of register k "));
             assert_eq!(stale, expect_violation, "{violations:?}");
-            // The history has no set operations, so the set invariants are reported as unknown.
+            // The recorded calls never add to or read a set, so the invariants about sets are
+            // reported as inconclusive.
             assert!(violations.contains(&"no-phantom: unknown: nothing to check".to_owned()));
         }
     }

@@ -32,7 +32,7 @@ pub struct RestOptions {
 pub struct RestReport {
     /// How long the group was idle, in seconds.
     pub duration_s: f64,
-    /// The increase in the Raft term.
+    /// The number of leader elections, measured as the increase in the Raft term.
     pub elections: u64,
     /// The number of status polls that failed or timed out.
     pub unanswered: u64,
@@ -112,7 +112,8 @@ pub async fn rest(
 impl RestReport {
     fn invariant(&self) -> InvariantRecord {
         let Self { elections, duration_s, unanswered, violations, .. } = self;
-        // The term is polled once per second, so the duration in seconds is the number of checks.
+        // The Raft term is polled once per second to detect elections, so the run's duration in
+        // seconds is the number of checks.
         let checked = millis_of(Duration::from_secs_f64(*duration_s)) / 1_000;
         let verdict = match (violations.is_empty(), checked) {
             (false, _) => Verdict::Violated,

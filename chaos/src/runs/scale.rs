@@ -55,7 +55,7 @@ struct Costs {
     listed: usize,
     /// The CPU time needed to run every controller once.
     controllers_ms: f64,
-    /// The resident memory of the largest replica.
+    /// The highest resident memory of any replica.
     resident_bytes: u64,
 }
 
@@ -86,7 +86,7 @@ pub async fn scale(
         let server = [
             "max_registered_nodes: 2000000".to_owned(),
             format!("max_heartbeats_per_second: {HEARTBEATS_PER_SECOND}"),
-            // The timeout is long because registered nodes send no heartbeats until all nodes have
+            // The heartbeat timeout is long because nodes send no heartbeats until all nodes have
             // registered, and must not be declared lost in the meantime.
             "heartbeat_timeout: 1h".to_owned(),
         ];

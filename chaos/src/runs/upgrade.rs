@@ -62,9 +62,10 @@ pub async fn upgrade(
     Ok(report)
 }
 
-/// Derives the upgrade scenario with client writes from the scenario with instances. The
-/// `raise-level` step is omitted, because it would resume the paused pools that serve as registers.
-/// The `work-in-progress` step is omitted, because there are no nodes to repair.
+/// Returns a copy of the upgrade scenario `machines` that runs client writes instead of launching
+/// instances. The `raise-level` step is omitted, because it would resume pools that the write
+/// workload needs to stay paused. The `work-in-progress` step is omitted, because there are no
+/// nodes to repair.
 fn clients(machines: &Scenario) -> Scenario {
     let mut scenario = machines.clone();
     scenario.name = "upgrade-under-writes".to_owned();

@@ -46,8 +46,8 @@ struct Shared {
 }
 
 impl WatcherLoad {
-    /// Starts `watchers` watches, each filtered by the result of `subject`. An empty subject
-    /// matches all events.
+    /// Starts `watchers` event log watches. `subject` returns the event subject, such as a node,
+    /// that each watch filters on. An empty subject matches all events.
     pub(super) async fn gather(
         host: &Host,
         group: &Group,
@@ -57,8 +57,8 @@ impl WatcherLoad {
         let thread = host.spawner.runtime("watchers");
         let thread = thread.map_err(ChaosError::system("start a thread for watchers"))?;
         let low = thread.spawn("priority", async {
-            // If the thread's priority cannot be lowered, the measurements are pessimistic but
-            // valid.
+            // A failure to lower the watcher thread's priority is ignored. The watchers then take
+            // CPU time from the replicas, so the measurements are pessimistic but valid.
             let _ = process::setpriority_process(Some(thread::gettid()), PRIORITY);
         });
         low.join().await;

@@ -45,7 +45,7 @@ pub struct WatchersOptions {
     /// Events that each watcher subscribes to
     #[arg(long, value_enum, default_value = "everything")]
     pub watching: Watching,
-    /// How many events behind the resuming watcher starts
+    /// Number of past events that a resumed watch must catch up on
     #[arg(long, default_value_t = 100_000)]
     pub events: u64,
     /// Number of writing clients
@@ -67,7 +67,7 @@ pub struct WatchersOptions {
 pub struct WatchersReport {
     /// The number of events that the resuming watcher had to catch up on.
     pub events: u64,
-    /// The catch-up time, in seconds.
+    /// The time that a resumed watch took to receive all past events, in seconds.
     pub catch_up_s: f64,
     /// The number of concurrent watchers.
     pub watchers: usize,
@@ -156,8 +156,8 @@ async fn log_bounds(client: &Client) -> Result<(u64, u64), ChaosError> {
     Ok((answer.first_index, answer.last_index))
 }
 
-/// Starts a watch up to `events` events behind, and returns the number received and the catch-up
-/// time.
+/// Starts a watch up to `events` events before the end of the event log. Returns the number of
+/// events received and the time taken to reach the end.
 async fn catch_up(
     host: &Host,
     client: &Client,

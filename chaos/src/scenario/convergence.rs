@@ -61,7 +61,8 @@ pub(super) async fn wait_for_convergence(
     .await;
     let quiet = match quiet {
         Ok(evidence) => evidence,
-        // If the fleet never converges, the `nothing-leaks` invariant reports its final state.
+        // A timeout is ignored here. If the fleet never converges, the `nothing-leaks` invariant
+        // reports how the cloud's instances differ from the expected ones.
         Err(ChaosError::Late { .. }) => {
             fleet_evidence(host, &client, &cloud, machines).await.map_err(tool_error)?
         }
@@ -73,8 +74,8 @@ pub(super) async fn wait_for_convergence(
     Ok(Evidence {
         history,
         heartbeats: cloud::heartbeats(host, &cloud).await.map_err(tool_error)?,
-        // The whole run is treated as a failover, so that the `healthy-kept` invariant always
-        // applies: only a scale-down may terminate a node that sends heartbeats.
+        // Only a scale-down may terminate a node that sends heartbeats. The `healthy-kept`
+        // invariant checks this only during failovers, so the whole run is declared a failover.
         failovers: vec![Window { from_ms: 0, until_ms: u64::MAX }],
         terminated: journals.values().flat_map(|events| scaled_down(events)).collect(),
         journals,
@@ -86,9 +87,9 @@ pub(super) async fn wait_for_convergence(
     })
 }
 
-/// Returns the IDs of the instances and machines that were terminated in a scale-down. From feature
-/// level 2 on, scaling down a machine that has a node is logged as a node operation. The node's ID
-/// is then returned, which in the fake cloud is also the machine's ID.
+/// Returns the IDs of the instances that were terminated in a scale-down. From feature level 2 on,
+/// the event log records the scale-down of an instance with a registered node as a node operation.
+/// For those, the result has the node ID, which in the fake cloud equals the instance's cloud ID.
 fn scaled_down(events: &[api::FleetEvent]) -> Vec<String> {
     let direct = events
         .iter()

@@ -45,7 +45,7 @@ pub(super) enum StoppedLoad {
 /// The results of checking a scenario.
 pub(super) struct CheckResults {
     pub(super) invariants: Vec<InvariantRecord>,
-    /// Violations that no invariant record covers.
+    /// Violations that are not already reported in the per-invariant results.
     pub(super) violations: Vec<String>,
 }
 
@@ -132,7 +132,8 @@ impl StoppedLoad {
         }
     }
 
-    /// Returns the call counts, which are zero for the scaling workload.
+    /// Returns the counts of client reads and writes. They are zero for the workload that scales a
+    /// pool.
     pub(super) fn counts(&self) -> Counts {
         match self {
             Self::Clients { history, .. } => history.counts(),

@@ -17,7 +17,7 @@ use crate::{history::Operation, host::Host, load::ClientRecorder};
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// How long a manually set target overrides the autoscaler.
+/// How long a manually set pool size overrides the autoscaler.
 const HOLD_MS: u64 = 3_600_000;
 
 /// The node ID and command ID of each acknowledged command.
@@ -38,8 +38,8 @@ impl ScalingLoad {
     /// Runs the workload until `stop` is canceled.
     pub(super) async fn run(self, stop: CancellationToken) {
         let Machines { least, most, change_every } = self.machines;
-        // Targets alternate between the upper and lower half of the range, so that instances are
-        // constantly launched and terminated.
+        // The pool's target size alternates between the upper and lower half of its allowed range,
+        // so that instances are constantly launched and terminated.
         let middle = least + (most - least) / 2;
         let mut halves = [(middle + 1, most), (least, middle)].into_iter().cycle();
         while !stop.is_cancelled() {

@@ -50,7 +50,7 @@ pub struct ScenarioRun {
 struct ActiveFault {
     fault: Box<dyn Fault>,
     until: Duration,
-    /// The index of the fault's record.
+    /// The position of this fault in the run's list of fault records.
     record: usize,
 }
 
@@ -140,7 +140,8 @@ impl Run {
     }
 
     async fn begin(&mut self, act: &ScheduledFault) {
-        // The parser has already validated the fault's name.
+        // The fault is always found, because its name was validated when the scenario file was
+        // parsed.
         let Some(mut fault) = catalog::find(&act.fault) else { return };
         let from_ms = self.now_ms();
         let begun = fault.inject(&mut self.cluster).await;

@@ -49,13 +49,13 @@ pub struct Scenario {
 pub struct Load {
     /// The number of writing clients. Each replica also gets one reader.
     pub clients: usize,
-    /// The number of pools whose targets serve as registers, each read and written by three
-    /// concurrent clients.
+    /// The number of pools for the linearizability check. Three concurrent clients read and write
+    /// each pool's target size.
     #[serde(default)]
     pub registers: u32,
 }
 
-/// The settings of a scaling workload.
+/// The settings of the workload that scales a pool of fake cloud instances up and down.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Machines {
@@ -63,7 +63,7 @@ pub struct Machines {
     pub least: u32,
     /// The pool's maximum size.
     pub most: u32,
-    /// The interval between changes of the pool's target.
+    /// The interval between changes of the pool's target size.
     #[serde(deserialize_with = "duration")]
     pub change_every: Duration,
 }

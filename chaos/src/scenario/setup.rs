@@ -87,8 +87,8 @@ fn fleet_file(machines: &Machines, alone: bool) -> FleetFile {
         "heartbeat_interval: 500ms",
         "heartbeat_timeout: 5s",
         "autoscale_interval: 500ms",
-        // A fault may open a breaker, which keeps the pool below its target. A short breaker window
-        // lets the breaker close before the run times out.
+        // A fault may open a circuit breaker, which keeps the pool below its target size. The
+        // breaker's `window` is short, so that it closes again before the run times out.
         "breaker: {window: 30s}",
     ];
     let sections = format!(

@@ -64,8 +64,8 @@ pub async fn suite(
     for file in &options.files {
         scenarios.push((file, Scenario::read(file)?));
     }
-    // Scenarios with the required leader-in-minority fault run first, so that the time limit does
-    // not skip them.
+    // Every suite must partition the leader into a minority at least once. Scenarios with that
+    // fault run first, so that the time limit does not skip them.
     scenarios.sort_by_key(|(_, scenario)| !has_the_main_fault(scenario));
     let (build, shim) = (Build::of(&group.program).await, Shim::build().await?);
     if let Err(why) = &shim {

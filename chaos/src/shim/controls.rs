@@ -5,10 +5,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Number of 8-byte slots in the control file.
+/// Number of 8-byte slots in the file through which the harness and the fault injection library
+/// share settings and counters.
 const SLOTS: usize = 32;
 
-/// A fault setting that the harness writes for the shim. The discriminants are the slot numbers in
+/// A setting of the preloaded fault injection library. The discriminants are the slot numbers in
 /// `shim.c`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
@@ -30,11 +31,11 @@ pub enum FaultSwitch {
     ForgetSyncs = 7,
 }
 
-/// A counter that the shim maintains.
+/// A counter that the preloaded fault injection library maintains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u64)]
 pub enum Counter {
-    /// The ID of the process that last loaded the shim, or 0 if there is none.
+    /// The ID of the process that last loaded the fault injection library, or 0 if there is none.
     Attached = 0,
     /// The number of successful syncs.
     Syncs = 16,
@@ -42,19 +43,19 @@ pub enum Counter {
     FailedSyncs = 17,
     /// The number of injected write and file creation failures.
     FailedWrites = 18,
-    /// The number of delayed calls.
+    /// The number of disk writes and syncs that were delayed.
     Delayed = 19,
     /// The number of wall clock readings that were shifted.
     Shifted = 20,
-    /// The number of records in the file operation journal.
+    /// The number of records in the log of file operations that is used to simulate power loss.
     Noted = 21,
-    /// The number of operations that could not be recorded. If nonzero, a simulated power loss
+    /// The number of file operations that could not be recorded. If nonzero, a simulated power loss
     /// would be invalid.
     Unrecorded = 22,
 }
 
-/// One replica's shim state: its fault switches, counters, file operation journal, and copies of
-/// deleted files.
+/// The fault injection library's files for one replica: its settings, counters, log of file
+/// operations, and copies of deleted files.
 #[derive(Debug)]
 pub struct FaultControls {
     folder: PathBuf,
@@ -64,8 +65,8 @@ pub struct FaultControls {
 }
 
 impl FaultControls {
-    /// Creates the shim's files in `folder`. Also creates the data directory, so that its creation
-    /// is not recorded as an unsynced operation.
+    /// Creates the fault injection library's files in `folder`. Also creates the replica's data
+    /// directory, so that a simulated power loss cannot undo its creation.
     pub(super) fn prepare(folder: &Path, data_dir: &Path, library: &Path) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         let file = OpenOptions::new()
@@ -82,7 +83,7 @@ impl FaultControls {
         Ok(controls)
     }
 
-    /// Returns the environment variables that load and configure the shim.
+    /// Returns the environment variables that preload and configure the fault injection library.
     pub fn environment(&self) -> [(String, String); 5] {
         let variable = |name: &str, path: &Path| (name.to_owned(), path.display().to_string());
         [
@@ -94,7 +95,7 @@ impl FaultControls {
         ]
     }
 
-    /// Sets a fault switch, effective from the replica's next call.
+    /// Changes a disk or clock fault setting, effective from the replica's next disk or clock call.
     ///
     /// # Errors
     ///
@@ -114,8 +115,8 @@ impl FaultControls {
         Ok(u64::from_le_bytes(bytes))
     }
 
-    /// Treats everything on disk as synced, and creates the data directory if it is missing. The
-    /// replica must be stopped.
+    /// Discards the recorded file operations, so that everything now on disk survives a simulated
+    /// power loss. Creates the data directory if it is missing. The replica must be stopped.
     ///
     /// # Errors
     ///
@@ -138,7 +139,8 @@ impl FaultControls {
         self.folder.join("journal")
     }
 
-    /// Returns the directory that preserves files that were deleted or replaced by a rename.
+    /// Returns the directory that preserves files that were deleted or replaced by a rename, so
+    /// that a simulated power loss can restore them.
     pub(super) fn kept(&self) -> PathBuf {
         self.folder.join("kept")
     }

@@ -79,7 +79,8 @@ impl<'a> PowerCut<'a> {
         Ok(damage)
     }
 
-    /// Returns the indices in `lost` of the directory entry changes to roll back.
+    /// Chooses which unsynced directory changes, such as file creations and renames, the power loss
+    /// rolls back. Returns their indices in `lost`.
     fn lost_entry_changes(&mut self, lost: &[&JournalEntry]) -> HashSet<usize> {
         let mut by_folder: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
         for (index, entry) in lost.iter().enumerate().filter(|(_, entry)| entry.is_entry_change()) {
@@ -152,7 +153,8 @@ impl<'a> PowerCut<'a> {
         }
     }
 
-    /// Reapplies the surviving parts of the undone writes, in their original order.
+    /// Reapplies the parts of the rolled-back writes that are chosen to survive the power loss, in
+    /// their original order.
     fn reapply_survivors(&mut self, undone: &[Undone]) -> io::Result<()> {
         for Undone { inode, offset, new } in undone {
             let length = u64::try_from(new.len()).unwrap_or(u64::MAX);
@@ -181,7 +183,8 @@ fn undo_write(
     old: &[u8],
 ) -> io::Result<Undone> {
     let size = file.metadata()?.len();
-    // The write's extent is the bytes that it replaced, plus any that it appended.
+    // The write's length was not recorded. It is derived from the bytes that the write replaced,
+    // plus any that it appended.
     let replaced = offset + u64::try_from(old.len()).unwrap_or(u64::MAX);
     let end = if size > old_size { size } else { replaced };
     let mut new = vec![0; usize::try_from(end.saturating_sub(offset)).unwrap_or(0)];

@@ -12,8 +12,8 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Reads the shim's journal. A truncated final record is ignored, because its operation never
-    /// ran.
+    /// Reads the file operations that the fault injection library recorded. A truncated final
+    /// record is ignored, because its operation never ran.
     ///
     /// # Errors
     ///
@@ -25,8 +25,8 @@ impl Journal {
             entries.push(entry);
             rest = remaining;
         }
-        // Trailing bytes may be one truncated record, but a complete record after them indicates
-        // corruption.
+        // Unparsable bytes are allowed at the end of the file, where a record may be truncated. If
+        // a complete record follows them, the file is corrupt.
         let whole_elsewhere = (1..rest.len()).any(|at| JournalEntry::take(&rest[at..]).is_some());
         if whole_elsewhere {
             let at = bytes.len() - rest.len();
@@ -41,8 +41,8 @@ impl Journal {
     /// its file or directory that preceded its start.
     pub fn with_durability(&self) -> Vec<(&JournalEntry, bool)> {
         let mut begun = HashMap::new();
-        // For each inode, this map stores the number of journal records that precede the start of
-        // the inode's last successful sync.
+        // For each inode, this map stores the position in the journal at which the inode's last
+        // successful sync started. The inode's earlier operations are durable.
         let mut covered: BTreeMap<u64, usize> = BTreeMap::new();
         for (at, entry) in self.entries.iter().enumerate() {
             match entry.operation {

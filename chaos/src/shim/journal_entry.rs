@@ -6,7 +6,8 @@ const MAGIC: u32 = 0x4e41_5653;
 /// Size in bytes of a record's header, which precedes its path and data.
 const HEAD: usize = 4 + 4 + 4 * 8 + 4 + 4;
 
-/// One file operation that the shim recorded.
+/// One file operation that the fault injection library recorded, so that a simulated power loss can
+/// undo it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalEntry {
     /// The inode of the file, or of the parent directory for directory entry changes.

@@ -3,10 +3,11 @@ use std::path::Path;
 use super::FaultControls;
 use crate::{error::ChaosError, preload::Preload, proc::ReplicaPaths};
 
-/// The shim's C source, embedded in this binary.
+/// The C source of the disk and clock fault injection library, embedded in this binary.
 const SOURCE: &str = include_str!("../../shim/shim.c");
 
-/// The compiled shim library. The file is deleted when the last clone is dropped.
+/// The compiled `LD_PRELOAD` library that injects disk and clock faults. The file is deleted when
+/// the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Shim(Preload);
 

@@ -7,8 +7,8 @@ use tokio::process::Command;
 use super::{Counter, Damage, FaultControls, FaultSwitch, PowerCut, Shim, UnsyncedWrites};
 use crate::proc::ReplicaPaths;
 
-/// Sets up a data directory with the shim. Prints a skip message and returns `None` if there is no
-/// C compiler.
+/// Sets up a data directory with disk fault injection. Prints a skip message and returns `None` if
+/// there is no C compiler.
 async fn controls() -> Option<(TempDir, Shim, FaultControls)> {
     let shim = match Shim::build().await.unwrap() {
         Ok(shim) => shim,
@@ -33,8 +33,8 @@ async fn controls() -> Option<(TempDir, Shim, FaultControls)> {
     Some((directory, shim, controls))
 }
 
-/// Runs a shell script under the shim with `$d` set to the data directory. Returns its success and
-/// output.
+/// Runs a shell script with the fault injection library preloaded and `$d` set to the data
+/// directory. Returns whether the script succeeded, and its output.
 async fn run(controls: &FaultControls, script: &str) -> (bool, String) {
     let script = format!("set -e; d={}; {script}", controls.data_dir().display());
     let mut command = Command::new("/bin/sh");

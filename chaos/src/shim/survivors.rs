@@ -26,7 +26,8 @@ impl UnsyncedWrites {
         }
     }
 
-    /// Returns the file ranges that survive from a write of `length` bytes at `offset`.
+    /// Returns the byte ranges that survive a power loss, out of an unsynced write of `length`
+    /// bytes at `offset`.
     pub(super) fn parts(self, rng: &SharedRng, offset: u64, length: u64) -> Vec<(u64, u64)> {
         let end = offset + length;
         let sector = match self {
@@ -51,8 +52,9 @@ impl UnsyncedWrites {
         parts
     }
 
-    /// Returns how many of a directory's `count` entry changes survive. The oldest changes survive,
-    /// because file systems persist such changes in order.
+    /// Returns how many of a directory's `count` unsynced changes, such as file creations and
+    /// renames, survive a power loss. The oldest changes survive, because file systems persist such
+    /// changes in order.
     pub(super) fn names(self, rng: &SharedRng, count: usize) -> usize {
         match self {
             Self::None => 0,

@@ -7,9 +7,9 @@ use navarch_proto::api;
 use super::cloud::CloudModel;
 use crate::operator::Operator;
 
-/// Maximum random delay between actions.
+/// Maximum random delay between changes to the fleet.
 const LONGEST_PAUSE: Duration = Duration::from_secs(6);
-/// How long an agent is temporarily silenced. It is close to the heartbeat timeout, so the node may
+/// How long an agent is temporarily stopped. It is close to the heartbeat timeout, so the node may
 /// or may not be declared lost.
 const SILENCE: Duration = Duration::from_secs(9);
 
@@ -48,7 +48,7 @@ impl Churn {
         loop {
             self.clock.sleep(LONGEST_PAUSE.mul_f64(self.rng.share())).await;
             let action = ACTIONS[self.rng.below(ACTIONS.len())];
-            // A failed action is skipped, because another follows soon.
+            // A random fleet change that fails is not retried, because another follows soon.
             let _ = self.perform(action).await;
         }
     }

@@ -120,7 +120,7 @@ async fn raise(client: &Client) -> Result<(), String> {
     }
 }
 
-/// Succeeds if enough nodes exist and all of them are active.
+/// Succeeds if there are at least `MACHINES` nodes and all nodes are active.
 async fn machines(client: &Client) -> Result<(), String> {
     let answer = client.call::<ListNodes>(api::ListNodesRequest::default(), &options()).await;
     let nodes = answer.map_err(|error| error.to_string())?.message.nodes;

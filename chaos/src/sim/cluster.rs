@@ -44,7 +44,8 @@ enum Action {
     Upgrade(usize),
     /// Restores all links.
     RestoreLinks,
-    /// Holds or releases a replica's messages to its peers.
+    /// Starts or stops holding back a replica's messages to its peers. Held messages are delayed,
+    /// not lost.
     Hold(usize, bool),
     /// Sets a replica's wall clock offset, in milliseconds.
     Wall(usize, i64),

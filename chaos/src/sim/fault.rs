@@ -55,7 +55,7 @@ pub enum FaultKind {
     NoCapacity,
     /// The cloud returns stale instance lists.
     StaleList,
-    /// Newly launched instances are already terminated.
+    /// The cloud accepts launch requests, but the new instances are terminated from the start.
     SoldDead,
     /// Newly launched instances never boot.
     NeverBoots,
@@ -100,8 +100,8 @@ impl FaultKind {
         Self::OddListing,
     ];
 
-    /// The faults that affect instance launches. Half of all fault plans include one launch fault
-    /// in addition to their other faults.
+    /// The faults that affect instance launches. For half of all seeds, one of them is drawn in
+    /// addition to the seed's other faults.
     pub(super) const LAUNCH_FAULTS: [Self; 5] =
         [Self::SoldDead, Self::NeverBoots, Self::CloudRefuses, Self::ReusedIds, Self::OddListing];
 
@@ -138,7 +138,8 @@ impl FaultKind {
         }
     }
 
-    /// Returns the cloud-wide fault that this kind enables, if any.
+    /// Returns the fault to enable for the whole simulated cloud, rather than for single requests,
+    /// if this kind of fault has one.
     pub(super) fn cloud_fault(self) -> Option<CloudFault> {
         match self {
             Self::SoldDead => Some(CloudFault::SellsDead),

@@ -1,9 +1,10 @@
 use std::{fmt, num::ParseIntError, str::FromStr};
 
-/// The text form of an empty filter.
+/// The command-line value of a filter that keeps no faults.
 const NONE: &str = "none";
 
-/// The zero-based indices of the faults to keep from a plan, written as `0,2` or `none`.
+/// Selects which of a simulation's scheduled faults are injected, by zero-based index. Written as
+/// `0,2` or `none`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultFilter(Vec<usize>);
 

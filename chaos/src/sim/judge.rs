@@ -110,7 +110,8 @@ impl Judge {
         let revocation = RevocationCheck { judge: &self, client: &client, seen: &seen };
         let mut healed = self.healed.clone();
         tokio::select! {
-            // The wait cannot fail, because the channel's sender lives as long as the simulation.
+            // Waiting for the signal that all faults are healed cannot fail, because the channel's
+            // sender lives as long as the simulation.
             _ = healed.wait_for(|healed| *healed) => {}
             () = churn.run() => {}
             () = self.raise_levels(&client) => {}

@@ -137,7 +137,8 @@ impl AsyncWrite for TracedStream {
         written
     }
 
-    /// Combines all slices into one segment, because turmoil would send each separately.
+    /// Sends all buffers as one TCP segment, because the turmoil network simulator would send each
+    /// separately.
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,

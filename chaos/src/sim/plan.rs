@@ -12,12 +12,13 @@ use crate::report::millis_of;
 /// Earliest start of a fault, which leaves time for the group to form and launch its first
 /// instances.
 const FIRST: Duration = Duration::from_secs(8);
-/// Minimum number of random faults generated for a simulation run.
+/// Minimum number of random faults drawn for a simulation run. A fault that conflicts with another
+/// is dropped, so a run may have fewer.
 const MIN_FAULTS: usize = 4;
 const MAX_FAULTS: usize = 9;
 /// Mixed into the seed so that upgrade times use a separate random stream.
 const UPGRADE_SALT: u64 = 0x0b1d_5eed;
-/// Mixed into the seed so that launch faults use a separate random stream.
+/// Mixed into the seed so that faults that affect instance launches use a separate random stream.
 const LAUNCH_FAULT_SALT: u64 = 0x0bad_5a1e;
 /// Minimum duration of a fault.
 const SHORTEST: Duration = Duration::from_millis(500);

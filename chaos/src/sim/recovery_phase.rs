@@ -9,7 +9,8 @@ use crate::{error::ChaosError, host::Host, operator::Operator, wait::until};
 /// Timeout for the fleet to converge. Backoffs after capacity errors last minutes, and Navarch
 /// waits over a minute before it treats an instance missing from the cloud's list as terminated.
 const LIMIT: Duration = Duration::from_secs(400);
-/// How long to wait for breakers to close automatically, slightly longer than their window.
+/// How long to wait for circuit breakers to close automatically, slightly longer than the recovery
+/// period that they require.
 const BREAKER_TIMEOUT: Duration = Duration::from_secs(25);
 /// Interval between polls.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -13,7 +13,7 @@ use secrecy::SecretString;
 use super::judge::Judge;
 use crate::record::{InvariantRecord, Verdict};
 
-/// Delay between token revocation rounds.
+/// Delay between cycles of creating, revoking and testing a token.
 const PAUSE: Duration = Duration::from_secs(2);
 /// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(3);
@@ -52,7 +52,8 @@ impl RevocationResults {
 }
 
 impl RevocationCheck<'_> {
-    /// Runs revocation rounds until the future is dropped.
+    /// Repeatedly creates a token, revokes it and tries to write with it, until the future is
+    /// dropped.
     pub(super) async fn run(self) {
         for number in 0_u32.. {
             self.judge.host.clock.sleep(PAUSE).await;

@@ -32,7 +32,7 @@ use crate::{
 
 /// Length of one simulation step. Messages that arrive within a step are handled together.
 const TICK: Duration = Duration::from_millis(4);
-/// Duration of the fault phase.
+/// The simulated time during which faults are injected.
 const FAULTS: Duration = Duration::from_secs(60);
 /// Limit on simulated time, after which a run counts as hung.
 const END: Duration = Duration::from_secs(900);
@@ -44,9 +44,9 @@ const BOOT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub struct SeedOptions {
     /// The seed from which all randomness is derived.
     pub seed: u64,
-    /// The faults of the plan to inject, or `None` for all.
+    /// Which of the seed's scheduled faults to inject, or `None` for all.
     pub only: Option<FaultFilter>,
-    /// The planted bug to enable, in a build that has planted bugs.
+    /// The deliberate bug to enable, in a build with the `planted-bugs` feature.
     pub bug: Option<Bug>,
     /// Whether to log notable events to stderr.
     pub verbose: bool,
@@ -59,7 +59,8 @@ pub struct SeedOptions {
 pub struct SeedOutcome {
     /// The seed that was simulated.
     pub seed: u64,
-    /// The trace hash and the number of events in the trace.
+    /// The hash and the number of all simulated events, which are compared between runs to verify
+    /// determinism.
     pub trace: (String, u64),
     /// The duration of the run, in simulated milliseconds.
     pub simulated_ms: u64,

@@ -29,8 +29,8 @@ use crate::{
 const WRITE_LIMIT: Duration = Duration::from_secs(25);
 /// Timeout for a read. It is short because the replica may be down.
 const READ_LIMIT: Duration = Duration::from_secs(2);
-/// One in this many calls by a register's first client is an exclusive read, which overlaps no
-/// other call. The linearizability checker splits the history at these reads.
+/// Once in this many calls, a register's first client makes a read while the register's other
+/// clients wait. The linearizability checker splits the call history at such reads.
 const EXCLUSIVE_READ_EVERY: u64 = 200;
 
 /// A client that reads and writes one register sequentially.
@@ -45,7 +45,7 @@ pub(super) struct RegisterClient {
     /// A read-write lock that keeps the periodic exclusive read from overlapping other calls.
     /// Ordinary calls take the read lock, and the exclusive read takes the write lock.
     pub(super) calls: Arc<RwLock<()>>,
-    /// The index of this client among the register's clients.
+    /// This client's index among the clients that share its register.
     pub(super) number: usize,
     /// The delay between calls.
     pub(super) pause: Duration,

@@ -2,7 +2,7 @@ use std::fmt::Write as _;
 
 use crate::proc::FleetFile;
 
-/// The largest allowed pool target.
+/// The upper limit on the target size of a test pool.
 const MAX_NODES: u64 = 200_000;
 /// Number of distinct values that the test writes to `max_nodes`. The number is small, so that some
 /// writes apply an unchanged configuration.
@@ -38,7 +38,8 @@ impl RegisterFleet {
         FleetFile { server: self.base.server.clone(), sections }
     }
 
-    /// Returns the YAML configuration that writes `value` to the register stored in `max_nodes`.
+    /// Returns the fleet configuration as YAML, with `value` as the `max_nodes` setting that the
+    /// linearizability test reads and writes.
     pub(super) fn yaml(&self, value: u64) -> String {
         let mut text = "server:\n".to_owned();
         for line in &self.base.server {
@@ -47,7 +48,7 @@ impl RegisterFleet {
         text + &self.base.sections + &self.sections(value)
     }
 
-    /// Returns all registers.
+    /// Returns all pool settings that the linearizability test reads and writes.
     pub(super) fn registers(&self) -> impl Iterator<Item = Register> {
         (0..self.pools).map(Register::Target).chain([Register::Spec])
     }
@@ -67,7 +68,7 @@ impl RegisterFleet {
 }
 
 impl Register {
-    /// Returns the name of the pool that stores this register.
+    /// Returns the name of the pool that this setting belongs to.
     pub(super) fn pool(self) -> String {
         match self {
             Self::Target(number) => format!("register-{number}"),
@@ -75,7 +76,7 @@ impl Register {
         }
     }
 
-    /// Returns the register's key in the history.
+    /// Returns the key that identifies this pool setting in the call history.
     pub(super) fn key(self) -> String {
         match self {
             Self::Target(_) => format!("target of {}", self.pool()),
@@ -83,7 +84,7 @@ impl Register {
         }
     }
 
-    /// Returns the value that the write with sequence number `number` stores.
+    /// Returns the value to use for the `number`th write to this pool setting.
     pub(super) fn value(self, number: u64) -> u64 {
         match self {
             Self::Target(_) => number % MAX_NODES,
@@ -97,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn configs_generated_for_different_linearizability_test_values_differ_only_in_max_nodes() {
+    fn linearizability_workload_changes_only_max_nodes_when_it_rewrites_the_fleet_config() {
         let fleet = RegisterFleet::new(FleetFile::quiet(), 2);
         let [seven, eight] =
             [7, 8].map(|value| navarch_config::parse_fleet(&fleet.yaml(value), "").unwrap());

@@ -28,7 +28,8 @@ pub struct RegistersOptions {
     pub clients: usize,
     /// The delay between one client's calls.
     pub pause: Duration,
-    /// The first client ID in the history. Other workloads must use lower IDs.
+    /// The lowest client ID that this workload uses in the shared call history. Other workloads
+    /// must use lower IDs.
     pub first_client: u32,
 }
 
@@ -46,8 +47,8 @@ pub struct Registers {
 }
 
 impl Registers {
-    /// Pauses the pools of `fleet` and starts the clients. The group must have been started with
-    /// `fleet`.
+    /// Pauses the pools of `fleet`, so that changing their sizes launches no instances, and starts
+    /// the clients. The group must have been started with `fleet`.
     ///
     /// # Errors
     ///

@@ -40,7 +40,8 @@ impl ProxyPort {
         let owner = search.await.ok().flatten();
         // The caller has already closed the connection, so there is nothing to forward.
         let Some(caller) = owner else { return };
-        // A reset or half-open fault on this link also resets new connections.
+        // While a fault resets this link's connections or leaves them half-open, new connections
+        // are reset immediately.
         if self.fault(caller).is_some() {
             return self.reset(caller, near, None);
         }
@@ -55,7 +56,8 @@ impl ProxyPort {
             let there = self.pump(caller, self.callee).run(near_read, far_write);
             let back = self.pump(self.callee, caller).run(far_read, near_write);
             tokio::select! {
-                // One direction may finish before the other, but an error in either closes both.
+                // The proxy copies data in both directions. One direction may finish before the
+                // other, but an error in either closes both.
                 ended = async { futures::try_join!(there, back) } => {
                     drop(ended);
                     None

@@ -63,12 +63,13 @@ impl Links {
         Ok(())
     }
 
-    /// Registers process `id` as the endpoint `party`.
+    /// Attributes connections opened by process `id` to the endpoint `party`, so that the
+    /// endpoint's fault rules apply to them.
     pub fn enter(&self, id: u32, party: LinkEndpoint) {
         self.census.enter(id, party);
     }
 
-    /// Activates a rule, and returns its ID and hit counter.
+    /// Activates a network fault rule. Returns its ID and a counter of the traffic that it affects.
     pub fn add(&mut self, rule: Rule) -> (RuleId, RuleHits) {
         let (id, hits) = (RuleId(self.next), RuleHits::default());
         self.next += 1;

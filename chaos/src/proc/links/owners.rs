@@ -8,20 +8,22 @@ use std::{
 
 use super::LinkEndpoint;
 
-/// Maps process IDs to link endpoints.
+/// Maps process IDs to their roles in the test, so that a proxy can identify who opened a
+/// connection.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionOwners(Mutex<BTreeMap<u32, LinkEndpoint>>);
 
 impl ConnectionOwners {
-    /// Registers process `id` as `party`, replacing that endpoint's previous process.
+    /// Attributes connections opened by process `id` to the endpoint `party`, replacing that
+    /// endpoint's previous process.
     pub(super) fn enter(&self, id: u32, party: LinkEndpoint) {
         let mut endpoints = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         endpoints.retain(|_, known| *known != party);
         endpoints.insert(id, party);
     }
 
-    /// Returns the endpoint that owns the socket from `near` to `far`, or `None` if the socket is
-    /// already closed.
+    /// Returns the endpoint that owns the socket with local address `near` and remote address
+    /// `far`, or `None` if the socket is already closed.
     pub(super) fn owner(&self, near: SocketAddr, far: SocketAddr) -> Option<LinkEndpoint> {
         let (SocketAddr::V4(near), SocketAddr::V4(far)) = (near, far) else { return None };
         let inode = inode_of(&fs::read_to_string("/proc/net/tcp").ok()?, near, far)?;
@@ -41,13 +43,15 @@ fn holds(id: u32, link: &str) -> bool {
         .any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == link))
 }
 
-/// Returns the inode of the socket from `near` to `far` in a `/proc/net/tcp` table.
+/// Returns the inode of the socket with local address `near` and remote address `far` in a
+/// `/proc/net/tcp` table.
 fn inode_of(table: &str, near: SocketAddrV4, far: SocketAddrV4) -> Option<u64> {
     let (near, far) = (proc_address(near), proc_address(far));
     table.lines().find_map(|line| {
         let mut fields = line.split_ascii_whitespace().skip(1);
         let ours = fields.next()? == near && fields.next()? == far;
-        // The inode follows the state, queues, timer, retransmissions, user and timeout columns.
+        // In `/proc/net/tcp`, the inode follows the state, queues, timer, retransmissions, user and
+        // timeout columns.
         let inode: u64 = ours.then(|| fields.nth(6))??.parse().ok()?;
         (inode != 0).then_some(inode)
     })

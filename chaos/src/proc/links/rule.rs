@@ -32,7 +32,7 @@ pub enum Effect {
 pub struct Rule {
     /// The affected links, as (sender, receiver) pairs.
     pub routes: BTreeSet<(LinkEndpoint, LinkEndpoint)>,
-    /// The effect on those links.
+    /// What happens to traffic on the affected links.
     pub effect: Effect,
 }
 
@@ -45,7 +45,7 @@ pub struct RuleId(pub(super) u64);
 pub struct RuleHits(Arc<AtomicU64>);
 
 impl RuleHits {
-    /// Returns the number of hits.
+    /// Returns the number of data chunks and connections that the rule has affected.
     pub fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -98,7 +98,7 @@ impl LinkState {
         link_state
     }
 
-    /// Returns how long a flapping link holds data that arrives at `wall_ms`.
+    /// Returns how long data that arrives at `wall_ms` must wait until a flapping link reopens.
     pub(super) fn flaps_for(&self, wall_ms: u64) -> Duration {
         let period_ms = self.flap.and_then(|flap| u64::try_from(flap.as_millis()).ok());
         match period_ms.filter(|period_ms| *period_ms > 0) {
@@ -109,7 +109,7 @@ impl LinkState {
         }
     }
 
-    /// Counts a hit for every rule that applies to this link.
+    /// Increments the affected-traffic counter of every fault rule that applies to this link.
     pub(super) fn record_hit(&self) {
         self.hit_counters.iter().for_each(RuleHits::add);
     }

@@ -109,7 +109,8 @@ async fn read_for(fleet: &Fleet, duration: Duration) -> Result<Metrics, ChaosErr
 async fn rolling_restart(fleet: &mut Fleet, duration: Duration) -> Result<Metrics, ChaosError> {
     for index in 0..fleet.group.len() {
         fleet.group.terminate(index).await?;
-        // The replica stays down until all of its agents have reconnected to other replicas.
+        // The replica stays down for one heartbeat interval, so that its agents reconnect to other
+        // replicas.
         fleet.host.clock.sleep(INTERVAL).await;
         fleet.group.restart_and_wait(index, LIMIT).await?;
     }
@@ -144,8 +145,8 @@ async fn wait_for_heartbeats(fleet: &Fleet, since_ms: u64) -> Result<Duration, C
     let (client, first_seen) = (fleet.group.client()?, RefCell::new(HashMap::new()));
     let options = CallOptions { prefer_leader: true, ..CallOptions::default() };
     let list = async || {
-        // Nodes are listed more often than they send heartbeats, so that each node's first
-        // heartbeat is seen before the next one replaces it.
+        // The API reports only a node's latest heartbeat. Polling three times per heartbeat
+        // interval catches each node's first heartbeat after the outage.
         fleet.host.clock.sleep(INTERVAL / 3).await;
         let mut page_token = String::new();
         loop {

@@ -94,7 +94,8 @@ impl Fleet {
             let (first, name) = (index * AGENTS_PER_GENERATOR, format!("generator-{index}"));
             let plan = Plan {
                 numbers: first..self.agents().min(first + AGENTS_PER_GENERATOR),
-                // A random source address avoids ports that are still in use from an earlier round.
+                // Each load generator connects from a random loopback address, to avoid source
+                // ports that are still in use from an earlier measurement.
                 source: Ipv4Addr::new(127, 1, rand::random(), rand::random_range(1..255)),
                 ..self.plan.clone()
             };

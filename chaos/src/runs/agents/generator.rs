@@ -29,7 +29,8 @@ use crate::{error::ChaosError, host::Host, proc::Security};
 
 /// Name of the file that describes which agents a load generator process runs.
 pub(super) const PLAN: &str = "plan.json";
-/// Name of the file in which a load generator reports its agents' total of failed call attempts.
+/// Name of the file in which a load generator reports how many API call attempts of its agents have
+/// failed.
 pub(super) const FAILURES: &str = "failures";
 /// The agents' network is down while this file exists.
 pub(super) const OUTAGE: &str = "outage";

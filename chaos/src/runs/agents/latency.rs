@@ -17,7 +17,8 @@ use crate::{error::ChaosError, report::Spread, wait::until};
 /// The maximum number of latency samples for commands, and likewise for XIDs.
 const SAMPLES: u32 = 200;
 const SPACING: Duration = Duration::from_millis(15);
-/// How long to wait before measuring, so that a new command poll or a new agent becomes idle.
+/// How long to wait before each latency measurement, so that a newly opened long poll for commands,
+/// or a newly started agent, becomes idle.
 const SETTLE: Duration = Duration::from_millis(500);
 
 pub(super) async fn measure(fleet: &Fleet) -> Result<Metrics, ChaosError> {

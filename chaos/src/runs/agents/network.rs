@@ -60,7 +60,7 @@ impl Network for AgentNetwork {
     }
 }
 
-/// A connection that fails at its first write while the network is down.
+/// An agent's TCP connection, on which writes fail during a simulated network outage.
 struct Link {
     stream: TcpStream,
     is_down: Arc<AtomicBool>,

@@ -8,7 +8,7 @@ use super::{AgentKind, AgentsOptions, peers::Peer};
 use crate::report::Report;
 
 /// The leader writes a summary of heartbeats to the Raft log every 5 s, regardless of fleet size.
-const DIGESTS_PER_MINUTE: f64 = 12.0;
+const HEARTBEAT_SUMMARIES_PER_MINUTE: f64 = 12.0;
 /// The minimum run size (agents times seconds) at which the agents' call rate is checked. The
 /// number of calls is random, and varies too much in a smaller run.
 const MIN_AGENT_SECONDS: u64 = 18_000;
@@ -16,7 +16,7 @@ const MIN_AGENT_SECONDS: u64 = 18_000;
 /// skip unchanged health reports.
 const MAX_CALLS: f64 = 2.8;
 
-/// The results of one round. A metric that could not be measured is absent.
+/// The results of one benchmark round. A metric that could not be measured is absent.
 pub(super) type Metrics = BTreeMap<Metric, f64>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -82,7 +82,8 @@ impl Metric {
     }
 }
 
-/// The servers and agents that a round measures.
+/// The system that a benchmark round measures: the build under test or a baseline build, each with
+/// one kind of agent, or Nomad or etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Subject {
     Tested(AgentKind),
@@ -99,7 +100,8 @@ impl Subject {
         }
     }
 
-    /// Returns the metrics that are compared with `other`, each with its highest allowed ratio.
+    /// Returns the metrics on which this system is compared with `other`. Each comes with the
+    /// highest allowed ratio of this system's value to that of `other`, if there is a limit.
     fn comparisons(self, other: Self) -> &'static [(Metric, Option<f64>)] {
         use Metric::{CommandMs, CpuMs, MemoryKib, XidMs};
         let Self::Tested(kind) = self else { return &[] };
@@ -148,12 +150,12 @@ impl Series {
         if metric.is_incident() { values.reduce(|sum, one| sum + one) } else { median(values) }
     }
 
-    /// Returns the highest allowed value of each metric that has one.
+    /// Returns the upper limits that the benchmark's metrics must meet.
     fn limits(&self, options: &AgentsOptions) -> Vec<(Metric, f64)> {
         let Subject::Tested(kind) = self.subject else { return Vec::new() };
         let mut limits = Vec::new();
         if options.fault.is_none() {
-            let writes = 1.5 * DIGESTS_PER_MINUTE + 0.02 * f64::from(options.agents);
+            let writes = 1.5 * HEARTBEAT_SUMMARIES_PER_MINUTE + 0.02 * f64::from(options.agents);
             limits.extend([(Metric::Entries, writes), (Metric::Syncs, 2.0 * writes)]);
             let agent_seconds = u64::from(options.agents) * options.duration.as_secs();
             if kind == AgentKind::Current && agent_seconds >= MIN_AGENT_SECONDS {
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn agent_benchmark_checks_cpu_time_and_leader_changes_only_with_the_judge_flag() {
+    fn agent_benchmark_fails_on_cpu_time_or_leader_changes_only_if_targets_are_enforced() {
         assert_eq!(violations("agents --judge", &[]), "");
         for count in [(Entries, 400.0), (Syncs, 400.0), (Calls, 4.0)] {
             assert!(violations("agents", &[count]).contains(count.0.label()));

@@ -87,8 +87,8 @@ impl Sample {
         Some(self.sum(name)? - before.sum(name)?)
     }
 
-    /// Returns the number of elections since `before`. If a leader lost its lease and regained it
-    /// without an election, that counts as one.
+    /// Returns the number of Raft elections since the sample `before`. Returns 1 if there was no
+    /// election but the leader lost and regained its lease.
     pub(super) fn leader_changes(&self, before: &Self) -> Option<f64> {
         let elections = self.max("raft_term")? - before.max("raft_term")?;
         Some(elections.max((self.max("session")? > before.max("session")?).into()))

@@ -40,7 +40,7 @@ impl MeasuredFault {
         }
     }
 
-    /// Returns the fault's name in the catalog.
+    /// Returns the name under which `faults::catalog` lists this fault.
     pub(super) fn fault(self) -> &'static str {
         match self {
             Self::Kill => "kill-leader",
@@ -63,7 +63,7 @@ impl MeasuredFault {
     }
 }
 
-/// The client load during a trial.
+/// The client load while downtime is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
     /// Only the single write that measures downtime is sent. For a graceful leadership transfer,
@@ -97,7 +97,7 @@ pub enum Loads {
     Idle,
     /// Many clients that write continuously
     Loaded,
-    /// Idle first, then loaded
+    /// Measure first without load, then with clients that write continuously
     #[default]
     Both,
 }

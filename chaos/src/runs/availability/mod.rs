@@ -59,7 +59,7 @@ use crate::{
     report::millis_of,
 };
 
-/// Number of trials on one system before switching to the other.
+/// Number of fault injections after which the benchmark switches between Navarch and etcd.
 const ROUND: usize = 10;
 
 /// Measures the client downtime that each kind of fault causes.
@@ -124,7 +124,8 @@ impl Run<'_> {
         let mut done = 0;
         while done < self.options.count {
             if program.is_some() && done > 0 {
-                // The previous round upgraded every replica, so the next round needs a new group.
+                // The previous rolling upgrade left every replica on the new binary, so the next
+                // one needs a new group.
                 measure_navarch.subject = self.measure_navarch(&record.name, kind, done).await?;
             }
             let turns = done..(done + round).min(self.options.count);
@@ -197,7 +198,8 @@ impl Run<'_> {
         number: usize,
     ) -> Result<NavarchSubject, ChaosError> {
         let options = self.group_in(&format!("{name}-{number}"));
-        // Proxies add latency, so they are used only for the partition fault.
+        // Routing replica traffic through fault injection proxies adds latency, so it is done only
+        // for the network partition fault.
         NavarchSubject::start(
             self.host,
             GroupOptions { linked: kind == MeasuredFault::Isolate, ..options },

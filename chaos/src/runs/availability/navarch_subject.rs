@@ -59,7 +59,7 @@ impl NavarchSubject {
     /// Returns when a controller on the new leader first finished reconciling, in milliseconds
     /// since the Unix epoch. The API reports only each controller's latest run, but some
     /// controllers run so rarely that their latest run is still their first.
-    async fn first_pass(&self, since_ms: u64) -> Result<u64, ChaosError> {
+    async fn first_reconciliation(&self, since_ms: u64) -> Result<u64, ChaosError> {
         until(
             &self.host,
             "the first controller reconciliation on the new leader",
@@ -161,7 +161,7 @@ impl Subject for NavarchSubject {
 
     async fn phases(&self, wall_ms: u64, old: usize) -> Result<Phases, ChaosError> {
         self.successor(old).await?;
-        let acted_ms = self.first_pass(wall_ms).await?;
+        let acted_ms = self.first_reconciliation(wall_ms).await?;
         let election = self.elections.first(wall_ms)?;
         let fault_us = i64::try_from(wall_ms).unwrap_or(i64::MAX).saturating_mul(1_000);
         let micros = |us: i64| Duration::from_micros(u64::try_from(us).unwrap_or(0));

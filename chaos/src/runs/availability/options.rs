@@ -11,13 +11,13 @@ pub struct AvailabilityOptions {
     /// Faults to measure
     #[arg(long = "fault", value_enum, value_delimiter = ',', default_values_t = MeasuredFault::ALL)]
     pub faults: Vec<MeasuredFault>,
-    /// Number of trials per fault and load level
+    /// Number of times to inject each fault at each load level
     #[arg(long, default_value_t = 100)]
     pub count: usize,
     /// Client load during the trials
     #[arg(long, value_enum, default_value_t)]
     pub load: Loads,
-    /// Number of clients that write continuously in loaded trials
+    /// Number of clients that write continuously when measuring under load
     #[arg(long, default_value_t = 16)]
     pub clients: usize,
     /// Also measure a three-member etcd 3.5 cluster, alternating with Navarch
@@ -32,7 +32,7 @@ pub struct AvailabilityOptions {
     /// Measure how long a wiped replica takes to rejoin, in groups with these numbers of nodes
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
     pub rejoin: Vec<usize>,
-    /// Number of rejoin trials per fleet size
+    /// Number of times to wipe and rejoin a replica at each fleet size
     #[arg(long, default_value_t = 3)]
     pub rejoins: usize,
     /// Directory to write run records to, for `navarch-chaos report`

@@ -12,7 +12,7 @@ use crate::{
     wait::until,
 };
 
-/// Timeout for each wait in a rejoin trial.
+/// Timeout for each stage of wiping a replica and adding it to the group again.
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// Number of clients that register the nodes.

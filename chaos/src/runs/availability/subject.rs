@@ -5,7 +5,7 @@ use crate::{error::ChaosError, load::Stream};
 
 /// A replicated system under test: Navarch or etcd.
 pub(super) trait Subject {
-    /// The system's name in records.
+    /// The system's name in result files: `navarch` or `etcd`.
     const SYSTEM: &'static str;
 
     /// Returns the number of replicas.
@@ -44,7 +44,8 @@ pub(super) trait Subject {
     /// Waits until a replica is ready.
     async fn ready(&mut self, index: usize) -> Result<(), ChaosError>;
 
-    /// Records the current end of the replicas' logs.
+    /// Records the current end of the replicas' log files, so that `phases` searches only later
+    /// lines.
     fn mark(&mut self);
 
     /// Returns the failover timings after a fault at `wall_ms` that deposed the leader `old`, using

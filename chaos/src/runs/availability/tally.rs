@@ -13,7 +13,7 @@ use crate::{
 /// Maximum number of failure messages to store. Further failures are only counted.
 const MAX_MESSAGES: usize = 20;
 
-/// The measurements from one trial.
+/// The measurements from one injection of a fault.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sample {
     pub(super) phases: Phases,
@@ -52,8 +52,8 @@ impl Tally {
             return None;
         }
         let dips: Vec<_> = self.samples.iter().filter_map(|sample| sample.dip).collect();
-        // Trials in which throughput did not recover are excluded. The sample count shows how many
-        // trials remain.
+        // The recovery time statistics exclude faults after which throughput did not recover. Their
+        // sample count shows how many faults remain.
         let recovery = self.spread(|sample| sample.dip?.recovered);
         let mut lowest: Vec<_> = dips.iter().map(|dip| dip.lowest_percent).collect();
         lowest.sort_unstable();

@@ -35,7 +35,7 @@ const PAUSED: Duration = Duration::from_millis(1_500);
 pub(super) struct Plan<'a> {
     pub(super) kind: MeasuredFault,
     pub(super) load: Load,
-    /// The number of clients in loaded trials.
+    /// The number of writing clients when measuring under load.
     pub(super) many: usize,
     /// The binary with which to restart stopped replicas, or `None` to keep the current one.
     pub(super) program: Option<&'a Path>,
@@ -60,19 +60,19 @@ struct ActiveFault {
     led: bool,
     at: Instant,
     wall_ms: u64,
-    /// The time from the fault until a new write was acknowledged. `None` if the longest gap
-    /// between acknowledgments is used instead.
+    /// The time from the fault until a new write was acknowledged. `None` for a graceful leadership
+    /// transfer, whose downtime is the longest gap between acknowledged writes.
     first_write: Option<Duration>,
 }
 
 impl<S: Subject> Arm<S> {
-    /// Wraps a system that has had no trials yet.
+    /// Prepares to measure `subject`, starting with empty results.
     pub(super) fn new(host: &Host, subject: S, started: Instant) -> Self {
         let (host, tally, curve) = (host.clone(), Tally::default(), Curve::new(started));
         Self { host, subject, tally, curve, recorded_until: started }
     }
 
-    /// Runs one trial for each trial number in `turns` while clients write.
+    /// Injects, measures and heals the fault once for each number in `turns`, while clients write.
     pub(super) async fn run_trials(
         &mut self,
         plan: Plan<'_>,
@@ -130,7 +130,8 @@ impl<S: Subject> Arm<S> {
         Ok(())
     }
 
-    /// Injects the fault. For non-graceful faults, also waits for the first successful write.
+    /// Injects the fault. If it kills, pauses or isolates the leader, also waits for the first
+    /// successful write.
     async fn inject(
         &mut self,
         kind: MeasuredFault,

@@ -28,7 +28,7 @@ const HEARTBEAT: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the circuit breaker waits after recovery before it closes. The default is ten minutes.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The breaker opens when more than this percentage of nodes is unhealthy.
+/// The circuit breaker opens when more than this percentage of nodes is unhealthy.
 const OPENS_ABOVE: u32 = 55;
 /// The percentage of the pool that may be declared lost per minute and replaced per hour. The limit
 /// is at least one node.
@@ -51,13 +51,13 @@ pub struct CutoffOptions {
 /// The results of `navarch-chaos cutoff`.
 #[derive(Clone, Debug, Serialize)]
 pub struct CutoffReport {
-    /// The result for each percentage, in the requested order.
+    /// The result for each tested percentage of disconnected nodes, in the order of `--shares`.
     pub shares: Vec<Share>,
     /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// The result of disconnecting one percentage of the pool.
+/// The result of disconnecting a given percentage of the pool's nodes.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Share {
     /// The percentage of the pool that was disconnected.
@@ -66,12 +66,12 @@ pub struct Share {
     pub silent: usize,
     /// The number of nodes declared lost during the partition.
     pub lost: usize,
-    /// The seconds from the start of the partition until a breaker was seen open, or `None` if none
-    /// opened.
+    /// The seconds from the start of the partition until a circuit breaker was seen open, or `None`
+    /// if none opened.
     pub breaker_after_s: Option<f64>,
     /// The number of replacements requested during the partition.
     pub replaced: usize,
-    /// The number of replacements requested while a breaker was open.
+    /// The number of node replacements requested while a circuit breaker was open.
     pub past_the_breaker: usize,
     /// The number of replacements requested after all nodes had reconnected.
     pub replaced_after: usize,
@@ -81,7 +81,7 @@ pub struct Share {
     /// includes up to five seconds for the leader to share heartbeat times with the followers.
     #[serde(rename = "beating_after_s")]
     pub heartbeats_after_s: f64,
-    /// Whether all breakers were closed at the end of the run.
+    /// Whether all circuit breakers were closed at the end of the run.
     pub closed: bool,
 }
 
@@ -132,8 +132,8 @@ async fn one(
     pool.wait_for_heartbeats(nodes, healed_ms, LIMIT).await?;
     let reconnect_time = host.clock.now().since(healed);
     let back = pool.read(silent).await?;
-    // The wait covers the quiet period after which the breaker closes, plus the two heartbeat
-    // timeouts within which nodes could then be declared lost.
+    // To catch late node replacements, the test waits long enough for the circuit breaker to close,
+    // plus the two heartbeat timeouts within which nodes could then be declared lost.
     host.clock.sleep(WINDOW + TIMEOUT * 3).await;
     let after = pool.read(back).await?;
     Ok(Share {
@@ -150,7 +150,7 @@ async fn one(
     })
 }
 
-/// Polls until `end`, and returns how long after `since` a breaker was first seen open.
+/// Polls until `end`, and returns how long after `since` a circuit breaker was first seen open.
 async fn watch_breaker(
     pool: &Pool<'_>,
     since: Instant,

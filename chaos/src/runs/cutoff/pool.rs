@@ -25,7 +25,8 @@ pub(super) struct Pool<'a> {
     pub(super) cloud: String,
 }
 
-/// Counts derived from the event log.
+/// The numbers of lost nodes, node replacements and open circuit breakers, derived from the event
+/// log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EventCounts {
     /// The index of the last event read.
@@ -34,9 +35,9 @@ pub(super) struct EventCounts {
     pub(super) lost: usize,
     /// The number of replacements requested.
     pub(super) replacements: usize,
-    /// The number of replacements requested while a breaker was open.
+    /// The number of node replacements requested while a circuit breaker was open.
     pub(super) past_the_breaker: usize,
-    /// The number of breakers that are currently open.
+    /// The number of circuit breakers that are currently open.
     pub(super) open: usize,
 }
 
@@ -128,7 +129,8 @@ impl Pool<'_> {
         Ok(status.open_breakers.iter().any(|breaker| breaker.open))
     }
 
-    /// Returns the given counts, updated with all newer events.
+    /// Reads the events after `counts.index` from the event log, and returns `counts` updated with
+    /// them.
     pub(super) async fn read(&self, mut counts: EventCounts) -> Result<EventCounts, ChaosError> {
         journal(&self.client, counts.index).await?.iter().for_each(|event| counts.take(event));
         Ok(counts)

@@ -64,7 +64,7 @@ impl FaultyNodes {
         Ok(Self { stop, task, failures })
     }
 
-    /// Stops the task and returns the number of failed changes.
+    /// Stops the task and returns how many attempts to change a node's health failed.
     pub(super) async fn stop(self) -> usize {
         self.stop.cancel();
         self.task.join().await;

@@ -50,9 +50,9 @@ pub struct ObserversReport {
     pub failovers: usize,
     /// The number of health changes in the event log.
     pub changes: usize,
-    /// The number of changes to unhealthy.
+    /// The number of times that a node became unhealthy.
     pub to_unhealthy: usize,
-    /// The number of distinct changes that the webhook received.
+    /// The number of distinct node health changes that the webhook received.
     #[serde(rename = "told")]
     pub delivered: usize,
     /// The number of duplicate deliveries, identified by event index.
@@ -122,8 +122,8 @@ fn change(event: &FleetEvent) -> Option<(u64, Notification)> {
     Some((event.index, Notification { event_index: event.index, node_id, to }))
 }
 
-/// Checks that every notification matches an event, and that each node's first deliveries are in
-/// event order.
+/// Checks that every webhook notification matches an event in the event log, and that each node's
+/// notifications arrive in event order, ignoring redeliveries.
 fn compare(changes: &BTreeMap<u64, Notification>, received: &[Notification]) -> Vec<String> {
     let (mut last, mut seen) = (BTreeMap::new(), BTreeSet::new());
     let mut violations = Vec::new();

@@ -71,7 +71,7 @@ impl Recipient {
         self.lock().received.clone()
     }
 
-    /// Returns how many times each event index was accepted.
+    /// Returns the number of accepted notifications for each event log index.
     pub(super) fn counts(&self) -> BTreeMap<u64, usize> {
         let mut counts = BTreeMap::new();
         for received in &self.lock().received {

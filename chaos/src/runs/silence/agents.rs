@@ -27,7 +27,7 @@ const GPUS: i32 = 8;
 const REGISTRATIONS: usize = 256;
 /// Length of the time buckets in which heartbeats are counted.
 pub(super) const TICK: Duration = Duration::from_millis(100);
-/// Number of time buckets, enough for 24 hours.
+/// Number of time buckets in which heartbeats are counted, enough for 24 hours.
 const TICKS: usize = 24 * 36_000;
 
 /// Simulated agents that only send heartbeats. They use the real agent's client options and

@@ -65,8 +65,8 @@ pub struct SilenceReport {
     pub cut_s: f64,
     /// Acknowledged heartbeats per second before the partition.
     pub steady_per_s: f64,
-    /// The seconds from the start of the partition until the breaker was seen open, or `None` if it
-    /// never opened.
+    /// The seconds from the start of the partition until the circuit breaker was seen open, or
+    /// `None` if it never opened.
     pub breaker_after_s: Option<f64>,
     /// The number of nodes declared lost during the run.
     pub lost: usize,
@@ -177,7 +177,7 @@ fn prepared(group: GroupOptions, options: SilenceOptions) -> GroupOptions {
     GroupOptions { fleet: FleetFile { server, sections: String::new() }, ..group }
 }
 
-/// Polls until `end`, and returns how long after `since` a breaker was first seen open.
+/// Polls until `end`, and returns how long after `since` a circuit breaker was first seen open.
 async fn watch_breaker(
     host: &Host,
     client: &Client,

@@ -64,7 +64,8 @@ fn chosen(seed: u64) -> SeedOptions {
     SeedOptions { seed, ..SeedOptions::default() }
 }
 
-/// Runs the first `count` seeds again and compares their traces.
+/// Verifies determinism by simulating the first `count` seeds again and comparing their event
+/// traces with those of the first runs.
 async fn repeat(
     host: &Host,
     entropy: &Entropy,

@@ -28,7 +28,8 @@ fn is_child() -> bool {
     env::var_os(CHILD).is_some()
 }
 
-/// Runs the seed in this process if it is a simulation child. Returns `None` otherwise.
+/// Simulates the seed if this is a child process that was started for that purpose. Returns `None`
+/// in the parent process.
 ///
 /// # Errors
 ///
@@ -73,7 +74,8 @@ pub(super) async fn run_in_child(
     if let Some(bug) = options.bug {
         command.env(VARIABLE, bug.name());
     }
-    // Tokens inherited from the user would make the simulated group reject its clients.
+    // API tokens inherited from the user's environment would make the simulated replicas reject the
+    // test's clients.
     command.env_remove("NAVARCH_AUTH_TOKEN").env_remove("NAVARCH_AGENT_TOKEN");
     command.env(CHILD, if options.verbose { "verbose" } else { "silent" });
     let stderr = if options.verbose { Stdio::inherit() } else { Stdio::piped() };

@@ -9,12 +9,12 @@ use crate::{
     sim::{Entropy, SeedOptions},
 };
 
-/// Runs up to `most` seeds with a planted bug until one violates an invariant in `found_by`.
-/// Returns that seed's violated invariants, or an empty list.
+/// Simulates up to `most` seeds with a deliberate bug enabled, until a seed violates an invariant
+/// in `found_by`. Returns that seed's violated invariants, or an empty list.
 ///
 /// # Errors
 ///
-/// Fails if this build has no planted bugs or a simulation cannot be run.
+/// Fails if this build lacks the `planted-bugs` feature or a simulation cannot be run.
 pub(in crate::runs) async fn hunt(
     host: &Host,
     bug: Bug,

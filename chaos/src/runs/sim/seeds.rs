@@ -10,7 +10,7 @@ pub(super) fn requested(options: &SimOptions) -> Range<u64> {
     options.first..options.first.saturating_add(options.seeds)
 }
 
-/// Returns the regression seeds that are outside the requested range.
+/// Returns the seeds that once found a bug and are outside the range requested on the command line.
 pub(super) fn known(options: &SimOptions) -> BTreeSet<u64> {
     let requested = requested(options);
     REGRESSIONS.iter().map(|(seed, _)| *seed).filter(|seed| !requested.contains(seed)).collect()

@@ -28,7 +28,7 @@ pub(super) async fn shrink(
     Ok(kept)
 }
 
-/// Returns whether a run failed. A run that produced no outcome counts as failed.
+/// Returns whether a simulation failed. A simulation that ended without a result counts as failed.
 fn fails(result: Result<SeedOutcome, ChaosError>) -> bool {
     result.map_or(true, |outcome| !outcome.violations.is_empty())
 }

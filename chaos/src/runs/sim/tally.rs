@@ -16,14 +16,14 @@ use crate::{
     sim::{FaultKind, SeedOutcome},
 };
 
-/// Minimum batch size at which every kind of fault must have been injected.
+/// A batch with at least this many seeds must have injected every kind of fault.
 const ENOUGH_FOR_COVERAGE: usize = 100;
 
 /// The accumulated results of a batch of seeds.
 #[derive(Default)]
 pub(super) struct Tally {
     outcomes: BTreeMap<u64, SeedOutcome>,
-    /// The seeds that produced no outcome, with their errors.
+    /// The seeds whose simulation ended without a result, with their errors.
     lost: BTreeMap<u64, Vec<String>>,
     repeated: BTreeMap<u64, String>,
     differing: Vec<String>,
@@ -37,7 +37,7 @@ impl Tally {
         }
     }
 
-    /// Compares the traces of two runs of the same seed.
+    /// Records a violation of determinism if two runs of the same seed have different event traces.
     pub(super) fn compare(&mut self, one: &SeedOutcome, other: &SeedOutcome) {
         self.repeated.insert(one.seed, one.trace.0.clone());
         if one.trace != other.trace {
@@ -78,8 +78,8 @@ impl Tally {
         coverage
     }
 
-    /// Aggregates each invariant across seeds: violated if any seed violated it, otherwise held if
-    /// any seed checked it.
+    /// Combines each invariant's results across seeds. The invariant fails if any seed violated it,
+    /// and otherwise passes if any seed checked it.
     fn invariants(&self) -> Vec<InvariantRecord> {
         let mut all: BTreeMap<String, InvariantRecord> = BTreeMap::new();
         let mut held: BTreeMap<String, u64> = BTreeMap::new();
@@ -116,7 +116,7 @@ fn worst(one: Verdict, other: Verdict) -> Verdict {
 /// The results of `navarch-chaos sim`.
 #[derive(Clone, Debug, Serialize)]
 pub struct SimReport {
-    /// The run record for the report.
+    /// The results in the form that is saved for `navarch-chaos report`.
     pub record: RunRecord,
     /// The violations found.
     pub violations: Vec<String>,

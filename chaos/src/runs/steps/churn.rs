@@ -17,10 +17,10 @@ use crate::{
 
 /// Timeout for each API call. It is short because the group may have no leader.
 const LIMIT: Duration = Duration::from_secs(5);
-/// Maximum random delay between actions, in milliseconds.
+/// Maximum random delay between changes to the fleet, in milliseconds.
 const LONGEST_PAUSE_MS: u64 = 1_000;
-/// How long a temporary fault lasts. It is close to the heartbeat timeout, so a silenced node may
-/// or may not be declared lost.
+/// How long a temporary node fault lasts. It is close to the heartbeat timeout, so a node whose
+/// agent is stopped may or may not be declared lost.
 const SILENCE: Duration = Duration::from_millis(2_500);
 
 /// Generates work for the controllers by scaling pools, killing agents and instances, and reporting
@@ -33,8 +33,8 @@ pub(super) struct Churn {
     pub(super) foreign: ForeignMachines,
     /// The cluster ID, which tags the group's instances.
     pub(super) cluster_id: String,
-    /// A fixed extra delay after each action, so that a cloud with a low launch rate can keep some
-    /// instances running.
+    /// A fixed extra delay after each change to the fleet. On a cloud with a low launch rate limit,
+    /// the delay lets launches keep up so that some instances stay running.
     pub(super) pause: Duration,
 }
 
@@ -71,7 +71,8 @@ impl Churn {
         // repair.
         let (mut done, mut round) = (0, vec![Action::FailAGpu; 2]);
         while !stop.is_cancelled() {
-            // Actions are drawn without replacement, so that even a short run covers each kind.
+            // Every kind of fleet change is chosen once before any repeats, so that even a short
+            // run covers them all.
             if round.is_empty() {
                 round = ACTIONS.to_vec();
             }

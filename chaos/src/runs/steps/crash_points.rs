@@ -9,7 +9,7 @@ pub(super) struct CrashPoints {
 }
 
 impl CrashPoints {
-    /// Creates the crash point directory.
+    /// Creates the directory whose files determine at which controller steps a replica crashes.
     pub(super) fn new(folder: PathBuf) -> Result<Self, ChaosError> {
         fs::create_dir_all(&folder)
             .map_err(ChaosError::system("create the directory for crash injection points"))?;
@@ -37,12 +37,12 @@ impl CrashPoints {
         fs::write(self.armed(point), "").map_err(ChaosError::system(format!("arm {point}")))
     }
 
-    /// Returns whether `point` is armed and has not been triggered yet.
+    /// Returns whether a crash is requested at `point` and no replica has triggered it yet.
     pub(super) fn is_armed(&self, point: &str) -> bool {
         self.armed(point).exists()
     }
 
-    /// Disarms `point`, and returns whether it was still armed.
+    /// Cancels the crash requested at `point`, and returns whether it was still pending.
     pub(super) fn disarm(&self, point: &str) -> Result<bool, ChaosError> {
         match fs::remove_file(self.armed(point)) {
             Ok(()) => Ok(true),

@@ -9,7 +9,8 @@ pub(super) fn prepared(
     first: &str,
 ) -> GroupOptions {
     let server =
-        // The breaker is disabled, because dead instances in such small pools would keep it open.
+        // The circuit breaker is disabled, because dead instances in such small pools would keep it
+        // open.
         ["heartbeat_interval: 500ms", "heartbeat_timeout: 2s", "autoscale_interval: 500ms",
          "health_check_interval: 3s",
          "breaker: {open_above_percent: 100, window: 60s}"];

@@ -40,13 +40,13 @@ use crate::{
 
 /// Timeout for a replica to become ready again.
 const LIMIT: Duration = Duration::from_secs(60);
-/// Minimum run time for the controllers to reach, and so reveal, their crash injection points.
+/// Minimum time to look for crash injection points, which are discovered as controllers reach them.
 const WARM_UP: Duration = Duration::from_secs(30);
 /// Maximum delay between random kills, in milliseconds.
 const LONGEST_PAUSE_MS: u64 = 4_000;
 /// Duration of a leader pause, several election timeouts long.
 const FREEZE: Duration = Duration::from_secs(5);
-/// The fake cloud's fault plan for the run.
+/// The API faults that the fake cloud injects during the run, as JSON.
 const FAULTS: &str = r#"{"seed": 7, "faults": [
     {"kind": "success_then_timeout", "rate": 0.1, "delay_ms": 300},
     {"kind": "delayed_commit", "rate": 0.1, "delay_ms": 700},
@@ -63,7 +63,7 @@ const FAULTS: &str = r#"{"seed": 7, "faults": [
 pub struct StepsOptions {
     /// The maximum number of crash points to test, or `None` for all that are reached.
     pub points: Option<usize>,
-    /// How long crash points stay armed. Points not reached in that time are reported as such.
+    /// How long to wait for leaders to reach the crash injection points. Missed points are listed.
     pub limit: Duration,
     /// The duration of the final phase, which kills leaders at random.
     pub random: Duration,
@@ -71,7 +71,7 @@ pub struct StepsOptions {
     pub cloud: CloudApi,
 }
 
-/// The result for one crash point.
+/// Whether and when a leader crashed at one crash injection point.
 #[derive(Clone, Debug, Serialize)]
 pub struct CrashPointResult {
     /// The point's name: `controller.step.before` or `controller.step.after`.
@@ -83,7 +83,7 @@ pub struct CrashPointResult {
 /// The results of `navarch-chaos steps`.
 #[derive(Clone, Debug, Serialize)]
 pub struct StepsReport {
-    /// The result for each kind of operation. Only [`all_steps`] sets it.
+    /// The crash test result for each kind of node operation. Only [`all_steps`] fills it in.
     pub operations: Vec<OperationResult>,
     /// The result for each crash point.
     pub points: Vec<CrashPointResult>,
@@ -151,20 +151,20 @@ pub async fn steps(
     };
     let planted = run.plant(&client).await?;
     let stop = CancellationToken::new();
-    let unrest = Churn {
+    let churn = Churn {
         host: host.clone(),
         client: client.clone(),
         cloud: run.group.cloud_address(),
         foreign: planted.foreign.clone(),
         cluster_id: planted.cluster_id.clone(),
-        // Lambda Cloud allows one launch every 12 s.
+        // Fleet changes are slowed on Lambda Cloud, which allows one launch every 12 s.
         pause: Duration::from_secs(if options.cloud == CloudApi::Lambda { 12 } else { 0 }),
     };
-    run.begin_faults(&unrest).await?;
-    let unrest = tokio::spawn(unrest.run(stop.clone()));
+    run.begin_faults(&churn).await?;
+    let churn = tokio::spawn(churn.run(stop.clone()));
     let done = run.run_faults(options).await;
     stop.cancel();
-    let deeds = unrest.await.unwrap_or_default();
+    let deeds = churn.await.unwrap_or_default();
     done?;
     run.set_faults(r#"{"faults": []}"#).await?;
     let (points, random_kills, freezes) = (run.struck, run.random_kills, run.freezes);
@@ -203,10 +203,10 @@ struct Run<'a> {
     host: &'a Host,
     points: CrashPoints,
     group: &'a mut Group,
-    /// The armed crash points, with the time at which each was armed.
+    /// The points at which a leader crash is pending, each with the time when it was requested.
     armed: BTreeMap<String, Instant>,
     struck: Vec<CrashPointResult>,
-    /// The number of replica restarts so far. Each triggered crash point needs one.
+    /// The number of replica restarts so far. Each injected crash needs one restart.
     restarts: usize,
     random_kills: usize,
     freezes: usize,
@@ -217,8 +217,8 @@ impl Run<'_> {
         self.run_points(options).await?;
         let mut idle = Vec::new();
         for (point, armed_at) in std::mem::take(&mut self.armed) {
-            // A leader removes the marker file when it reaches the crash point, so a missing file
-            // means that the leader is about to crash.
+            // Pending crashes are canceled by removing their marker files. If a file is already
+            // gone, a leader has removed it and is about to crash.
             if self.points.disarm(&point)? {
                 idle.push(CrashPointResult { point, after_ms: None });
             } else {
@@ -241,7 +241,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Arms each discovered crash point until a leader has crashed there.
+    /// Crashes a leader once at each crash injection point that the controllers reach.
     async fn run_points(&mut self, options: StepsOptions) -> Result<(), ChaosError> {
         let start = self.host.clock.now();
         loop {

@@ -46,7 +46,7 @@ const INVARIANTS: [&dyn Invariant; 13] = [
     &invariants::TimeForward,
 ];
 
-/// The results of the final check.
+/// The results of the invariant checks after the fleet has recovered from the leader crashes.
 pub(super) struct Settled {
     pub(super) launched: usize,
     pub(super) ended: usize,
@@ -118,7 +118,8 @@ pub(super) async fn settle(
     });
     let evidence = match converged.await {
         Ok(evidence) => evidence,
-        // If the fleet never converges, the invariant checks report that from its final state.
+        // A timeout is ignored here. If the fleet never converges, the invariant checks report that
+        // from the fleet's final state.
         Err(ChaosError::Late { .. }) => fleet_evidence(host, client, &cloud, foreign_id)
             .await
             .map_err(tool_error("the group"))?,

@@ -46,7 +46,8 @@ impl RequestFaults {
 }
 
 impl CloudClient {
-    /// Simulates sending a request: applies latency and the faults that occur before any effect.
+    /// Simulates sending a request to the cloud. Applies latency and the faults that occur before
+    /// the cloud acts on the request.
     async fn send(&self, operation: Operation) -> Result<RequestFaults, ProviderError> {
         if !self.cloud_model.reaches(self.replica.0) {
             self.clock.sleep(REQUEST_TIMEOUT).await;

@@ -25,7 +25,8 @@ use crate::report::millis_of;
 /// Start of simulated time, 2026-01-01, in milliseconds since the Unix epoch.
 pub(in crate::sim) const EPOCH_MS: u64 = 1_767_225_600_000;
 
-/// Fraction of reclaimed instances that disappear from listings instead of showing as terminated.
+/// Of the instances that the cloud terminates on its own, the fraction that disappears from
+/// listings instead of showing as terminated.
 const VANISHING: f64 = 0.25;
 
 /// The active request faults, as (kind, probability, delay in milliseconds).
@@ -54,7 +55,7 @@ struct Inner {
     delayed: BTreeMap<String, (u64, Bytes)>,
 }
 
-/// The replica and leader session that made a request.
+/// The replica that sent a cloud API request, and the period of leadership in which it did.
 #[derive(Clone, Copy)]
 pub(in crate::sim) struct Requester<'a> {
     pub(in crate::sim) replica: &'a str,
@@ -91,7 +92,8 @@ impl CloudModel {
         self.lock().request_faults = request_faults;
     }
 
-    /// Sets or clears the cloud-wide fault.
+    /// Sets or clears a fault that affects the whole cloud rather than single requests, such as
+    /// instances that never boot.
     pub(in crate::sim) fn set_fault(&self, fault: Option<CloudFault>) {
         self.lock().cloud.set_fault(fault);
     }
@@ -226,7 +228,7 @@ impl CloudModel {
         }
     }
 
-    /// Reclaims `count` instances that have running agents.
+    /// Terminates `count` instances that have running agents, without a request from Navarch.
     pub(in crate::sim) fn reclaim_some(&self, count: usize) {
         self.running_agents().iter().take(count).for_each(|id| self.reclaim(id));
     }

@@ -38,20 +38,22 @@ pub(super) struct Effects {
 pub(super) struct Case {
     pub(super) name: &'static str,
     pub(super) trigger: Trigger,
-    /// The pool's `health.repair` setting.
+    /// The test pool's `health.repair` setting.
     pub(super) repair: &'static str,
     /// Whether the harness acts as the node's agent and handles the command for `repair` itself.
     pub(super) has_stand_in: bool,
-    /// The crash points. A name without a `.before` or `.after` suffix includes both variants.
+    /// The controller steps at which the leader is crashed. A name without a `.before` or `.after`
+    /// suffix means a crash both before and after the step.
     points: Vec<String>,
     /// The expected one-line summary of the operation and its steps in the event log.
     pub(super) expected: String,
     pub(super) effects: Effects,
 }
 
-/// The crash points in the launch of a replacement instance.
+/// The controller steps at which the leader is crashed while it launches a replacement instance.
 const LAUNCH: [&str; 2] = ["operations.RequestInstance", "provisioner.order"];
-/// The crash points in terminating an instance, after the decision is in the Raft log.
+/// The controller steps at which the leader is crashed while it terminates an instance, after the
+/// decision to terminate is in the Raft log.
 const TERMINATION: [&str; 2] = ["terminator.terminate", "terminator.RecordTermination"];
 
 impl Case {
@@ -70,7 +72,7 @@ impl Case {
         Builder { case, cause, log: Vec::new() }
     }
 
-    /// Returns the full names of the crash points.
+    /// Returns the names of the crash injection points, each with its `.before` or `.after` suffix.
     pub(super) fn points(&self) -> Vec<String> {
         let expand = |point: &String| match point.rsplit('.').next() {
             Some("before" | "after") => vec![point.clone()],
@@ -79,10 +81,9 @@ impl Case {
         self.points.iter().flat_map(expand).collect()
     }
 
-    /// Returns the crash points that a leader must reach for the test to pass. An `.after` point is
-    /// required only if the case lists it explicitly. Once a controller's write is applied, the
-    /// next controller may crash the leader before that point is reached, which has the same
-    /// effect.
+    /// Returns the points at which a leader must crash for the test to pass. The point after a step
+    /// (`.after`) is required only if the test case lists it explicitly. Once the step's write is
+    /// applied, another controller may reach its own crash point first, which has the same effect.
     pub(super) fn required_points(&self) -> Vec<String> {
         let mut points = self.points();
         points.retain(|point| !point.ends_with(".after") || self.points.contains(point));
@@ -135,8 +136,8 @@ impl Builder {
 
     fn by_provider(mut self, setting: &'static str, step: &str, requests: usize) -> Self {
         self.case.effects.provider_repairs = requests;
-        // A restart counts as a command executed by the agent, which acknowledges it. A host repair
-        // does not, because the leader acknowledges it.
+        // The expected number of agent commands includes a machine restart, which the agent
+        // acknowledges. It excludes a host repair by the cloud, which the leader acknowledges.
         self.case.effects.commands += u32::from(step == "restart");
         self.repair(setting, |case| case.step(step))
     }
@@ -152,8 +153,9 @@ impl Builder {
         self.step("terminate").crashing_at(&TERMINATION)
     }
 
-    /// Adds a termination step that the `orphans` controller starts.
-    fn dispose(mut self) -> Self {
+    /// Adds the expected step in which the `orphans` controller terminates an instance that was
+    /// launched outside Navarch.
+    fn terminate_orphan(mut self) -> Self {
         self.case.effects.is_terminated = true;
         self.log.push("terminate succeeded".to_owned());
         self.crashing_at(&["orphans.RecordOrphan"]).crashing_at(&TERMINATION)
@@ -206,7 +208,7 @@ pub(super) fn all() -> Vec<Case> {
         Case::builder("orphan", "orphan", Trigger::Orphan)
             .crashing_at(&["orphans.CreateOperation"])
             .drain()
-            .dispose(),
+            .terminate_orphan(),
     ];
     cases.into_iter().map(Builder::build).collect()
 }

@@ -15,12 +15,12 @@ use serde::Serialize;
 
 use crate::{error::ChaosError, host::Host, proc::GroupOptions, report::Report, runs::progress};
 
-/// The result for one kind of operation.
+/// The result of crashing the leader during one kind of node operation.
 #[derive(Clone, Debug, Serialize)]
 pub struct OperationResult {
     /// The name of the test case, as passed to `--operation`.
     pub name: String,
-    /// The points at which a leader crashed or was killed.
+    /// The points in the node operation at which a leader crashed or was killed.
     pub crashes: Vec<String>,
     /// The operations that the event log shows, each with its steps.
     pub operations: Vec<String>,
@@ -44,7 +44,7 @@ pub struct OperationsReport {
     pub violations: Vec<String>,
 }
 
-/// Returns the names that [`operation_steps`] accepts.
+/// Returns the names of the kinds of node operation that [`operation_steps`] can test.
 pub fn operation_names() -> Vec<&'static str> {
     cases::all().iter().map(|case| case.name).collect()
 }

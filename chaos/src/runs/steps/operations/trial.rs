@@ -29,8 +29,8 @@ use crate::{
 };
 
 const POOL: &str = "subject";
-/// Timeout for an operation to reach its next stage. Each new leader waits ten heartbeat timeouts
-/// before it declares a fleet's only node lost.
+/// Timeout for a node operation to reach its next stage. It is long because each new leader waits
+/// ten heartbeat timeouts before it declares a fleet's only node lost.
 const OPERATION_LIMIT: Duration = Duration::from_secs(300);
 /// Timeout for each stage of an operation on an orphaned instance. Each new leader must first see
 /// the instance in two cloud listings over a minute apart.
@@ -149,10 +149,12 @@ impl Trial<'_> {
         self.case.points().iter().try_for_each(|point| self.points.arm(point))
     }
 
-    /// Launches the machine under test and arms the crash points. Returns the ID of its node.
+    /// Launches the machine under test and enables the test case's leader crashes. Returns the ID
+    /// of the machine's node.
     async fn launch(&self) -> Result<String, ChaosError> {
         let Self { host, client, cloud, .. } = self;
-        // A new group applies its configuration only after it has raised its feature level.
+        // The pool may not exist yet, because a new replica group applies its configuration only
+        // after it has raised its feature level.
         until(host, "creation of the pool", LIMIT, || async {
             let pools = group::pools(client).await.map_err(|error| error.to_string())?;
             if pools.is_empty() { Err("there is no pool".to_owned()) } else { Ok(()) }
@@ -178,7 +180,8 @@ impl Trial<'_> {
         Ok(node_id)
     }
 
-    /// Triggers the operation, unless launching the machine already did.
+    /// Causes the event that starts the node operation under test, unless the machine's launch has
+    /// already started the operation.
     async fn trigger(&self, node_id: &str) -> Result<(), ChaosError> {
         let Self { host, client, cloud, .. } = self;
         let report = |event| node_calls::report_health(client, node_id, Some(event));
@@ -203,8 +206,8 @@ impl Trial<'_> {
         call::<ScalePool>(&self.client, "scale the pool", request).await.map(drop)
     }
 
-    /// Waits until the first operation satisfies `wanted` or has ended. Returns whether it is still
-    /// in progress.
+    /// Waits until the first node operation in the event log satisfies `wanted` or has ended.
+    /// Returns whether the operation is still in progress.
     async fn wait_for(
         &self,
         what: &str,
@@ -242,14 +245,14 @@ impl Trial<'_> {
     }
 }
 
-/// Configures one pool. Agents send no periodic health reports, so that the `verify` step waits for
-/// a report from the harness.
+/// Configures one pool. Agents send no periodic health reports, so that the verification after a
+/// repair waits for a report from the harness.
 fn prepared(group: GroupOptions, points: &CrashPoints, case: &Case) -> GroupOptions {
     let server = [
         "heartbeat_interval: 500ms",
         "heartbeat_timeout: 5s",
         "health_check_interval: 24h",
-        // The breaker is disabled, because a failure of the pool's only node would open it.
+        // The circuit breaker is disabled, because a failure of the pool's only node would open it.
         "breaker: {open_above_percent: 100}",
     ];
     let preflight = if case.trigger == Trigger::Preflight { ", preflight: check-gpus" } else { "" };

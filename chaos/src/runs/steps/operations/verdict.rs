@@ -64,7 +64,8 @@ pub(super) async fn judge(
     Ok(lines)
 }
 
-/// Waits until all replicas are ready and the pool is at its target size, then collects evidence.
+/// Waits until all replicas are ready and the pool is at its target size, then collects the data
+/// for the invariant checks.
 async fn collect(host: &Host, replicas: &mut Group) -> Result<Evidence, ChaosError> {
     // The delay lets a replica that has just reached the last crash point finish exiting.
     host.clock.sleep(Duration::from_millis(200)).await;
@@ -88,7 +89,8 @@ async fn collect(host: &Host, replicas: &mut Group) -> Result<Evidence, ChaosErr
     });
     let evidence = match converged.await {
         Ok(evidence) => evidence,
-        // If the fleet never converges, the `nothing-leaks` invariant reports its final state.
+        // A timeout is ignored here. If the fleet never converges, the `nothing-leaks` invariant
+        // reports how the cloud's instances differ from the expected ones.
         Err(_) => fleet().await?,
     };
     Ok(Evidence {
@@ -108,7 +110,8 @@ fn effects(ledger: &[AuditLogEntry], receipts: &[Receipt], machine: &str) -> Eff
     let of_machine = || ledger.iter().filter(|entry| entry.instance_id.as_deref() == Some(machine));
     let launch = of_machine().find(|entry| entry.effect == Effect::Created);
     let launch_key = launch.and_then(|entry| entry.idempotency_key.as_ref());
-    // Apart from the launch, a leader's POST requests for a machine are restarts and host repairs.
+    // Restarts and host repairs are counted from the cloud's audit log: they are the leader's POST
+    // requests for the machine, other than its launch.
     let repairs = of_machine().filter(|entry| {
         entry.method == "POST"
             && entry.session.is_some_and(|session| session > 0)
