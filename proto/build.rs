@@ -57,8 +57,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         .btree_map(".navarch.MachineExpectations")
         .btree_map(".navarch.ReportHealthRequest.machine_facts")
         .btree_map(".navarch.NodeInfo.machine_facts")
-        // A request id is bound to the request's hash, so identical requests must encode
-        // identically.
+        // A retried API request is recognized by its ID and its hash, so identical requests must
+        // encode to identical bytes.
         .btree_map(".navarch.IssueCommandRequest")
         .btree_map(".navarch.ApplyFleetRequest")
         .btree_map(".navarch.StartRolloutRequest")

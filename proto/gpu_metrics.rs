@@ -1,6 +1,6 @@
-//! Unknown GPU readings. They use sentinel values in existing fields, because an older replica
-//! would ignore a new field and read the absent value as 0. Every release treats a utilization of
-//! NaN as unknown.
+//! Encodes GPU readings that the agent could not obtain. They are sentinel values in the existing
+//! fields, because an older replica would ignore a new field and read the absent value as 0. Every
+//! release treats a utilization of NaN as unknown.
 
 use crate::api::GpuMetrics;
 

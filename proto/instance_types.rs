@@ -1,6 +1,6 @@
 //! The abstract instance types, such as `h100-8x`, and what the clouds call them.
 
-/// An abstract instance type.
+/// A provider-independent instance type, and its name at each cloud.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InstanceTypeNames {
     /// The type's name in a pool's configuration.

@@ -15,7 +15,8 @@ impl NotifierSpec {
         self.slurm.is_some() || self.kubernetes.is_some()
     }
 
-    /// Returns whether a drain through this notifier waits for the node's jobs.
+    /// Returns whether this notifier connects to a system that runs jobs, so that draining a node
+    /// waits for the node's jobs.
     pub fn is_workload_system(&self) -> bool {
         self.is_scheduler() || matches!(self.r#type.as_str(), "webhook" | "custom")
     }

@@ -296,7 +296,7 @@ fn test_support_crate_declares_every_third_party_dependency_of_the_workspace() {
 }
 
 #[test]
-fn deliberately_injected_bugs_are_excluded_from_default_builds() {
+fn bugs_injected_for_testing_are_excluded_from_default_builds() {
     const FEATURE: &str = "planted-bugs";
     for package in packages() {
         let name = &package.name;

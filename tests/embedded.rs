@@ -46,7 +46,7 @@ impl Autoscaler for Busy {
     }
 
     fn decide(&self, view: &PoolView) -> Decision {
-        // The send fails only after the test has finished.
+        // Sending on the channel fails only after the test has finished, so errors are ignored.
         let _ = self.begins.lock().unwrap_or_else(PoisonError::into_inner).send(());
         let end = self.ends.lock().unwrap_or_else(PoisonError::into_inner).recv_timeout(LIMIT);
         if end == Err(RecvTimeoutError::Timeout) {

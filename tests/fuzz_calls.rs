@@ -62,7 +62,7 @@ impl Replica {
         let serving = runtime.spawn(async move {
             server.serve(CancellationToken::new()).await.unwrap();
         });
-        // The call fails harmlessly if a crypto provider is already installed.
+        // Installing the TLS crypto provider fails harmlessly if one is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
         let replica = Self { runtime, address, client, serving, _data: data };

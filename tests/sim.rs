@@ -71,13 +71,13 @@ fn every_scenario_file_is_listed_and_tested() {
     let listed = text(&navarch(&["sim", "list", "-o", "name"]).stdout);
     assert_eq!(listed.lines().count(), stems.len());
     assert_eq!(listed.lines().map(str::to_owned).collect::<BTreeSet<_>>(), stems);
-    // `a-month` needs an optimized build, so `.ci/run --long` runs it instead.
+    // The scenario `a-month` needs an optimized build, so `.ci/run --long` runs it instead.
     let tested = TESTED_SCENARIOS.iter().chain(&["a-month"]).map(|name| name.replace('_', "-"));
     assert_eq!(tested.collect::<BTreeSet<_>>(), stems);
 }
 
 #[test]
-fn same_seed_gives_same_event_log_and_other_seed_differs() {
+fn simulation_event_log_is_identical_for_the_same_seed_and_differs_for_another_seed() {
     let hash = |name: &str, seed: &str| {
         let run = json(&navarch(&["sim", "run", name, "--seed", seed, "-o", "json"]));
         run["journal_hash"].as_str().unwrap().to_owned()
@@ -117,7 +117,7 @@ fn failed_scenario_assertion_causes_exit_code_1_and_appears_in_the_html_and_json
 }
 
 #[test]
-fn invalid_scenario_exits_with_code_2_and_shows_position() {
+fn invalid_scenario_file_exits_with_code_2_and_shows_where_the_error_is() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("wrong.yaml");
     fs::write(&file, scenario("2m", "[{machines_bougt: 3}]")).unwrap();
@@ -332,7 +332,7 @@ fn fault_trace_replay_gives_every_repair_strategy_the_same_failures_and_detectio
 }
 
 #[test]
-fn without_a_free_host_jobs_wait_for_the_full_hardware_repair_under_every_strategy() {
+fn simulated_jobs_without_a_spare_host_wait_for_hardware_under_every_repair_strategy() {
     let compared = json(&replay(&traced(0), "run", &["--compare", "-o", "json"]));
     let runs = compared["runs"].as_array().unwrap();
     assert_eq!(runs.len(), 3, "{compared:#}");
@@ -348,7 +348,7 @@ fn sweep_spares_flag_prints_the_spare_count_with_the_lowest_total_gpu_hour_cost(
     let output = replay(&traced(1), "run", &["--sweep-spares", "3,0,1"]);
     let table = text(&output.stdout);
     assert!(table.ends_with("cheapest number of spares: 1\n"), "{table}{}", text(&output.stderr));
-    // A spare has 8 GPUs, and the job runs for 100 hours minus the boot time.
+    // Each spare node costs just under 800 GPU hours: 8 GPUs for 100 hours, minus the boot time.
     let paid = table.lines().skip(2).take(3).map(|row| row.split_whitespace().nth(2).unwrap());
     assert_eq!(paid.collect::<Vec<_>>(), ["0", "799", "2398"], "{table}");
     let output = navarch(&["sim", "run", "basic-fleet", "--sweep-spares"]);

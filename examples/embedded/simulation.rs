@@ -34,7 +34,7 @@ impl Simulation {
         racks: Arc<Racks>,
         replica: SocketAddr,
     ) -> Result<Self, Box<dyn Error>> {
-        // The client uses real time, independent of the fleet's clock.
+        // The API client uses the real clock, not the fake clock that drives the replica.
         let options = ClientOptions::new(Clock::system(), SystemSpawner::current());
         let client = Client::new(&[replica.to_string()], options)?;
         let (registered, mute) = (BTreeSet::new(), BTreeSet::new());

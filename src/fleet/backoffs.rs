@@ -36,14 +36,14 @@ impl FleetState {
         }
     }
 
-    /// Returns the offering whose launches are paused when an instance fails with `kind`.
+    /// Returns which launches (type, location, market) to pause when an instance fails with `kind`.
     pub(crate) fn closed_by(&self, instance: &Instance, kind: FailureKind) -> Offering {
         let (asked, any) = (self.offering_of(instance), Arc::default);
         match kind {
             FailureKind::BadGpu => instance.backoff_key().into(),
             // An invalid request pauses only its own pool, whose image or template may be at fault.
             FailureKind::Invalid => asked,
-            // The pause covers all zones and pools, because they share quotas and credentials.
+            // Launches pause in all zones and pools, because these share quotas and credentials.
             FailureKind::Quota | FailureKind::Refused => {
                 Offering { zone: any(), pool: any(), ..asked }
             }
@@ -66,7 +66,7 @@ impl FleetState {
                 false => closed.key == *key,
             }
         };
-        // If two backoffs end at the same time, the one whose key matches exactly is returned.
+        // If two backoffs end at the same time, the one for exactly this offering is returned.
         let rank = |(closed, backoff): &(&Offering, Backoff)| (backoff.until, closed.key == *key);
         self.offering_backoffs().filter(applies).max_by_key(rank)
     }
@@ -76,7 +76,7 @@ impl FleetState {
         self.backoffs.iter().map(|(offering, backoff)| (offering, *backoff))
     }
 
-    /// Returns the last rejected launch that put an offering in backoff, if its record exists.
+    /// Returns the last instance whose rejected launch caused this backoff, if it is still stored.
     fn last_refused(&self, closed: &Offering) -> Option<&Arc<Instance>> {
         let is_refused = |one: &&Arc<Instance>| {
             one.provider_ref.is_none()
@@ -105,27 +105,26 @@ impl FleetState {
         matches!(kind, Some(FailureKind::Capacity | FailureKind::Quota))
     }
 
-    /// Like [`Self::backoff_of`], for on-demand launches that name no zone.
+    /// Returns the backoff that applies to on-demand launches that name no zone.
     pub fn backoff(&self, key: &BackoffKey) -> Option<Backoff> {
         self.backoff_of(&key.clone().into()).map(|(_, backoff)| backoff)
     }
 
-    /// Like [`Self::offering_backoffs`], without zones, markets and reservations.
+    /// Returns all capacity backoffs, keyed only by provider, region and instance type.
     pub fn backoffs(&self) -> impl Iterator<Item = (&BackoffKey, Backoff)> {
         self.offering_backoffs().map(|(offering, backoff)| (&offering.key, backoff))
     }
 
-    /// Like [`Self::refusal_of`], for on-demand launches that name no zone.
+    /// Returns the provider error behind the backoff of on-demand launches that name no zone.
     pub fn last_refusal(&self, key: &BackoffKey) -> Option<&str> {
         self.refusal_of(&key.clone().into())
     }
 
-    /// Like [`Self::lacks_capacity`], for on-demand launches that name no zone.
+    /// Returns whether on-demand launches without a zone are paused for lack of capacity or quota.
     pub fn is_sold_out(&self, key: &BackoffKey, now: LogTime) -> bool {
         self.lacks_capacity(&key.clone().into(), now)
     }
 
-    /// Removes the backoffs that `is_over` selects.
     pub(crate) fn clear_backoffs(&mut self, is_over: impl Fn(&Offering, Backoff) -> bool) {
         let over = self.offering_backoffs().filter(|(closed, backoff)| is_over(closed, *backoff));
         for closed in over.map(|(closed, _)| closed.clone()).collect::<Vec<_>>() {

@@ -1,4 +1,4 @@
-//! Queries for the breakers that block an operation, and the API form of a breaker.
+//! Finds the circuit breakers that block an operation, and converts breakers to API messages.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -17,7 +17,7 @@ impl FleetState {
         self.breakers.get(key)
     }
 
-    /// All breakers that have a record.
+    /// Returns the stored circuit breakers, which are those that were opened or overridden.
     pub fn breakers(&self) -> impl Iterator<Item = (&BreakerKey, &Arc<Breaker>)> {
         self.breakers.iter()
     }

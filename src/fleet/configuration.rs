@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use crate::{ids::PoolName, state::FleetState};
 
-/// The limits of the configuration history.
+/// Maximum number of revisions in the configuration history.
 const MAX_REVISIONS: usize = 50;
 const MAX_HISTORY_BYTES: usize = 24 * 1024 * 1024;
 

@@ -1,4 +1,4 @@
-//! Deadlines of time-driven proposals.
+//! Computes when the leader must next expire node commands or delete old records.
 
 use crate::{
     limits::{LONGEST_BACKOFF_MS, RETAIN_COMMANDS_MS, RETAIN_RULE_REMARKS_MS},

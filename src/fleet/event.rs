@@ -28,7 +28,7 @@ macro_rules! event_kinds {
 
 // Append new kinds at the end, because library users may depend on the discriminants.
 event_kinds! {
-    /// A leader opened its session.
+    /// A replica began to act as the leader.
     SessionOpened = "session-opened";
     /// The fleet's configuration was replaced.
     FleetSpecApplied = "fleet-spec-applied";
@@ -50,13 +50,13 @@ event_kinds! {
     PoolRetiring = "pool-retiring";
     /// A pool was removed from the configuration.
     PoolRemoved = "pool-removed";
-    /// An operator set a pool's target.
+    /// An operator set a pool's target size.
     PoolScaled = "pool-scaled";
     /// The autoscaler made a decision for a pool, possibly to keep the current target.
     PoolDecided = "pool-decided";
-    /// Launches for a pool are on hold.
+    /// Launches for a pool are blocked.
     PoolHeld = "pool-held";
-    /// The hold on a pool was lifted.
+    /// Launches for a pool are no longer blocked.
     PoolReleased = "pool-released";
     /// An operator paused a pool.
     PoolPaused = "pool-paused";
@@ -128,18 +128,18 @@ event_kinds! {
     GpuForgiven = "gpu-forgiven";
     /// The fleet was restored from a snapshot and entered adopt mode.
     AdoptionBegun = "adoption-begun";
-    /// An operator ended adopt mode.
+    /// An operator ended adopt mode, which suspends launches and terminations after a restore.
     AdoptionEnded = "adoption-ended";
     /// A machine with the fleet's label was adopted as an instance.
     InstanceAdopted = "instance-adopted";
-    /// A health rule in shadow mode matched a node. Its verdict was not applied.
+    /// A health rule in shadow (dry-run) mode matched a node, whose health was left unchanged.
     HealthRuleShadowed = "health-rule-shadowed";
     /// A health rule could not be evaluated.
     HealthRuleFailed = "health-rule-failed";
-    /// A breaker opened because too many nodes failed. It blocks loss declarations and
-    /// replacements.
+    /// A circuit breaker opened because too many nodes failed. While it is open, its nodes are
+    /// neither declared lost nor replaced.
     BreakerOpened = "breaker-opened";
-    /// A breaker closed, so loss declarations and replacements resume.
+    /// A circuit breaker closed, so its nodes can again be declared lost and replaced.
     BreakerClosed = "breaker-closed";
     /// An operator forced a breaker open or closed.
     BreakerOverridden = "breaker-overridden";
@@ -205,7 +205,7 @@ event_kinds! {
     OperationStepStarted = "operation-step-started";
     /// A step of an operation succeeded, failed, was skipped or could not run.
     OperationStepFinished = "operation-step-finished";
-    /// A step of an operation repeatedly could not run.
+    /// A step of an operation, such as a reboot, could not be executed after several attempts.
     OperationBlocked = "operation-blocked";
     /// An operator requested an immediate retry of an operation's step.
     OperationRetried = "operation-retried";
@@ -225,7 +225,7 @@ event_kinds! {
     PoolDemandReported = "pool-demand-reported";
     /// A node's scheduler cannot use the node, or the reason for that has changed.
     NodeNotReady = "node-not-ready";
-    /// A node's scheduler can use it.
+    /// A node became ready for jobs in its workload scheduler.
     NodeReady = "node-ready";
     /// A node's switch path or NVLink domain changed.
     NodeLocated = "node-located";
@@ -356,7 +356,7 @@ impl<'a> Context<'a> {
         self.events.push(event);
     }
 
-    /// Returns whether a controller, rather than an API client, made the proposal.
+    /// Returns whether a controller, rather than an API client, submitted the log entry.
     pub(crate) fn is_by_controller(&self) -> bool {
         self.actor.starts_with("controller:")
     }

@@ -1,4 +1,4 @@
-//! Predicts the effects of ending adopt mode.
+//! Predicts what a fleet restored from a snapshot will launch and terminate once it resumes.
 
 use std::sync::Arc;
 

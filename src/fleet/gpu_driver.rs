@@ -1,5 +1,5 @@
-//! The expected GPU count of a node whose driver reports no GPUs, and the reason for a delayed
-//! repair.
+//! Helpers for nodes whose GPU driver fails: how many GPUs they should have, and the label that
+//! explains why a repair is waiting.
 
 use crate::{
     model::{Health, Node},

@@ -59,7 +59,7 @@ impl FleetState {
         repairs.map(|one| one.count).fold(0, u32::saturating_add)
     }
 
-    /// The open commands that a node's agent receives.
+    /// Returns a node's unfinished commands, except those that are not sent to its agent.
     pub fn commands_for_agent<'a>(
         &'a self,
         node: &str,

@@ -17,7 +17,6 @@ pub(crate) struct RequestId {
     pub(crate) principal: Arc<str>,
 }
 
-/// The stored outcome of a call.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StoredOutcome {
     /// BLAKE3 of the call's body.
@@ -28,7 +27,6 @@ pub(crate) struct StoredOutcome {
     pub(crate) outcome: Arc<[u8]>,
 }
 
-/// The result of looking up a request id.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Lookup<'a> {
     /// The id is unknown or has expired.

@@ -126,7 +126,7 @@ string_id!(
 macro_rules! shared_id {
     ($name:ident, $word:literal) => {
         impl $name {
-            /// Like [`Self::new`], but reuses a shared string.
+            /// Validates an identifier and wraps the shared string without copying it.
             pub(crate) fn shared(text: Arc<str>) -> Result<Self, IdError> {
                 check_id($word, &text)?;
                 Ok(Self(text))
@@ -153,7 +153,7 @@ macro_rules! number {
 }
 
 number!(
-    /// A compact node identifier for heartbeat digests. Numbers are never reused.
+    /// A compact node identifier for heartbeat batches in the Raft log. Numbers are never reused.
     NodeNumber(u32)
 );
 number!(

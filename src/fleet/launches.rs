@@ -1,5 +1,5 @@
-//! Launch limits of a pool: the backoff after instances never became ready, and the hourly relaunch
-//! limit.
+//! Limits on a pool's launches: a backoff after instances fail to become ready, and an hourly limit
+//! on launches that replace lost machines.
 
 use std::sync::Arc;
 
@@ -108,7 +108,7 @@ impl FleetState {
     }
 }
 
-/// Returns the pool's hourly relaunch limit.
+/// Returns how many instances the pool may launch per hour to replace lost ones.
 pub(crate) fn repurchases_per_hour(spec: &PoolSpec, pool: &Pool) -> u32 {
     match spec.max_repurchases_per_hour {
         0 => pool.target.max(LEAST_REPURCHASES),

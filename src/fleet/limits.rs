@@ -10,7 +10,7 @@ pub const MAX_LABEL_BYTES: usize = 1024;
 pub const MAX_GPUS: usize = 64;
 /// Maximum bytes in a reason. Longer reasons are truncated.
 pub const MAX_REASON_BYTES: usize = 1024;
-/// Maximum nodes in one chunk of a heartbeat digest.
+/// Maximum nodes in one batch of heartbeats in the Raft log.
 pub const MAX_DIGEST_NUMBERS: usize = 65_536;
 
 /// Maximum unfinished commands per node, delivered or not.
@@ -54,7 +54,7 @@ pub const LONGEST_BACKOFF_MS: u64 = 30 * 60 * 1000;
 pub const LONGEST_LAUNCH_BACKOFF: u64 = 60;
 /// Maximum locations per pool with recorded launch failures. Further locations are not recorded.
 pub const MAX_LAUNCH_FAILURES: usize = 1000;
-/// Lower bound of a pool's default hourly relaunch limit.
+/// Lower bound of a pool's default hourly limit on launches that replace lost machines.
 pub const LEAST_REPURCHASES: u32 = 10;
 
 /// How long the GPUs of a machine that failed as unhealthy stay quarantined: one week.
@@ -83,16 +83,16 @@ pub const MAX_KIND_HISTORY: usize = 128;
 /// Maximum health events retained fleet-wide, at 32 bytes each. At the limit, a node's new events
 /// evict its older ones.
 pub const MAX_HISTORY: usize = 1_000_000;
-/// Maximum health events per verdict.
+/// Maximum health events recorded from one health report.
 pub const MAX_REPORTED_EVENTS: usize = 9 * MAX_KIND_HISTORY;
 /// How long a duplicate notice about a health rule is suppressed: one hour.
 pub const RETAIN_RULE_REMARKS_MS: u64 = 3_600 * 1000;
-/// Maximum rule notices per hour. Further notices are counted in metrics but not in the event log.
+/// Maximum logged health rule errors and dry-run matches per hour. Metrics count the rest.
 pub const MAX_RULE_REMARKS: usize = 1_000;
 /// Maximum additional findings (rules and checks beyond the first) retained for a node with an
 /// active unhealthy verdict.
 pub const MAX_FINDINGS: usize = 16;
-/// Maximum bytes retained of the deciding event's message.
+/// Maximum bytes retained of the message of the health event that determined a node's health.
 pub const MAX_EVENT_MESSAGE_BYTES: usize = 256;
 
 /// Maximum number of API tokens.
@@ -110,7 +110,7 @@ pub const MAX_BREAKER_NAME_BYTES: usize = 3 * MAX_ID_BYTES + 2;
 pub const LONGEST_OVERRIDE_MS: u64 = 7 * 24 * 3_600 * 1000;
 /// How long a closed breaker's record is retained. This is far longer than any timeout.
 pub const RETAIN_BREAKERS_MS: u64 = 24 * 3_600 * 1000;
-/// Maximum verdicts that one proposal clears.
+/// Maximum nodes whose unhealthy verdict one proposal can clear.
 pub const MAX_CLEARED: usize = 10_000;
 
 /// How long a call's outcome is remembered under its request id.
@@ -168,11 +168,11 @@ pub const MAX_DOMAIN_NAME_BYTES: usize = 80;
 pub const MAX_UNREACHABLE: usize = 4_096;
 /// Maximum nodes in one sweep of an active health check.
 pub const MAX_SWEEP_NODES: usize = 4_096;
-/// Maximum check runs in one sweep. A burn-in ends early if another pass would exceed this.
+/// Maximum runs of a health check in one sweep. A burn-in test ends early to stay within this.
 pub const MAX_SWEEP_RUNS: usize = 16_384;
 /// Maximum bytes in the message of an active check's run or verdict.
 pub const MAX_RUN_MESSAGE_BYTES: usize = 256;
-/// Maximum duration of a burn-in.
+/// Maximum duration of a burn-in test, which repeats a health check on a set of nodes.
 pub const LONGEST_SWEEP_MS: u64 = 7 * 24 * 3_600 * 1000;
 /// Maximum finished check sweeps retained. Manual and automatic sweeps are limited separately.
 pub const MAX_FINISHED_SWEEPS: usize = 50;

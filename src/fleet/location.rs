@@ -20,7 +20,7 @@ pub const GUIDS_LABEL: &str = "navarch.ib-guids";
 const NVLINK_PREFIX: &str = "nvlink:";
 
 named_enum! {
-    /// What reported a location, in order of precedence.
+    /// The source of a node's network location, in order of precedence.
     LocationSource {
         /// The agent's flags.
         Agent = "agent",
@@ -28,7 +28,7 @@ named_enum! {
         Provider = "provider",
         /// Labels that other tools set on Kubernetes nodes.
         Kubernetes = "kubernetes",
-        /// `navarch topology import`.
+        /// A topology that an operator loaded with `navarch topology import`.
         Import = "import",
     }
 }

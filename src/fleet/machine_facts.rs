@@ -1,5 +1,5 @@
-//! What a node's agent has found in its machine: versions, and counts of working parts. The facts
-//! are stored as one text, which all nodes with the same facts share.
+//! Machine facts: the software versions and counts of working hardware that a node's agent reports.
+//! They are stored as one string, which all nodes with the same facts share.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use crate::{model::Node, text::cut};
 const MAX_FACTS: usize = 16;
 const MAX_KEY_BYTES: usize = 32;
 const MAX_VALUE_BYTES: usize = 128;
-/// The maximum size of the stored text.
+/// The maximum size of a node's encoded machine facts.
 pub(crate) const MAX_BYTES: usize = MAX_FACTS * (MAX_KEY_BYTES + MAX_VALUE_BYTES + 2);
 
 impl Node {
-    /// Returns the names and values of the facts.
+    /// Returns the versions and hardware counts that the agent reported, as names and values.
     pub fn machine_facts(&self) -> impl Iterator<Item = (&str, &str)> {
         self.machine_facts.lines().filter_map(|line| line.split_once('='))
     }

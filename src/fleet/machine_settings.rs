@@ -46,7 +46,7 @@ pub fn entry_of<'a>(pool: &'a PoolSpec, instance: &Instance) -> Option<&'a PoolP
             navarch_proto::InstanceTypeNames::is_same(&entry.instance_type, name),
             entry.instance_type.is_empty(),
             (entry.market == "spot") == (marker == "spot"),
-            // The market of an adopted machine is unknown.
+            // An imported machine's market (such as spot or on-demand) is unknown.
             instance.adopted
                 || entry.market == *instance.market && entry.reservation == *instance.reservation,
         )
@@ -84,7 +84,7 @@ pub fn machine_settings(spec: &FleetSpec, instance: &Instance) -> Option<Machine
     };
     let entry = entry_of(pool, instance)?;
     let mut launch_options = launch_options(pool, entry, provider);
-    // This option only limits a machine's lifetime, so it does not count as a machine setting.
+    // `max_run_duration` only limits a machine's lifetime, so it is not a machine setting.
     launch_options.remove("max_run_duration");
     let boot_disk = Some(or(boot_disk(pool, entry), of_provider));
     Some(MachineSettings { boot_disk, setup_digest: setup_digest(pool), launch_options })

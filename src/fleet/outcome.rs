@@ -10,7 +10,7 @@ use crate::event::Event;
 /// The result of applying a log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Applied {
-    /// The answer for the proposer.
+    /// The result to return to the caller that submitted the entry.
     pub outcome: Outcome,
     /// The events appended to the event log, in order.
     pub events: Vec<Arc<FleetEvent>>,
@@ -41,7 +41,7 @@ pub enum ApplyFault {
         index: u64,
         /// The entry's envelope format.
         format: u32,
-        /// The format that this build knows.
+        /// The log entry format that this build supports.
         known: u32,
     },
     /// The proposal kind is missing or comes from a newer build.

@@ -237,7 +237,7 @@ fn running(node: &Node, action: RepairAction) -> Option<Repair> {
     continues.then_some(Repair { action, step: RepairStep::Running })
 }
 
-/// Returns the deciding event of each finding. A failed check yields `None`.
+/// Returns the health event behind each unhealthy verdict, or `None` for a failed check.
 fn findings(health: &Health) -> impl Iterator<Item = Option<&DecidingEvent>> {
     let others = health.also.iter().map(|finding| finding.event.as_deref());
     std::iter::once(health.event.as_deref()).chain(others)

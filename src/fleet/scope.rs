@@ -165,7 +165,7 @@ impl FleetState {
         }
     }
 
-    /// Returns the backoffs that launches in `within` caused, counting only their failures.
+    /// Returns the launch backoffs caused by the pools in `within`, counting only their failures.
     fn backoffs_caused_by(&self, within: &Self) -> OrdMap<Offering, Backoff> {
         let mut met = OrdMap::new();
         for refused in within.instances.iter().filter(|one| is_refusal(one.failure)) {

@@ -35,8 +35,8 @@ impl Node {
 }
 
 impl FleetState {
-    /// Returns a pool's desired size: its target, its spares, and the substitutes for machines in a
-    /// long outage.
+    /// Returns a pool's desired size: its target, its spares, and extra machines that cover for
+    /// those cut off by a long switch or NVLink outage.
     pub fn wanted_size(&self, pool: &Pool) -> u32 {
         let size = pool.target + self.wanted_spares(pool.name.as_str(), pool.target);
         size + self.wanted_substitutes(pool.name.as_str(), size)

@@ -30,7 +30,7 @@ use crate::{
     wording::wording,
 };
 
-/// Expired outcomes removed per insert, so that the idempotency table shrinks without a sweep.
+/// How many expired request outcomes each insert deletes, so that cleanup is incremental.
 const EXPIRED_PER_INSERT: usize = 4;
 
 /// A leader session: the period during which one replica acts as the leader.
@@ -86,7 +86,7 @@ pub struct FleetState {
     pub(crate) breakers: OrdMap<BreakerKey, Arc<Breaker>>,
     /// Health events of known nodes.
     pub(crate) histories: HistoryTable,
-    /// Recently logged notices about shadowed or failed health rules, kept to suppress duplicates.
+    /// Recently logged errors and dry-run matches of health rules, kept to suppress duplicates.
     pub(crate) rule_remarks: OrdMap<RuleNoticeKey, RuleNotice>,
     pub(crate) requests: IdempotencyTable,
     pub(crate) journal: Journal,
@@ -103,17 +103,16 @@ pub struct FleetState {
     /// The number of the last operation. Current operations are stored with their nodes.
     pub(crate) last_operation: u64,
     pub(crate) finished_operations: OrdMap<OperationId, Arc<Operation>>,
-    /// The number of the last rollout.
+    /// The ID of the most recently created rollout.
     pub(crate) last_rollout: u64,
     pub(crate) rollouts: OrdMap<RolloutId, Arc<Rollout>>,
-    /// The number of the last sweep.
+    /// The ID of the most recently created health check sweep.
     pub(crate) last_sweep: u64,
     pub(crate) sweeps: OrdMap<u64, Arc<Sweep>>,
     pub(crate) texts: SharedTexts,
 }
 
 impl Default for FleetState {
-    /// The state before the first entry.
     fn default() -> Self {
         Self {
             log_time: LogTime::default(),
@@ -201,7 +200,7 @@ impl FleetState {
         Ok(Applied { outcome, events: self.log_events(events) })
     }
 
-    /// Checks the deadline, session fence, token and request id, then applies the proposal.
+    /// Checks the entry's deadline, leader session, token and request ID, then applies it.
     fn admit(
         &mut self,
         envelope: CheckedEnvelope,

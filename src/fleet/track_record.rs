@@ -9,8 +9,8 @@ use navarch_proto::{
 
 use crate::{lifecycle::Cause, model::Node, state::FleetState, time::LogTime};
 
-/// The length of a node's track record in days, as in "Revisiting Reliability in Large-Scale
-/// Machine Learning Research Clusters" (arXiv 2410.21680).
+/// How many days of repairs, checks and jobs are counted per node, as in "Revisiting Reliability in
+/// Large-Scale Machine Learning Research Clusters" (arXiv 2410.21680).
 const DAYS: u32 = 28;
 /// A node is reported as failing repeatedly after this many repairs or failed jobs.
 const MIN_FAILURES: u32 = 3;

@@ -22,12 +22,12 @@ use crate::{
 
 /// Queries for the replicated clock, the leader session and the configuration.
 impl FleetState {
-    /// The time of the last entry.
+    /// Returns the replicated clock's time, as of the last applied log entry.
     pub fn log_time(&self) -> LogTime {
         self.log_time
     }
 
-    /// The time of the last entry, in milliseconds since the Unix epoch.
+    /// Returns the replicated clock's time, in milliseconds since the Unix epoch.
     pub fn log_time_ms(&self) -> u64 {
         self.log_time.as_ms()
     }
@@ -43,7 +43,7 @@ impl FleetState {
         if self.machine_tag.is_empty() { group_id } else { &self.machine_tag }
     }
 
-    /// Returns the adoption record while a restored fleet is in adopt mode.
+    /// Returns the details of the restore while a restored fleet awaits review (adopt mode).
     pub fn adoption(&self) -> Option<Adoption> {
         self.adoption
     }
@@ -89,7 +89,7 @@ impl FleetState {
         self.nodes.get(id)
     }
 
-    /// Returns the ID of the node with this number, which identifies the node in heartbeat digests.
+    /// Returns the ID of the node with this number, which identifies it in heartbeat batches.
     pub fn node_by_number(&self, number: NodeNumber) -> Option<&NodeId> {
         self.nodes.by_number(number)
     }
@@ -160,7 +160,7 @@ impl FleetState {
         })
     }
 
-    /// Returns a node's last heartbeat time, as of the last digest.
+    /// Returns the time of the node's last heartbeat that was written to the Raft log.
     pub fn last_seen(&self, number: NodeNumber) -> Option<LastSeen> {
         self.nodes.last_seen(number)
     }
@@ -188,13 +188,13 @@ impl FleetState {
         self.histories.displaced()
     }
 
-    /// Returns whether this rule notice was logged recently, so that a duplicate is suppressed.
+    /// Returns whether this health rule error or dry-run match was already logged recently.
     pub fn has_rule_remark(&self, key: &RuleNoticeKey, now: LogTime) -> bool {
         let made = self.rule_remarks.get(key);
         made.is_some_and(|remark| remark.at.plus_ms(RETAIN_RULE_REMARKS_MS) > now)
     }
 
-    /// Returns the notices about shadowed or failed rules from roughly the last hour.
+    /// Returns the errors and dry-run matches of health rules from roughly the last hour.
     pub fn rule_remarks(&self) -> impl Iterator<Item = (&RuleNoticeKey, &RuleNotice)> {
         self.rule_remarks.iter()
     }

@@ -169,7 +169,7 @@ impl FleetState {
         self.node_info_with(node, &mut self.gate(self.log_time()))
     }
 
-    /// Like [`Self::node_info`]. Reuse one `gate` per response, so each pool is scanned only once.
+    /// Returns a node's API message. Reuse `gate` across a response: it caches pool scans.
     pub fn node_info_with(&self, node: &Node, gate: &mut Gate<'_>) -> api::NodeInfo {
         api::NodeInfo {
             conditions: self.conditions_info(node, self.log_time()),

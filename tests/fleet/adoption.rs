@@ -106,7 +106,7 @@ fn launches_terminations_and_autoscaling_are_rejected_during_recovery_from_a_bac
         assert_eq!(refused.code(), RejectionCode::Precondition, "{what}");
         assert!(refused.message.contains("end-adoption"), "{what}: {}", refused.message);
     }
-    // Agent reports and operator decisions are still accepted.
+    // During recovery from a backup, agent reports and operator actions are still accepted.
     fleet.accept(register_plain("m8"));
     let seen_ms = fleet.now_ms;
     fleet.accept(Kind::ClearLost(ClearLost { node_id: "m8".to_owned(), seen_ms }));
@@ -129,7 +129,7 @@ fn launches_terminations_and_autoscaling_are_rejected_during_recovery_from_a_bac
 #[test]
 fn importing_an_unrecorded_machine_after_a_restore_is_idempotent() {
     let mut fleet = restored();
-    // The agent registers before the provider's listing arrives.
+    // The agent registers before Navarch finds its machine in the provider's machine list.
     fleet.accept(register(node_request("m7", &[("navarch.instance", "i7")]), ""));
     assert!(fleet.state.node("m7").unwrap().instance_id.is_none());
     let before = fleet.state.last_event_index();
@@ -253,7 +253,7 @@ fn snapshot_preserves_the_cluster_id_and_an_unfinished_recovery_from_a_backup() 
     assert_eq!((number, read.hash()), (2, fleet.state.hash()));
     assert_eq!(read.adoption(), fleet.state.adoption());
     fleet.accept(end());
-    // A second restore keeps the label that is already on the machines.
+    // A second restore keeps the cluster ID with which the machines are already labeled.
     fleet.accept(Kind::BeginAdoption(BeginAdoption {
         machine_tag: "group-2".to_owned(),
         ..BeginAdoption::default()

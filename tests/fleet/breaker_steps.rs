@@ -1,4 +1,4 @@
-//! Generates breaker proposals for random histories.
+//! Generates random circuit breaker proposals for the property tests.
 
 use navarch_fleet::BreakerKey;
 use navarch_proto::fleet::{
@@ -8,8 +8,8 @@ use navarch_proto::fleet::{
 
 use super::harness::Fleet;
 
-/// Builds a proposal from a verb number and three small numbers that select names, times and
-/// revisions.
+/// Builds a circuit breaker proposal from random numbers: `verb` selects its kind, and the other
+/// three select names, times and revisions.
 pub(super) fn kind((verb, one, two, three): (u8, u8, u8, u8), fleet: &Fleet) -> Kind {
     let key = match one {
         0 | 1 => BreakerKey::fleet(),

@@ -73,7 +73,8 @@ fn loss(fleet: &Fleet) -> DeclareLost {
     DeclareLost { node_id: "m1".to_owned(), node_revision, ..DeclareLost::default() }
 }
 
-/// Apply must check the breaker, because a proposal may have been planned before it opened.
+/// The state machine must check the circuit breaker itself, because the breaker may have opened
+/// after the leader made the proposal.
 #[test]
 fn node_loss_and_replacement_proposals_are_rejected_while_a_circuit_breaker_is_open() {
     for (scope, name) in [

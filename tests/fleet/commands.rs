@@ -78,7 +78,7 @@ fn commands_are_redelivered_in_order_until_acknowledged() {
 
 /// Legacy agents never acknowledge, so a command must not be redelivered to them.
 #[test]
-fn legacy_agents_receive_each_command_once() {
+fn agents_that_cannot_acknowledge_commands_receive_each_command_only_once() {
     let mut fleet = fleet();
     fleet.accept(queue("c1"));
     fleet.accept(queue("c2"));

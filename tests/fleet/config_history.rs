@@ -1,4 +1,4 @@
-//! Tests of the configuration's history, and of the sessions that depend on the configuration.
+//! Tests of the configuration history, and of user sign-in sessions across configuration changes.
 
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::{

@@ -37,7 +37,8 @@ pub(super) fn spec([one, two, three]: [u8; 3]) -> FleetSpec {
     }
 }
 
-/// Sets every permitted field that the step generator leaves empty. `new_id` must be an unused id.
+/// Fills in the optional fields that the random proposal generator leaves empty. `new_id` must be
+/// an unused ID.
 pub(super) fn fill(kind: &mut Kind, new_id: &str) {
     match kind {
         Kind::RecordVerdict(verdict) => {

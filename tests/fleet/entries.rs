@@ -1,4 +1,5 @@
-//! Tests of the rules for every log entry: time, fences, deadlines, request ids.
+//! Tests of the checks on every Raft log entry: timestamps, leader fencing, deadlines and request
+//! IDs.
 
 use navarch_fleet::limits::{MAX_REQUESTS, RETAIN_REQUESTS_MS};
 use navarch_proto::fleet::{
@@ -20,7 +21,7 @@ fn replicated_clock_never_moves_backward() {
     fleet.now_ms = START_MS;
     let accepted = fleet.accept(cordon("n"));
     assert_eq!(accepted.log_time_ms, START_MS + 1000);
-    // Opening a session does not move time backward either.
+    // A new leader's first log entry does not move the replicated clock backward.
     fleet.accept(open_session());
     assert_eq!(fleet.state.log_time_ms(), START_MS + 1000);
 }
@@ -37,7 +38,7 @@ fn new_leader_takes_the_time_from_the_majority_of_replicas_not_from_its_local_cl
 }
 
 #[test]
-fn proposal_from_a_different_leadership_period_is_rejected() {
+fn raft_proposal_made_under_a_different_leader_session_is_rejected() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let old = fleet.state.session().id.0;

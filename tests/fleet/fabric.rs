@@ -101,7 +101,8 @@ fn failed_jobs_count_against_a_node_once_per_user_and_day_and_expire_after_28_da
         fleet.advance(DAY_MS);
         fleet.accept(results(&fleet, &[1]));
     }
-    // Only `n1` is reported. The second node also has three failed jobs, but a lower failure rate.
+    // Only `n1` is reported as failing repeatedly. The second node also has three failed jobs, but
+    // a lower failure rate.
     assert_eq!(suspects(&fleet), [("n1".to_owned(), 4.0)]);
     assert_survives_a_snapshot(&fleet);
     fleet.advance(26 * DAY_MS);

@@ -78,7 +78,7 @@ fn launches_are_rejected_when_pool_instance_count_reaches_max_nodes() {
     fleet.accept(fail("i3", FailureKind::Vanished));
     assert_eq!(fleet.reject(terminate("i3")), RejectionCode::Precondition, "nothing to terminate");
     fleet.accept(launch_request("i6", "a"));
-    // Lowering the maximum blocks launches immediately.
+    // Lowering the pool's `max_nodes` blocks launches immediately.
     let lowered = navarch_proto::fleet::FleetSpec { pools: vec![pool_spec("a", 0, 1)], ..spec() };
     fleet.accept(apply_spec(lowered));
     assert_eq!(fleet.reject(launch_request("i7", "a")), RejectionCode::Exhausted);

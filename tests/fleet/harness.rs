@@ -14,10 +14,10 @@ use navarch_proto::{
 };
 use prost::Message as _;
 
-/// The wall-clock time at which test histories start.
+/// The wall-clock time at which each test starts, in Unix milliseconds.
 pub(crate) const START_MS: u64 = 1_700_000_000_000;
 
-/// A state and the log position and time of its next entry.
+/// The fleet state under test, with the index and time of its next log entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Fleet {
     pub(crate) state: FleetState,
@@ -206,7 +206,8 @@ pub(crate) fn launch_result(id: &str, provider_ref: &str) -> Kind {
     })
 }
 
-/// Builds a verdict for the initial policy revision and the node's first incarnation.
+/// Builds an evaluated health report that is valid for the initial health policy and the node's
+/// first registration.
 pub(crate) fn verdict(node: &str, checks: HealthStatus, events: HealthStatus) -> RecordVerdict {
     RecordVerdict {
         node_id: node.to_owned(),

@@ -131,7 +131,7 @@ fn node_with_a_wrong_instance_label_is_unlinked_once_the_provider_returns_the_ma
         fleet.kinds_since(before),
         ["instance-bought", "node-unjoined", "node-joined", "instance-running"]
     );
-    // The label is ignored once the instance is known to have a different machine.
+    // A node's instance label is ignored once that instance is known to have a different machine.
     fleet.accept(register(node_request("stranger", &labels), ""));
     assert_eq!(instance_of(&fleet, "stranger"), None);
     fleet.check_indexes();
@@ -210,7 +210,7 @@ fn instance_records_and_provider_machines_map_one_to_one() {
         fleet.kinds_since(before),
         ["instance-transition-refused", "instance-requested", "instance-transition-refused"]
     );
-    // A provider reference may be reused after its machine is terminated.
+    // A provider may reuse a machine ID after the machine is terminated.
     fleet.accept(terminate("i1"));
     fleet.accept(gone("i1"));
     fleet.accept(launch_result("i2", "m1"));

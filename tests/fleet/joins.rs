@@ -96,7 +96,7 @@ fn node_secret_survives_reregistration_and_snapshots_until_it_is_explicitly_rese
 }
 
 #[test]
-fn renewal_keeps_the_two_newest_node_secrets_valid() {
+fn rotating_a_node_secret_keeps_the_two_newest_secrets_valid() {
     let mut fleet = fleet(0);
     join(&mut fleet, request("rack-a-1", 7)).unwrap();
     let renew = |secret: u8, next: u8| {
@@ -135,7 +135,7 @@ fn join_token_cannot_register_an_instance_of_another_pool() {
 }
 
 #[test]
-fn star_in_node_pattern_matches_any_text() {
+fn asterisk_in_a_join_tokens_node_name_pattern_matches_any_text() {
     let has = |nodes: &str, id: &str| JoinTerms { nodes: nodes.into(), uses_left: None }.has(id);
     for (nodes, id) in [
         ("*", "x"),

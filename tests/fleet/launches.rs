@@ -201,7 +201,7 @@ fn hourly_launch_limit_applies_to_replacement_launches_but_not_to_pool_growth() 
         2,
         "one for growth, and one because the relaunch limit follows the target"
     );
-    // A launch request that yields no machine does not count against the limit.
+    // A launch request that yields no machine does not count against the hourly launch limit.
     fleet.accept(launch_request("refused", "a"));
     fleet.accept(fail("refused", FailureKind::LaunchTimeout));
     assert_eq!(left(&fleet), 2);

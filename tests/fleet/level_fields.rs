@@ -28,7 +28,8 @@ const EXEMPT: [(&str, &str); 4] = [
     ("set_level", "it raises the level, so every replica is asked for its support instead"),
 ];
 
-/// How often a recursive message may occur on one path. Twice covers nested autoscaling strategies.
+/// How many times a recursive protobuf message is nested in itself. Two levels cover nested
+/// autoscaling strategies.
 const MAX_NESTING: usize = 2;
 
 /// A message in which a single new field or enum value is set.
@@ -84,7 +85,8 @@ fn message_with(field: &FieldDescriptor, value: Value) -> DynamicMessage {
     message
 }
 
-/// Returns an addition for each field and enum value, at any depth, that `released` lacks.
+/// Returns a sample message for each protobuf field and enum value, at any depth, that was added
+/// after `released`.
 fn additions(
     current: &MessageDescriptor,
     released: &MessageDescriptor,

@@ -1,4 +1,4 @@
-//! Generates level 1 proposals, and level 1 fields of older proposals, for random histories.
+//! Generates the proposals and fields that feature level 1 adds, for the property tests.
 
 use navarch_proto::fleet::{
     ActivateSpare, Budget, CreateToken, ForgetNodeSecret, HoldScaleDown, PoolSpec,
@@ -9,7 +9,7 @@ use prost::bytes::Bytes;
 
 use super::harness::Fleet;
 
-/// Builds the proposal for a verb from 0 to 9, for the given node and pool.
+/// Builds one of ten kinds of proposal, selected by a number from 0 to 9, for a node and pool.
 pub(super) fn kind(
     verb: u8,
     [one, two, three]: [u8; 3],

@@ -1,4 +1,4 @@
-//! Generates the proposals of operations and rollouts for random histories.
+//! Generates random proposals about operations and rollouts for the property tests.
 
 use navarch_fleet::{RepairAction, Step};
 use navarch_proto::fleet::{

@@ -1,4 +1,5 @@
-//! Tests of the whole state machine: scenarios of the rules, and properties of random histories.
+//! Tests of the whole fleet state machine: fixed scenarios, and property tests on random proposal
+//! sequences.
 
 #![cfg(test)]
 

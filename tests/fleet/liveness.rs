@@ -1,4 +1,4 @@
-//! Tests of heartbeat digests, and of declaring and clearing node loss.
+//! Tests of recording heartbeats in batches, and of marking nodes as lost or recovered.
 
 use navarch_fleet::Liveness;
 use navarch_proto::{

@@ -33,7 +33,7 @@ fn register_at(node: &str, provider: &str, gpus: usize) -> Kind {
 }
 
 #[test]
-fn node_reporting_a_different_provider_is_linked_to_its_instance_from_feature_level_1() {
+fn node_is_linked_to_its_instance_despite_a_wrong_provider_name_from_feature_level_1() {
     for (level, expected) in [(0, None), (1, Some("i1".to_owned()))] {
         for launched_first in [true, false] {
             let mut fleet = fleet(level);
@@ -127,7 +127,7 @@ fn gpu_uuid_shared_by_several_nodes_is_not_quarantined_from_feature_level_1() {
 }
 
 #[test]
-fn node_reporting_another_nodes_gpu_cannot_quarantine_it() {
+fn node_that_reports_another_nodes_gpu_uuid_cannot_get_that_gpu_quarantined() {
     let mut fleet = fleet(1);
     let named = |node: &str| {
         let mut request = node_request(node, &[]);

@@ -22,7 +22,8 @@ struct Log {
     entries: Vec<Bytes>,
 }
 
-/// Generates logs of [`Step`]s after the setup entries. Every other log is at level 1.
+/// Generates logs of random entries that follow a fixed setup. Every other log is at feature level
+/// 1.
 fn logs(count: usize, steps: usize) -> Vec<(Log, FleetState)> {
     let mut runner = TestRunner::deterministic();
     let history = prop::collection::vec(step(), steps);

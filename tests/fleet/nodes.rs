@@ -79,7 +79,7 @@ fn uncordon_clears_cordon_drain_and_unhealthy_status() {
     let node = fleet.state.node("n").unwrap();
     assert_eq!(node.status(), NodeStatus::Active);
     assert_eq!(node.health, navarch_fleet::Health::default());
-    // Uncordon does not apply to a node that is only lost.
+    // Uncordon is rejected for a lost node that is neither cordoned nor marked unhealthy.
     fleet.accept(Kind::DeclareLost(declare_lost(&fleet)));
     assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
 }
@@ -113,7 +113,7 @@ fn drain_status_updates_apply_only_if_based_on_the_current_node_revision() {
 }
 
 #[test]
-fn retried_health_report_counts_once() {
+fn retried_health_report_is_counted_as_only_one_unhealthy_report() {
     let mut fleet = fleet_with_node();
     let unhealthy = verdict("n", HealthStatus::Unhealthy, HealthStatus::Unknown);
     let reported = |id: &str| {
@@ -154,7 +154,8 @@ fn unchanged_health_report_emits_no_event() {
     let applied = fleet.apply(record_verdict(HealthStatus::Healthy, HealthStatus::Healthy));
     assert!(applied.events.is_empty());
     assert_eq!(fleet.state.node("n").unwrap().revision, revision);
-    // After an unhealthy event, the report count increases without further events.
+    // After an unhealthy event, each later report counts as unhealthy, but repeats add nothing to
+    // the event log.
     fleet.accept(record_verdict(HealthStatus::Unknown, HealthStatus::Unhealthy));
     fleet.accept(record_verdict(HealthStatus::Healthy, HealthStatus::Unknown));
     let applied = fleet.apply(record_verdict(HealthStatus::Healthy, HealthStatus::Unknown));

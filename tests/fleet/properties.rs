@@ -1,4 +1,4 @@
-//! Property tests: invariants that hold after every step of a random history.
+//! Property tests: invariants that must be true after every entry of a random proposal sequence.
 
 use std::sync::Arc;
 

@@ -256,7 +256,7 @@ fn lost_node_does_not_quarantine_its_gpus() {
 }
 
 #[test]
-fn pool_counts_only_instance_replacements_from_the_last_hour() {
+fn replacements_older_than_an_hour_do_not_count_toward_the_pools_hourly_limit() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "g1");
     running(&mut fleet, "i2", "g2");

@@ -47,7 +47,7 @@ fn with_machine() -> Fleet {
     fleet
 }
 
-/// Returns a fleet whose pool `b` is retiring and still has its instance.
+/// Returns a fleet whose pool `b` is being removed and still has its instance.
 fn retiring() -> Fleet {
     let mut fleet = with_machine();
     fleet.accept(forced(without_b()));
@@ -176,7 +176,7 @@ fn with_two_providers() -> (Fleet, FleetSpec) {
 fn provider_being_removed_is_kept_until_its_instances_are_terminated() {
     let (mut fleet, _) = with_two_providers();
     let before = fleet.state.last_event_index();
-    // The file has neither pool `b` nor provider `spare`.
+    // The new configuration has neither pool `b` nor provider `spare`.
     fleet.accept(forced(without_b()));
     let logged = ["fleet-spec-applied", "provider-retiring", "pool-retiring"];
     assert_eq!(fleet.kinds_since(before), logged);
@@ -210,7 +210,8 @@ fn provider_with_instances_in_an_active_pool_cannot_be_force_removed() {
         assert!(rejection.message.contains(part), "{}", rejection.message);
         assert!(rejection.message.contains("provider spare has 1"), "{}", rejection.message);
     }
-    // A failed instance needs its provider only for termination, so the provider may retire.
+    // A failed instance needs its provider only for termination, so the provider's removal may
+    // start.
     let failed = FailInstance {
         instance_id: "i2".to_owned(),
         kind: FailureKind::Stale.into(),

@@ -101,7 +101,8 @@ fn clearing_a_health_rule_cancels_its_drains_but_keeps_operator_cordons_and_drai
     for step in [cordon("n4"), drain("n4", true), drained("n4")] {
         fleet.accept(step);
     }
-    // An operator's drain takes over a drain that a verdict started.
+    // An operator drains a node that is already draining as unhealthy, so the drain now counts as
+    // the operator's.
     for step in [drain("n5", true), drain("n5", false)] {
         fleet.accept(step);
     }
@@ -186,7 +187,7 @@ fn node_stays_unhealthy_until_every_matching_health_rule_is_cleared() {
 /// If the unhealthy event were not cleared too, later health reports would count toward replacing
 /// the node for a verdict that was already cleared.
 #[test]
-fn clearing_the_health_rule_that_flagged_an_event_resets_the_unhealthy_report_count() {
+fn clearing_an_event_based_health_verdict_resets_the_nodes_count_of_unhealthy_reports() {
     let mut fleet = unhealthy_fleet();
     let report = |checks, events, rule: &str, deciding_event| {
         let rule = rule.to_owned();

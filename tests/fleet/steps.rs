@@ -1,4 +1,5 @@
-//! Generates random histories. The id space is small so that steps interact.
+//! Generates random proposal sequences for the property tests. Few distinct IDs are used, so that
+//! proposals often affect the same records.
 
 use navarch_proto::{
     api::RegisterNodeRequest,
@@ -21,7 +22,8 @@ use super::{
     level_one_steps, level_two_steps, verdict_steps,
 };
 
-/// A generated log entry: a verb, and small numbers that select ids, states and revisions.
+/// A random log entry: a number that selects the kind of proposal, and others that select IDs,
+/// states and revisions.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     verb: u8,
@@ -30,8 +32,8 @@ pub(crate) struct Step {
     three: u8,
     /// Values 1 to 8 are request ids. Other values mean no request id.
     request: u8,
-    /// Selects the session fence: 0 is an older session, 2 is the current session, and other values
-    /// mean none.
+    /// Selects the leader session that the entry requires: 0 is an older session, 2 is the current
+    /// one, and other values mean none.
     guard: u8,
     advance_ms: u64,
 }
@@ -133,7 +135,8 @@ impl Step {
                 level_two_steps::kind(self.numbers(), self.node(), fleet)
             }
             62.. => self.report_kind(fleet),
-            // A leader never makes level 1 proposals at level 0.
+            // A leader never makes proposals that need feature level 1 while the group is at level
+            // 0.
             _ if fleet.state.level() == 0 => self.digest(fleet),
             verb => {
                 level_one_steps::kind(verb - 52, self.numbers(), self.node(), self.pool(), fleet)
@@ -347,7 +350,7 @@ impl Step {
                 utilization: (self.three > 3).then_some(f64::from(self.three) * 15.0),
                 ttl_ms: u64::from(self.one) * 1000,
             }),
-            // Adopt mode is entered rarely, so that most steps run outside it.
+            // Restores are generated rarely, so that most entries apply in normal operation.
             40 if self.three == 0 => Kind::BeginAdoption(BeginAdoption {
                 machine_tag: format!("tag {}", self.one),
                 snapshot_index: fleet.index,

@@ -60,7 +60,8 @@ fn rotated_token_accepts_the_old_secret_until_its_grace_period_ends() {
     assert_eq!(restored.token("a"), fleet.state.token("a"));
 }
 
-/// A partitioned replica may still accept the token, so apply must check it again.
+/// A partitioned replica may still accept a revoked token, so the state machine must check the
+/// token again.
 #[test]
 fn proposal_with_a_revoked_token_is_rejected() {
     let mut fleet = fleet();

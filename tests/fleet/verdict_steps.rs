@@ -1,4 +1,4 @@
-//! Generates verdict proposals for random histories.
+//! Generates random evaluated health reports for the property tests.
 
 use navarch_proto::{
     api::DecidingEvent,
@@ -7,11 +7,11 @@ use navarch_proto::{
 
 use super::harness::Fleet;
 
-/// Builds a verdict for a random history. It is occasionally invalid.
+/// Builds a random evaluated health report, which is occasionally invalid.
 pub(super) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3]) -> RecordVerdict {
     let node = fleet.state.node(&node_id);
     let history = fleet.state.history(&node_id).map_or(0, |history| history.revision);
-    // There are few event identities, so some events repeat.
+    // Health events get few distinct deduplication keys, so that some are duplicates.
     let event = |number: u8| ReportedEvent {
         identity: u64::from(number),
         kind: i32::from(two) + 1 - i32::from(three == 9) * 9,

@@ -1,4 +1,4 @@
-//! Tests of health event history and of rule notices in verdicts.
+//! Tests of a node's health event history, and of logging health rule errors and dry-run matches.
 
 use navarch_fleet::{
     FleetState,
@@ -19,7 +19,8 @@ fn xid(identity: u64) -> ReportedEvent {
     ReportedEvent { identity, kind, code: 63, gpu_index: 1 }
 }
 
-/// Builds a neutral verdict that carries these events and has no history revision.
+/// Builds a health report with these events, an unknown health status, and no check of the event
+/// history's revision.
 fn reporting(node: &str, events: Vec<ReportedEvent>) -> RecordVerdict {
     let unknown = HealthStatus::Unknown;
     RecordVerdict { reported_events: events, ..verdict(node, unknown, unknown) }
@@ -39,7 +40,7 @@ fn two_nodes() -> Fleet {
 }
 
 #[test]
-fn health_history_deduplicates_events_and_rejects_updates_based_on_an_old_revision() {
+fn node_health_event_history_ignores_duplicates_and_rejects_stale_updates() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1), xid(1), xid(2)])));
     fleet.advance(1_000);
@@ -62,7 +63,7 @@ fn health_history_deduplicates_events_and_rejects_updates_based_on_an_old_revisi
     // A verdict from rules that did not query the event history has no history revision, so a
     // change to the history cannot make it stale.
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(5)])));
-    // A report with no new events leaves the revision unchanged.
+    // A report with no new events leaves the revision of the node's event history unchanged.
     let seen = fleet.state.history("n").unwrap().revision;
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(5)])));
     assert_eq!(fleet.state.history("n").unwrap().revision, seen);
@@ -164,7 +165,8 @@ fn health_rule_warnings_are_logged_at_most_once_an_hour() {
     fleet.advance(RETAIN_RULE_REMARKS_MS - 1);
     fleet.accept(with_remarks("n", &both));
     assert_eq!(new_events(&fleet), [""; 0]);
-    // Rule failures are deduplicated per rule, and shadow matches per rule and node.
+    // Evaluation errors are logged once per health rule, and dry-run (shadow) matches once per rule
+    // and node.
     fleet.accept(with_remarks("m", &both));
     assert_eq!(new_events(&fleet), ["health-rule-shadowed"]);
 

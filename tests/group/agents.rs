@@ -37,7 +37,7 @@ async fn agents_deliver_all_health_events_despite_network_partitions_and_process
 }
 
 #[tokio::test]
-async fn running_command_is_listed_as_delivered_then_succeeded() {
+async fn node_command_is_listed_as_delivered_while_it_runs_and_as_succeeded_afterward() {
     let turn = Turn::take().await;
     let options = group();
     let program = options.program.clone();

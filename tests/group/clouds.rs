@@ -118,7 +118,8 @@ async fn spare_node_replaces_a_host_under_repair_across_leader_failover() {
         let active = cli_output(&addresses, "list --status active -o name").await;
         let machines = running(&client, "a").await;
         let broken = machines.iter().find(|one| active.contains(&one.provider_ref)).unwrap();
-        // The `breaks` fault keeps the host repair from finishing before a spare is needed.
+        // The fake cloud's `breaks` fault keeps the host repair from finishing before a spare node
+        // is needed.
         kill(&turn.host, &group, broken, "breaks").await;
         wait("events --since 0", "spare-activated").await;
         wait("cost", "1 activated").await;

@@ -28,7 +28,7 @@ async fn connection_limit_reserves_file_descriptors_for_snapshots() {
         let node = api::RegisterNodeRequest { node_id: format!("n{number}"), ..Default::default() };
         client.call::<RegisterNode>(node, &CallOptions::default()).await.unwrap();
     };
-    // The client connects before the other connections use up the limit.
+    // This client connects first, before other connections reach the replica's connection limit.
     register(0).await;
     let replica = Pid::from_raw(group.process_id(0).unwrap().try_into().unwrap());
     let files = Rlimit { current: Some(OPEN_FILES), maximum: Some(OPEN_FILES) };

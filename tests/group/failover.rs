@@ -70,8 +70,8 @@ async fn availability_benchmark_measures_each_phase_of_a_leader_failover() {
     let [measured] = &record.availability[..] else { panic!("{record:?}") };
     let (detect, elect) = (measured.detect.unwrap(), measured.elect.unwrap());
     assert_eq!([detect.count, elect.count, measured.first_write.count], [3; 3]);
-    // The first write must come after the failure is detected, because it needs a newly elected
-    // leader.
+    // The first successful write after the leader fails must come after the failure is detected,
+    // because it needs a newly elected leader.
     assert!(measured.first_write.max_ms > detect.max_ms, "{measured:?}");
     assert!(measured.first_act.unwrap().max_ms > detect.max_ms, "{measured:?}");
     assert!(record.faults.iter().all(|fault| fault.injection == Injection::Injected), "{record:?}");

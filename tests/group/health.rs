@@ -85,7 +85,7 @@ async fn health_event_history_survives_leader_failover() {
     register(&client, "n").await;
     for second in 1..=4 {
         assert_eq!(report(&client, "n", second).await, api::NodeStatus::Active, "{second}");
-        // The duplicate simulates an agent's retry and must not count.
+        // The duplicate report simulates an agent's retry, and must not count as another XID.
         assert_eq!(report(&client, "n", second).await, api::NodeStatus::Active, "{second}");
     }
     let leader = group.leader(LIMIT).await.unwrap();

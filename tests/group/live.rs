@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::group::{LIMIT, Turn, group};
 
-/// A fleet with one machine that was not created by a scenario.
+/// The configuration of a fleet with one machine that does not belong to a simulation.
 const FLEET: &str = "
 providers:
   rack: {type: http, url: 'http://{cloud}'}
@@ -144,8 +144,8 @@ fn assert_launched_once(folder: &Path) -> usize {
 #[tokio::test]
 async fn real_time_simulation_passes_despite_a_leader_kill_and_cleans_up_afterward() {
     let turn = Turn::take().await;
-    // The group's configuration sets only an interval, so the live scenario run treats the group as
-    // unconfigured.
+    // The configuration sets only the heartbeat interval, so the simulation treats the replica
+    // group as unused and may run on it.
     let fleet =
         FleetFile { server: vec!["heartbeat_interval: 24h".to_owned()], sections: String::new() };
     let options = GroupOptions { fleet, ..group() };

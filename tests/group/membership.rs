@@ -73,8 +73,8 @@ async fn wiped_replica_rejoins_with_a_new_id() {
     group.kill(victim).await.unwrap();
     group.wipe(victim).unwrap();
     group.start_replica(victim).unwrap();
-    // The replica must not rejoin automatically, because it may already have voted under its old
-    // ID.
+    // The wiped replica must not rejoin automatically, because it may already have voted under its
+    // old ID.
     let waiting = until(host, "the wiped replica", LIMIT, || group.view(victim));
     assert_eq!(waiting.await.unwrap().id, 0);
     let refused = group.readiness(victim, Duration::from_secs(5)).await.unwrap();

@@ -59,7 +59,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// nextest runs each test in its own process, and `tests/nextest.toml` sets the limits instead.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
-/// A test's permission to start a group, and the host to start it on.
+/// A lock that lets one test at a time run a replica group, and the host to run the group on.
 struct Turn {
     host: Host,
     _turn: MutexGuard<'static, ()>,

@@ -162,7 +162,7 @@ async fn status_command_waits_for_a_leader_to_be_elected_and_then_succeeds() {
 }
 
 #[tokio::test]
-async fn time_without_a_leader_starts_when_the_leader_loses_its_majority() {
+async fn reported_time_without_a_leader_is_counted_from_when_the_leader_lost_its_majority() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, group()).await.unwrap();

@@ -97,7 +97,7 @@ fn requests(id: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn pool_scoped_token_cannot_distinguish_other_pools_from_missing_ones() {
+async fn pool_scoped_token_gets_the_same_errors_for_other_pools_as_for_nonexistent_pools() {
     let turn = Turn::take().await;
     let (group, folder) = fleet(&turn).await;
     let servers = group.addresses();

@@ -220,7 +220,7 @@ pools:
 "#;
 
 #[tokio::test]
-async fn ssh_setup_failures_are_explained_without_leaking_the_key() {
+async fn ssh_setup_failures_are_explained_without_leaking_the_private_key() {
     let turn = Turn::take().await;
     let machines = match Machines::start() {
         Ok(machines) => machines,

@@ -24,7 +24,7 @@ fn run(program: &str, arguments: &[&str]) -> Output {
     ended
 }
 
-/// A simulated host: an sshd with a separate directory for claims.
+/// A simulated host: an sshd with its own directory for the files that mark the host as allocated.
 struct HostMachine {
     port: u16,
     folder: PathBuf,

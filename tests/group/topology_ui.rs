@@ -56,7 +56,8 @@ async fn web_ui_groups_nodes_by_topology_and_shows_a_failing_rack_as_one_problem
     let (_, text) = run(address, "get node a0");
     assert!(text.contains("spine/leaf-a (source: agent)") && text.contains("rack-a ("), "{text}");
 
-    // The wider domain `spine` stays below the threshold, and `c0` is not part of the incident.
+    // Too few nodes under the `spine` switch fail to open its circuit breaker. Node `c0` is outside
+    // the failing rack.
     for node in ["a0", "a1", "a2", "a3", "c0"] {
         report(&client, node, api::HealthStatus::Unhealthy).await;
     }
@@ -65,12 +66,14 @@ async fn web_ui_groups_nodes_by_topology_and_shows_a_failing_rack_as_one_problem
     let page = shows("/ui/", command).await.unwrap();
     assert_eq!(page.matches("Replacements are stopped in").count(), 1, "{page}");
     assert_eq!(page.matches("</a> is unhealthy").count(), 1, "{page}");
-    // Overriding the rack's NVLink domain leaves its switch breaker open, as the CLI must say.
+    // Overriding the circuit breaker of the rack's NVLink domain leaves the breaker of its switch
+    // open, which the CLI must point out.
     let (_, text) = run(address, &command.replace("spine/leaf-a", "nvlink:rack-a"));
     assert!(text.contains("unless another open breaker applies"), "{text}");
     let (_, text) = run(address, "explain node a0");
     assert!(text.contains("timeout suspended while a circuit breaker is open"), "{text}");
     assert_eq!(run(address, command).0, 0);
-    // The rack's four nodes now count as unhealthy, together with `c0`.
+    // With both circuit breakers overridden, the web UI lists the rack's four nodes as unhealthy,
+    // together with `c0`.
     shows("/ui/", "5 nodes</a> of <bdi>p</bdi> are unhealthy").await.unwrap();
 }

@@ -95,7 +95,7 @@ async fn web_ui_uncordon_requires_confirmation_of_every_active_fault() {
     assert!(code == 409 && first.contains("XID 79"), "{code}: {first}");
     assert_eq!(post(&follower, "do=uncordon&sure=yes&confirmed=yes").await.0, 409);
 
-    // A second fault appears while the confirmation is shown.
+    // A second GPU fault appears while the uncordon confirmation page is shown.
     report(&client, "n", api::HealthStatus::Unhealthy).await;
     let (code, second) = post(&follower, &confirmed(&first)).await;
     assert!(code == 409 && second.contains("XID 79") && second.contains("as it is"), "{second}");

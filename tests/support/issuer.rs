@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 pub struct TestIssuer {
     /// The issuer URL.
     pub url: String,
-    /// The number of the published key. `None` publishes no usable key set.
+    /// Selects the signing key that the issuer publishes. `None` publishes no usable key set.
     pub published: Arc<Mutex<Option<u8>>>,
 }
 

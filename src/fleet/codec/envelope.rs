@@ -3,10 +3,10 @@ use prost::Message as _;
 
 use crate::{level::HIGHEST_LEVEL, outcome::ApplyFault};
 
-/// The envelope format that this build writes and reads.
+/// The version of the log entry format that this build writes and reads.
 pub const ENVELOPE_FORMAT: u32 = 1;
 
-/// An envelope that this build understands.
+/// A decoded log entry whose format and proposal kind this build supports.
 pub(crate) struct CheckedEnvelope {
     log_time_ms: u64,
     pub(crate) actor: String,
@@ -21,8 +21,8 @@ pub(crate) struct CheckedEnvelope {
 }
 
 impl CheckedEnvelope {
-    /// Returns the entry's time. `OpenSession` carries a wall-clock time, so time may jump between
-    /// sessions.
+    /// Returns the log entry's timestamp. A new leader's first entry (`OpenSession`) carries a
+    /// wall-clock time, so time may jump when the leader changes.
     pub(crate) fn stamp_ms(&self) -> u64 {
         match &self.kind {
             Kind::OpenSession(opening) => opening.wall_clock_ms,

@@ -38,7 +38,7 @@ pub(super) fn from_history(
     let events = events?;
     if events.is_empty() || !events.is_sorted_by_key(|event| event.at) {
         return Err(RecordError::Other(format!(
-            "the history of node {:?} is empty or out of order",
+            "the health event history of node {:?} is empty or out of order",
             record.node_id
         )));
     }

@@ -191,7 +191,7 @@ fn to_finding(finding: &HealthFinding) -> fleet::HealthFinding {
 
 fn also(findings: &[fleet::HealthFinding]) -> Arc<[HealthFinding]> {
     match findings {
-        // Most nodes have no extra findings, and the default `Arc` does not allocate.
+        // Most nodes have no additional health findings, so avoid allocating a list.
         [] => Arc::default(),
         findings => findings.iter().map(from_finding).collect(),
     }
@@ -235,7 +235,6 @@ fn liveness(record: &NodeRecord) -> Liveness {
     })
 }
 
-/// The sentinel value for unknown utilization.
 const UNKNOWN_UTILIZATION: u32 = 255;
 
 pub(super) fn to_last_seen(number: NodeNumber, seen: LastSeen) -> fleet::LastSeen {

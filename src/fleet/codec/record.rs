@@ -19,7 +19,7 @@ pub enum SnapshotError {
     ItemTooLong {
         /// The item's zero-based position.
         item: u64,
-        /// The length in the prefix.
+        /// The item's declared length, in bytes.
         length: u64,
         /// The maximum item length.
         limit: usize,
@@ -40,7 +40,7 @@ pub enum SnapshotError {
     UnknownFormat {
         /// The snapshot's format.
         format: u32,
-        /// The format that this build knows.
+        /// The newest snapshot format that this build can read.
         known: u32,
     },
     /// An item is out of sequence.

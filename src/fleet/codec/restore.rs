@@ -152,7 +152,7 @@ impl FleetState {
 
     fn restore_sweep(&mut self, sweep: Sweep) -> Result<(), RecordError> {
         if sweep.id > self.last_sweep || sweep.revision > MAX_COUNT {
-            return Err(RecordError::Other(format!("sweep {} is out of range", sweep.id)));
+            return Err(RecordError::Other(format!("check sweep {} is out of range", sweep.id)));
         }
         check_unique(&sweep.id, !self.sweeps.contains_key(&sweep.id))?;
         self.sweeps.insert(sweep.id, Arc::new(sweep));
@@ -195,7 +195,7 @@ impl FleetState {
     ) -> Result<(), RecordError> {
         let (node, history) = health::from_history(record)?;
         if self.nodes.get(node.as_str()).is_none() {
-            return Err(RecordError::Other(format!("the history belongs to unknown node {node}")));
+            return Err(RecordError::Other(format!("health events of unknown node {node}")));
         }
         check_unique(&node, self.histories.get(node.as_str()).is_none())?;
         self.histories.put(node, history);
@@ -225,9 +225,9 @@ impl FleetState {
     fn restore_request(&mut self, record: RequestRecord) -> Result<(), RecordError> {
         let key = record
             .key
-            .ok_or_else(|| RecordError::Other("the stored request has no key".to_owned()))?;
+            .ok_or_else(|| RecordError::Other("a stored API request has no ID".to_owned()))?;
         let payload_hash = <[u8; 32]>::try_from(&*key.payload_hash)
-            .map_err(|_| RecordError::Other("the payload hash is not 32 bytes long".to_owned()))?;
+            .map_err(|_| RecordError::Other("an API request's hash is not 32 bytes".to_owned()))?;
         Outcome::decode(&*record.outcome)
             .map_err(|error| RecordError::Other(format!("cannot decode the outcome: {error}")))?;
         let id = RequestId {
@@ -292,11 +292,11 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
     for (word, count) in [
         ("the configuration revision", header.spec_revision),
         ("the policy revision", header.policy_revision),
-        ("the number of the last operation", header.last_operation),
-        ("the number of the last rollout", header.last_rollout),
-        ("the number of the last sweep", header.last_sweep),
+        ("the ID of the last operation", header.last_operation),
+        ("the ID of the last rollout", header.last_rollout),
+        ("the ID of the last health check sweep", header.last_sweep),
         ("the next event index", header.next_event_index),
-        ("the number of displaced events", header.events_displaced),
+        ("the number of evicted health events", header.events_displaced),
     ] {
         if count > MAX_COUNT {
             let message = format!("{word} is {count}, which is out of range");

@@ -8,9 +8,9 @@ use super::{
 };
 use crate::state::FleetState;
 
-/// The newest snapshot format that this build reads and writes. Groups above level 0 use it.
+/// The newest snapshot format that this build reads and writes, used from feature level 1 on.
 pub const SNAPSHOT_FORMAT: u32 = 3;
-/// The snapshot format of a restored fleet at level 0. It adds the machine label and adopt mode.
+/// The format of a restored fleet at feature level 0, which adds the cluster ID and adopt mode.
 const RESTORED_FORMAT: u32 = 2;
 /// The format of a never-restored fleet at level 0. Older readers would drop newer fields, so each
 /// state uses the oldest format that can represent it.

@@ -38,7 +38,7 @@ named_enum! {
         Event = "event",
         /// The cloud. The condition lasts until the notice is withdrawn or has expired.
         Notice = "notice",
-        /// The GPUs that the node registered with.
+        /// The list of GPUs in the node's registration, for example if one is missing.
         Inventory = "inventory",
         /// The workload scheduler. The condition lasts while the scheduler cannot use the node.
         Scheduler = "scheduler",
@@ -56,7 +56,7 @@ pub struct Condition {
     pub rule: Arc<str>,
     /// What the condition means for the node.
     pub class: ConditionClass,
-    /// Whether the last result was unknown. A fault then blocks new work, but starts no repair.
+    /// Whether the last check was inconclusive. A fault then blocks new work but starts no repair.
     pub is_unknown: bool,
     /// The description that the check, event or other source gave.
     pub message: Arc<str>,
@@ -68,9 +68,9 @@ pub struct Condition {
     pub window_end: Option<LogTime>,
     /// The time of the first report.
     pub first_seen: LogTime,
-    /// The time of the last report. Repeats of an advisory or a hold are not recorded.
+    /// When the condition was last reported. Not updated for the classes `Advisory` and `Hold`.
     pub last_seen: LogTime,
-    /// The number of reports.
+    /// How many times the condition has been reported.
     pub count: u32,
     /// The time at which an operator returned the node to service despite the condition.
     pub overridden_at: Option<LogTime>,
@@ -80,7 +80,7 @@ pub struct Condition {
     pub in_maintenance: bool,
     /// The hardware component that the health check reported as affected, if any.
     pub component: Arc<str>,
-    /// The repair that the health check suggests. If set, a lasting `Hold` becomes a `Fault`.
+    /// The repair that the health check suggests. If set, a persistent failure counts as a fault.
     pub repair: Option<RepairAction>,
 }
 
@@ -126,18 +126,18 @@ impl Condition {
         key(self) == key(other)
     }
 
-    /// Returns whether this is a fault with a known last result that no operator has overridden.
+    /// Returns whether this is a fault that is neither inconclusive nor overridden by an operator.
     pub fn is_fault(&self) -> bool {
         self.class == ConditionClass::Fault && !self.is_unknown && self.overridden_at.is_none()
     }
 
-    /// Returns whether this is a fault, or may turn out to be one, and is not overridden.
+    /// Returns whether this is a definite or suspected fault that no operator has overridden.
     pub(crate) fn may_be_fault(&self) -> bool {
         let is_pending = self.repair.is_some() || *self.rule == *crate::GPU_DRIVER_CHECK;
         (self.class == ConditionClass::Fault || is_pending) && self.overridden_at.is_none()
     }
 
-    /// Returns whether the condition has the class `Hold` and no operator has overridden it.
+    /// Returns whether the condition only blocks new jobs (no repair), and is not overridden.
     pub fn is_hold(&self) -> bool {
         self.class == ConditionClass::Hold && self.overridden_at.is_none()
     }
@@ -147,7 +147,7 @@ impl Condition {
     pub fn action(&self) -> Option<RepairAction> {
         match &self.event {
             _ if self.class != ConditionClass::Fault => None,
-            // A node that its scheduler took out of service is replaced, never resumed.
+            // A node that its scheduler took out of service is replaced instead of repaired.
             _ if self.source == ConditionSource::Scheduler => Some(RepairAction::Replace),
             Some(event) => RepairAction::named(&event.action),
             None => self.repair.or(Some(RepairAction::Reboot)),
@@ -183,8 +183,8 @@ impl Condition {
         at.max(end).plus_ms(NOTICE_GRACE_MS) <= now
     }
 
-    /// Returns whether an operator's override is active. If an interruption was overridden before
-    /// it became near, the override expires at that point, so that the node is still drained.
+    /// Returns whether an operator's override is active. An early override of a cloud interruption
+    /// notice expires once the interruption is imminent, so that the node is still drained.
     pub fn is_overridden(&self, now: LogTime) -> bool {
         let lapses = |at| self.near_at().is_some_and(|near| at < near && near <= now);
         self.overridden_at.is_some_and(|at| !lapses(at))
@@ -193,8 +193,8 @@ impl Condition {
     /// Returns whether the condition keeps new work away from the node.
     pub fn holds(&self, settings: &Settings, now: LogTime) -> bool {
         let lead_ms = match self.source {
-            // The configured lead time is ignored for time-limited capacity, which is paid for
-            // until it expires and may last less than the lead time.
+            // Time-limited capacity is cordoned only shortly before it expires, because it is paid
+            // for until then and may not even last as long as the configured lead time.
             ConditionSource::Provider => NEAR_MS,
             _ => settings.interruption_lead_ms.max(NEAR_MS),
         };
@@ -227,8 +227,8 @@ impl Condition {
 }
 
 impl Node {
-    /// Returns whether the node's most severe condition that is not overridden has the class
-    /// `Hold`, in which case its machine is not replaced.
+    /// Returns whether the node's most severe condition, ignoring overridden ones, only blocks new
+    /// jobs (class `Hold`). Such a node's machine is not replaced.
     pub fn is_only_held(&self) -> bool {
         let is_worse =
             |one: &Condition| one.class > ConditionClass::Hold && one.overridden_at.is_none();

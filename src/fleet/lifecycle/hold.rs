@@ -18,11 +18,11 @@ pub struct OperatorHold {
     pub actor: Arc<str>,
     /// The operator's reason.
     pub reason: Arc<str>,
-    /// The time at which the hold was placed or renewed.
+    /// When the operator requested or last renewed the cordon or drain.
     pub since: LogTime,
-    /// The time at which the hold expires, if it does.
+    /// When the cordon or drain expires, if it does.
     pub until: Option<LogTime>,
-    /// Whether the operator cordoned the node. The hold then outlasts a refused drain.
+    /// Whether the operator cordoned the node, which then stays cordoned if a drain is refused.
     pub cordons: bool,
     /// The drain that the operator requested, if any.
     pub drain: Option<DrainRequest>,
@@ -39,18 +39,18 @@ impl OperatorHold {
 /// An operator's or an operation's request to drain a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DrainRequest {
-    /// The time at which remaining work is ended, or `None` to wait for it.
+    /// When the node's remaining jobs are killed, or `None` to wait until they finish.
     pub deadline: Option<LogTime>,
 }
 
 impl Node {
-    /// Returns the hold that an operator placed in Navarch.
+    /// Returns the cordon or drain that an operator requested through Navarch, if any.
     pub fn operator_hold(&self) -> Option<&OperatorHold> {
         self.lifecycle().hold.as_ref()
     }
 
-    /// Returns the time of the latest hold by an operator or by the scheduler's administrator, or
-    /// `None` if the node is not in maintenance.
+    /// Returns when an operator last cordoned or drained the node, in Navarch or in its scheduler,
+    /// or `None` if the node is not in maintenance.
     pub fn maintenance_since(&self) -> Option<LogTime> {
         self.operator_hold().map(|hold| hold.since).max(self.lifecycle().scheduler_hold_since)
     }
@@ -66,8 +66,8 @@ impl Node {
 }
 
 impl FleetState {
-    /// Returns when maintenance stops protecting a faulty or unreachable node. Returns `None` if
-    /// the node is healthy or not in maintenance.
+    /// Returns when a faulty or unreachable node in maintenance may be repaired or terminated
+    /// automatically again. Returns `None` if the node is healthy or not in maintenance.
     pub fn protection_ends(&self, node: &Node) -> Option<LogTime> {
         let since = node.maintenance_since()?.max(node.broken_since()?);
         let limit = since.plus_ms(self.settings.maintenance_limit_ms);

@@ -47,10 +47,10 @@ pub(crate) use transition::Transition;
 
 use crate::{model::Node, time::LogTime};
 
-/// The first feature level with conditions, holds and operations.
+/// The first feature level that tracks node problems as conditions and repairs as operations.
 pub const LIFECYCLE_LEVEL: u32 = 2;
 
-/// A node's conditions, holds and operation.
+/// A node's reported problems, its cordons, and the operation (such as a repair) running on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Lifecycle {
     /// The node's conditions, oldest first.
@@ -83,12 +83,12 @@ impl Node {
         self.lifecycle.as_deref().unwrap_or(&EMPTY)
     }
 
-    /// Stores a lifecycle. An empty one takes no memory.
+    /// Stores the node's lifecycle record, without allocating if the record is empty.
     pub(crate) fn set_lifecycle(&mut self, lifecycle: Lifecycle) {
         self.lifecycle = (lifecycle != EMPTY).then(|| Arc::new(lifecycle));
     }
 
-    /// Returns the conditions that reports and registrations caused, oldest first.
+    /// Returns the problems recorded for the node, oldest first.
     pub fn conditions(&self) -> &[Condition] {
         &self.lifecycle().conditions
     }
@@ -98,7 +98,7 @@ impl Node {
         self.lifecycle().operation.as_ref()
     }
 
-    /// Returns the faults that are known to be true and that no operator has overridden.
+    /// Returns the node's faults, except those that are inconclusive or overridden by an operator.
     pub fn faults(&self) -> impl Iterator<Item = &Condition> {
         self.conditions().iter().filter(|one| one.is_fault())
     }

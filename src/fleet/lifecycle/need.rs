@@ -1,4 +1,4 @@
-//! Derives the operation that a node's conditions call for.
+//! Decides which operation, such as a repair or a replacement, a node's problems require.
 
 use std::sync::Arc;
 
@@ -38,12 +38,11 @@ impl Need {
         Self { cause, goal, reason, conditions: Vec::new(), rollout: None }
     }
 
-    /// Returns the conditions' descriptions as an operation stores them.
     pub(crate) fn descriptions(&self) -> Vec<String> {
         self.conditions.iter().map(|text| cut(text, MAX_REASON_BYTES).to_owned()).collect()
     }
 
-    /// Returns an operation without a number, an actor or steps.
+    /// Builds the operation's record. The caller fills in its ID, actor and steps.
     pub(crate) fn to_operation(&self, node: &Node, now: LogTime) -> Operation {
         Operation {
             id: OperationId(0),

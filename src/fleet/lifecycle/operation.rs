@@ -36,7 +36,7 @@ named_enum! {
         Interruption = "interruption",
         /// An operator requested a repair.
         Operator = "operator",
-        /// The pool does not need the machine, so repairing it would be wasted.
+        /// The pool no longer needs the machine. This outranks a repair, which would be wasted.
         ScaleDown = "scale-down",
         /// The machine has the fleet's label but no instance record.
         Orphan = "orphan",
@@ -50,7 +50,7 @@ named_enum! {
         Preflight = "preflight",
         /// A rollout is performing its action on the node.
         Planned = "planned",
-        /// The node is idle, and takes part in an active check.
+        /// An active health check, such as a bandwidth test, is running on the idle node.
         Check = "check",
     }
 }
@@ -66,9 +66,9 @@ named_enum! {
         AwaitIdle = "await-idle",
         /// The agent runs the pool's preflight check.
         Preflight = "preflight",
-        /// The agent runs an active check.
+        /// The agent runs an active health check, such as a bandwidth test.
         Check = "check",
-        /// The agent runs a rollout's program.
+        /// The agent runs the program that a rollout specifies, such as a driver upgrade.
         Run = "run",
         /// The agent resets the GPUs.
         ResetGpu = "reset-gpu",
@@ -120,11 +120,11 @@ impl Step {
 }
 
 named_enum! {
-    /// How a step ended. A step that could not run has not ended, and is retried.
+    /// How a step of an operation ended. A step that could not be executed is retried instead.
     StepResult {
         /// The step succeeded, and the operation continues with the next one.
         Succeeded = "succeeded",
-        /// The step ran and did not help, so the operation escalates.
+        /// The step ran but did not fix the problem, so a more disruptive repair is tried.
         Failed = "failed",
         /// The step is not possible or not needed.
         Skipped = "skipped",
@@ -136,7 +136,7 @@ named_enum! {
     OperationState {
         /// A step is running or waiting to start.
         Running = "running",
-        /// A step repeatedly could not run. It is still retried.
+        /// The current step could not be executed after several attempts. Retries continue.
         Blocked = "blocked",
         /// The last step succeeded.
         Succeeded = "succeeded",
@@ -193,7 +193,7 @@ pub struct Operation {
     pub plan: Vec<Step>,
     /// When the current step started, or `None` while it waits to start.
     pub started_at: Option<LogTime>,
-    /// How often the current step could not run.
+    /// The number of failed attempts to execute the current step.
     pub attempts: u32,
     /// The earliest time at which the current step may start.
     pub retry_at: Option<LogTime>,
@@ -204,7 +204,7 @@ pub struct Operation {
     /// For a restart, whether the provider accepted the request. For a host repair or a
     /// verification, whether a health report has arrived since the repair.
     pub is_confirmed: bool,
-    /// The operation's drain. It lasts until the operation ends.
+    /// The node drain that the operation requested. It stays in effect until the operation ends.
     pub drain: Option<DrainRequest>,
     /// Why the current step is waiting, for reasons known only to the leader, such as running jobs.
     pub waits_for: Arc<str>,
@@ -221,7 +221,7 @@ impl Operation {
         self.done.iter().any(|one| one.step == step && one.result == StepResult::Succeeded)
     }
 
-    /// Returns whether the operation is draining the node, or has a command open.
+    /// Returns whether the operation is draining the node or has an unfinished node command.
     pub(crate) fn is_disrupting(&self) -> bool {
         self.drain.is_some() || self.command.is_some()
     }
@@ -279,7 +279,7 @@ impl Operation {
         is_repair.then_some(Repair { action, step })
     }
 
-    /// Makes the next planned step the current one. A passive step starts at once.
+    /// Advances to the next planned step. A step that only waits starts immediately.
     pub(crate) fn begin_step(&mut self, now: LogTime) {
         self.state = OperationState::Running;
         self.started_at = self.step().is_some_and(Step::is_passive).then_some(now);

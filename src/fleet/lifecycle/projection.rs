@@ -16,7 +16,7 @@ use crate::{
 /// How long work may continue on a broken machine, unless its pool sets a limit: one hour.
 pub(super) const DRAIN_LIMIT_MS: u64 = 3_600_000;
 
-/// The derived fields of a node.
+/// A node's scheduling state and health, as computed from its lifecycle record.
 pub(crate) struct Projection {
     pub(crate) administrative: SchedulingState,
     /// The reason for the scheduling state, or `None` to keep the current one.
@@ -62,7 +62,7 @@ impl FleetState {
         Projection { administrative, reason: reason.cloned(), health }
     }
 
-    /// Combines the drains of the operator and of the operation. The earlier deadline applies.
+    /// Merges the drains that an operator and an operation requested. The earlier deadline applies.
     fn drain_of<'a>(&self, node: &'a Node, now: LogTime) -> Option<(Drain, &'a Arc<str>)> {
         let hold = node.operator_hold().filter(|hold| hold.drain.is_some());
         let operation = node.operation().filter(|operation| operation.drain.is_some());
@@ -118,8 +118,8 @@ impl FleetState {
         }
     }
 
-    /// Returns the deadline for a drain that starts now. An interruption's drain has one only if the
-    /// interruption is near.
+    /// Returns the deadline for a drain that starts now. A drain for a cloud interruption has a
+    /// deadline only if the interruption is imminent.
     pub(crate) fn new_drain_deadline(
         &self,
         node: &Node,

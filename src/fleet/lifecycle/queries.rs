@@ -8,7 +8,7 @@ use crate::{
 };
 
 impl FleetState {
-    /// Returns whether the group has reached the feature level of conditions and operations.
+    /// Returns whether the replica group is at feature level 2 or higher, which adds operations.
     pub fn has_operations(&self) -> bool {
         self.level >= LIFECYCLE_LEVEL
     }
@@ -35,8 +35,8 @@ impl FleetState {
         finished.or_else(|| self.operations().map(|(_, one)| one).find(|one| one.id == id))
     }
 
-    /// Returns the time of the node's oldest fault or hold, if the node counts toward breakers as unhealthy.
-    /// Notices, repair requests and faults during maintenance do not count.
+    /// Returns since when circuit breakers count the node as unhealthy, if they do. Cloud
+    /// interruption notices, repair requests and faults during maintenance do not count.
     pub fn counted_fault_since(&self, node: &Node, now: LogTime) -> Option<LogTime> {
         if !self.has_operations() {
             return node.health.latched_at.filter(|_| node.health.latched);
@@ -68,7 +68,7 @@ impl FleetState {
                 "the node is being drained because the cloud provider is about to interrupt the machine"
             }
             _ if goal != Step::Terminate && is_with_provider => {
-                "its provider is already restarting or repairing the machine; wait for that to end"
+                "the provider is already restarting or repairing the machine; wait for that to end"
             }
             _ => return Ok(()),
         };
@@ -96,7 +96,7 @@ impl FleetState {
             // An imminent interruption's drain does not wait for the replacement, so the launch may
             // still be needed during later steps.
             Cause::Interruption => operation.goal == Step::Terminate,
-            // A blocked preflight check launches no replacement, which would be blocked too.
+            // No replacement is launched if preflight cannot run: it would get stuck there too.
             Cause::Fault | Cause::Unreachable => {
                 operation.state == OperationState::Blocked
                     && self.offers(node, Step::LaunchReplacement)

@@ -1,4 +1,4 @@
-//! Derives step results from the fleet state, for steps whose result no command reports.
+//! Detects from the fleet state that an operation's step, such as a drain, has finished.
 
 use super::{
     Cause, Condition, ConditionSource, Operation, OperationState, Step, StepResult, Transition,
@@ -10,12 +10,12 @@ use crate::{
     time::LogTime,
 };
 
-/// How long a verification waits for a clear health report before it is blocked, in addition to the
-/// check interval: 15 minutes, which is longer than a GPU driver may take to start.
+/// How long a repair's verification waits for a conclusive health report, on top of the check
+/// interval, before it counts as blocked: 15 minutes, longer than a GPU driver takes to start.
 const VERIFY_WITHIN_MS: u64 = 900_000;
 
 impl FleetState {
-    /// Returns the current step's result, if the fleet state shows it. Commands report their own.
+    /// Returns the result of the operation's current step, unless a node command reports it.
     pub(super) fn step_result(
         &self,
         node: &Node,
@@ -45,10 +45,10 @@ impl FleetState {
             },
             Step::Drain => drain_result(node, operation, now),
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
-                // The wait for an interruption does not succeed if the notice was merely withdrawn.
+                // If the cloud only withdrew its interruption notice, the step has not succeeded.
                 let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
                 (has_passed || node.registered_at > operation.created_at).then_some(())?;
-                conclude(StepResult::Succeeded, "the notice has ended")
+                conclude(StepResult::Succeeded, "the cloud's interruption notice has ended")
             }
             Step::ResetGpu | Step::Reboot if is_stranded && operation.cause == Cause::Operator => {
                 conclude(StepResult::Skipped, "the node sends no heartbeats")

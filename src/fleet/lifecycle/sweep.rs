@@ -1,4 +1,4 @@
-//! Queries for sweeps (an active check on a set of nodes). The `checks` crate plans their steps.
+//! Queries for sweeps, which run a health check on many nodes. The `checks` crate plans them.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use navarch_proto::api::{ActiveCheck, Sweep, SweepState};
 use super::{Cause, PROGRAMS_LABEL};
 use crate::{model::Node, state::FleetState, time::LogTime};
 
-/// The label of an agent that can run active checks.
+/// The node label with which an agent advertises support for active health checks.
 pub const ACTIVE_CHECKS_LABEL: &str = "navarch.active-checks";
 
-/// Returns the name under which users see a sweep, such as `check-3`.
+/// Returns the user-facing name of a health check sweep, such as `check-3`.
 pub fn sweep_name(id: u64) -> String {
     format!("check-{id}")
 }
@@ -23,17 +23,17 @@ impl Node {
 }
 
 impl FleetState {
-    /// Returns the running and the retained sweeps, oldest first.
+    /// Returns the running and recently finished health check sweeps, oldest first.
     pub fn sweeps(&self) -> impl DoubleEndedIterator<Item = &Arc<Sweep>> {
         self.sweeps.values()
     }
 
-    /// Returns a running or retained sweep.
+    /// Returns the health check sweep with this ID, if it is still stored.
     pub fn sweep(&self, id: u64) -> Option<&Arc<Sweep>> {
         self.sweeps.get(&id)
     }
 
-    /// Returns a pool's running sweep. It has at most one.
+    /// Returns the health check sweep that is running in a pool. A pool has at most one.
     pub fn running_sweep(&self, pool: &str) -> Option<&Arc<Sweep>> {
         self.sweeps().find(|one| one.state() == SweepState::Running && one.pool == pool)
     }

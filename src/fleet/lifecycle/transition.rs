@@ -19,9 +19,9 @@ pub(crate) enum Transition {
     SkipPreflight(&'static str),
     /// Creates an operation, which replaces the node's current operation, if any.
     Create(Need),
-    /// Gives the current operation another goal.
+    /// Changes the current operation's main step, for example to a more disruptive repair.
     Replan(Need),
-    /// Gives the current operation another reason, and keeps its plan.
+    /// Updates the current operation's reason without changing its steps.
     Restate(Need),
     /// Notes that the current step was started outside the operation.
     MarkStarted,
@@ -65,7 +65,7 @@ impl FleetState {
         if self.spec_of(node).is_none_or(|spec| spec.preflight.is_empty()) {
             Some("the pool no longer has a preflight check")
         } else if instance.rented_from().as_ms() < self.restored_ms && !has_failed {
-            // Preflight is skipped, because the machine may have started jobs since the snapshot.
+            // The machine may have started jobs since the restored snapshot, so skip preflight.
             Some(
                 "the preflight check was skipped, because the machine was launched before the fleet was restored from a snapshot",
             )
@@ -156,7 +156,7 @@ impl FleetState {
     /// Returns whether the node is expected to miss heartbeats during the current step.
     pub(super) fn expects_silence(&self, operation: &Operation, now: LogTime) -> bool {
         match (operation.step(), operation.started_at) {
-            // A reboot that is still recorded as queued may be running, as delivery is logged late.
+            // A command's delivery is recorded late, so a queued reboot may already be running.
             (Some(Step::Run | Step::Reboot | Step::Restart | Step::RepairHost), _) => {
                 operation.command.is_some()
             }
@@ -208,7 +208,7 @@ impl FleetState {
         now: LogTime,
     ) -> Option<&'static str> {
         let is_concluding = operation.step() == Some(Step::Verify);
-        // A replacement that has begun is not replanned, so it ends here if it is turned off.
+        // A replacement in progress is canceled if automatic replacement has been disabled.
         let is_turned_off = (operation.cause, operation.goal) == (Cause::Fault, Step::Terminate)
             && !self.offers(node, Step::Terminate);
         if (need.is_some() && !is_turned_off) || is_concluding || self.is_irreversible(operation) {
@@ -221,7 +221,7 @@ impl FleetState {
                 node.instance_id.is_some().then_some("the orphaned machine was adopted into a pool")
             }
             Cause::Interruption => Some("the cloud no longer announces the interruption"),
-            Cause::NotJoined => Some("the launch no longer counts as failed"),
+            Cause::NotJoined => Some("the node no longer counts as failing to join its scheduler"),
             Cause::Preflight => Some("the node no longer awaits its preflight check"),
             Cause::Fault | Cause::Unreachable if !self.offers(node, operation.goal) => {
                 Some("the configuration or the agent no longer allows this repair")
@@ -234,7 +234,7 @@ impl FleetState {
                 None
             }
             Cause::Fault if node.conditions().iter().any(|one| one.is_unknown) => {
-                Some("no fault is confirmed now, and the result of a check is unknown")
+                Some("the node no longer has a confirmed fault, but a health check is inconclusive")
             }
             Cause::Fault => Some("the fault is no longer reported"),
         }
@@ -256,7 +256,7 @@ impl FleetState {
         }
     }
 
-    /// Escalates after a step that did not help, or else ends the operation.
+    /// Plans a more disruptive repair if the last one did not help, or else ends the operation.
     fn after_last_step(
         &self,
         node: &Node,
@@ -270,7 +270,7 @@ impl FleetState {
                 Step::Preflight => "the node passed its preflight check".to_owned(),
                 Step::AwaitCloud => "the cloud's interruption is over".to_owned(),
                 _ if operation.cause == Cause::Planned => format!("{} is done", operation.reason),
-                goal => format!("{goal} succeeded; the reason for it was: {}", operation.reason),
+                goal => format!("{goal} succeeded; original reason: {}", operation.reason),
             };
             return Transition::Finish(OperationState::Succeeded, message);
         };

@@ -1,4 +1,4 @@
-//! Converts conditions, holds and operations to API messages.
+//! Converts a node's conditions, cordons and operations to API messages.
 
 use navarch_proto::{
     api::{NodeCondition, NodeHold, OperationInfo, OperationStep},
@@ -118,7 +118,7 @@ impl FleetState {
         all
     }
 
-    /// Returns an operation's API message. Use one `gate` for all operations of a response.
+    /// Returns an operation's API message. Reuse `gate` across a response: it caches pool scans.
     pub fn operation_info(&self, operation: &Operation, gate: &mut Gate<'_>) -> OperationInfo {
         let mut info = operation.to_info();
         let node =

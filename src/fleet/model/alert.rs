@@ -9,7 +9,7 @@ pub struct Alert {
     pub key: Arc<str>,
     /// A one-line description of the alert.
     pub text: Arc<str>,
-    /// The event subject that the alert concerns.
+    /// The resource that the alert is about, in the format of an event's `subject`.
     pub subject: Arc<str>,
     /// The time at which the alert started firing.
     pub since: LogTime,

@@ -35,7 +35,7 @@ pub struct Offering {
     pub key: BackoffKey,
     /// The zone. Empty means any zone of the region.
     pub zone: Arc<str>,
-    /// The market. Empty means on demand.
+    /// The purchasing option, such as spot or reserved. Empty means on demand.
     pub market: Arc<str>,
     /// The provider's ID of the reservation, if any.
     pub reservation: Arc<str>,
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backoff_doubles_up_to_30_minutes() {
+    fn launch_backoff_after_capacity_errors_doubles_up_to_30_minutes() {
         let mut backoff = None;
         let pauses: Vec<u64> = (0..9)
             .map(|_| {

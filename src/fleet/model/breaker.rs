@@ -152,8 +152,8 @@ pub struct BreakerOverride {
     pub actor: Arc<str>,
 }
 
-/// Blocks loss declarations and replacements while so many nodes fail that the cause is probably
-/// shared. A breaker that was never opened or overridden has no record.
+/// A circuit breaker. It keeps nodes from being declared lost or replaced while so many fail that
+/// the cause is probably shared. A breaker that was never opened or overridden has no record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Breaker {
     /// Incremented by each change to the breaker record.
@@ -178,7 +178,7 @@ impl Breaker {
         self.force(now).is_some_and(|forced| !forced.open)
     }
 
-    /// Returns whether the breaker blocks loss declarations and replacements.
+    /// Returns whether the breaker keeps its nodes from being declared lost or replaced.
     pub fn is_open(&self, now: LogTime) -> bool {
         self.force(now).map_or(self.opening.is_some(), |forced| forced.open)
     }

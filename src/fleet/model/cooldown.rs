@@ -19,22 +19,22 @@ impl Cooldown {
         Self { up: until(spec.scale_up_cooldown_ms), down: until(spec.scale_down_cooldown_ms) }
     }
 
-    /// Returns whether both directions have the same deadline.
+    /// Returns whether the scale-up and scale-down cooldowns end at the same time.
     pub fn is_common(self) -> bool {
         self.up == self.down
     }
 
-    /// Returns the earlier of the two deadlines.
+    /// Returns when the first of the scale-up and scale-down cooldowns ends.
     pub fn earlier(self) -> Option<LogTime> {
         self.up.min(self.down)
     }
 
-    /// Returns the later of the two deadlines.
+    /// Returns when the last of the scale-up and scale-down cooldowns ends.
     pub fn later(self) -> Option<LogTime> {
         self.up.max(self.down)
     }
 
-    /// Encodes the later deadline, which older readers use, and both deadlines if they differ.
+    /// Encodes the later cooldown's end, which older releases read, and both ends if they differ.
     pub(crate) fn to_record(self) -> (u64, Option<u64>, Option<u64>) {
         let own = |at| (!self.is_common()).then_some(ms_or_zero(at));
         (ms_or_zero(self.later()), own(self.up), own(self.down))
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scale_up_and_scale_down_cooldowns_are_both_stored_and_old_releases_read_the_later_one() {
+    fn both_scaling_cooldowns_are_stored_and_old_releases_read_the_cooldown_that_ends_last() {
         let at = |ms: u64| LogTime::optional(ms);
         for (up, down, common) in [(0, 0, 0), (5, 5, 5), (5, 9, 9), (9, 5, 9), (0, 7, 7), (7, 0, 7)]
         {

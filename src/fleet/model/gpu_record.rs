@@ -20,7 +20,7 @@ pub struct GpuIncident {
     pub count: u32,
     /// The node that the GPU was in, or empty if unknown.
     pub node_id: Arc<str>,
-    /// The fault, the repair or the reason.
+    /// Describes the incident: the name of the fault or repair, or a reason.
     pub text: Arc<str>,
 }
 

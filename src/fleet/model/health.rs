@@ -19,14 +19,14 @@ pub struct Health {
     /// The last report's verdict. Unknown before the first report and after an unhealthy verdict is
     /// cleared.
     pub verdict: HealthStatus,
-    /// Whether an unhealthy verdict is latched. It stays until an operator clears it or the machine
-    /// is replaced.
+    /// Whether the node is marked unhealthy. The mark stays, even after healthy reports, until an
+    /// operator clears it or the machine is replaced.
     pub latched: bool,
-    /// The rule or check behind the active unhealthy verdict, or otherwise behind the last verdict.
+    /// The rule or check that marked the node unhealthy, or else that determined its last verdict.
     pub rule: Arc<str>,
-    /// The reason that the deciding rule or check gave.
+    /// The reason given by the rule or check that determined the node's health.
     pub reason: Arc<str>,
-    /// The event that first triggered the rule, or `None` if a check decided.
+    /// The health event that first triggered the rule, or `None` if a health check set the verdict.
     pub event: Option<Arc<DecidingEvent>>,
     /// Other rules and checks that found the node unhealthy while it already had an active
     /// unhealthy verdict, oldest first.
@@ -34,7 +34,7 @@ pub struct Health {
     /// Consecutive unhealthy reports. After an unhealthy event every report counts, because an
     /// event is sent only once. Otherwise a report whose checks pass resets the count.
     pub unhealthy_reports: u32,
-    /// The time of the first unhealthy event verdict since the last clearing, if any.
+    /// When a health event first marked the node unhealthy since its health was last cleared.
     pub unhealthy_event_at: Option<LogTime>,
     /// The time of the active unhealthy verdict, if any.
     pub latched_at: Option<LogTime>,
@@ -77,9 +77,9 @@ fn describe(rule: &str, reason: &str, event: Option<&DecidingEvent>) -> String {
 pub(crate) struct Report<'a> {
     /// The worst check result.
     pub(crate) checks: HealthStatus,
-    /// The worst policy verdict on the events.
+    /// The worst status that the health policy assigned to the report's events.
     pub(crate) events: HealthStatus,
-    /// The overall worst verdict.
+    /// The worst status of the report's checks and events.
     pub(crate) verdict: HealthStatus,
     pub(crate) rule: &'a str,
     pub(crate) reason: &'a str,
@@ -122,7 +122,7 @@ impl Health {
             next.latched_at = unhealthy.then_some(now);
             next.rule = stored(report.rule, MAX_REASON_BYTES);
             next.reason = stored(report.reason, MAX_REASON_BYTES);
-            // A repeated identical finding must not change the record.
+            // A repeat of the same health event must not change the node's record.
             if unhealthy || (&next.rule, &next.reason) != (&self.rule, &self.reason) {
                 next.event = report.event.map(|event| Arc::new(kept_event(event, now)));
             }
@@ -159,7 +159,7 @@ impl Health {
         first.into_iter().chain(self.also.iter().map(|finding| &finding.rule))
     }
 
-    /// Describes the deciding verdict for an operator.
+    /// Describes the cause of the node's health status for an operator.
     pub fn description(&self) -> String {
         describe(&self.rule, &self.reason, self.event.as_deref())
     }
@@ -181,7 +181,7 @@ impl Health {
         self.events().any(|event| !event.requested_by.is_empty())
     }
 
-    /// Returns the deciding events, starting with the first rule's.
+    /// Returns the health events that triggered the node's verdicts, the first rule's event first.
     pub(crate) fn events(&self) -> impl Iterator<Item = &DecidingEvent> {
         let others = self.also.iter().filter_map(|finding| finding.event.as_deref());
         self.event.as_deref().into_iter().chain(others)
@@ -193,7 +193,7 @@ impl Health {
         announced.map(|at| LogTime::from_ms(to_unix_ms(&at))).min()
     }
 
-    /// Returns the additional rules and checks as a comma-separated list.
+    /// Lists the rules and checks after the first that found the node unhealthy, with commas.
     pub(crate) fn also_line(&self) -> String {
         self.also.iter().map(|finding| &*finding.rule).collect::<Vec<_>>().join(", ")
     }

@@ -122,7 +122,7 @@ fn node_marked_unhealthy_without_a_timestamp_gets_none_from_a_later_health_repor
 }
 
 #[test]
-fn number_of_additional_health_findings_per_node_is_bounded() {
+fn unhealthy_node_stores_a_bounded_number_of_failed_health_rules_and_checks() {
     let mut health = Health::default();
     for number in 0..100 {
         let rule = format!("rule-{number}");

@@ -29,10 +29,10 @@ pub struct Instance {
     pub ordered: Option<Arc<OrderedLocation>>,
     /// The instance type, in the provider's naming.
     pub instance_type: Arc<str>,
-    /// The market that the launch request named. Empty means on demand, or that the instance was
-    /// adopted or launched below feature level 2.
+    /// The requested purchasing option, such as spot. Empty means on demand, or that the instance
+    /// was adopted or launched below feature level 2.
     pub market: Arc<str>,
-    /// The reservation that the launch request named, if any. Recorded like `market`.
+    /// The capacity reservation in the launch request, if any. Not recorded below feature level 2.
     pub reservation: Arc<str>,
     /// The lifecycle state.
     pub state: InstanceState,
@@ -74,8 +74,8 @@ pub struct Instance {
     /// such as the preflight check, do not apply to such a machine. Always false below feature
     /// level 2.
     pub adopted: bool,
-    /// The machine's settings, once a configuration has changed them. `None` means that they are
-    /// those of the current configuration.
+    /// The settings that the machine was launched with, saved when a new configuration changes
+    /// them. `None` means that the machine matches the current configuration.
     pub launched_with: Option<Arc<MachineSettings>>,
 }
 

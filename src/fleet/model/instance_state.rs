@@ -76,7 +76,7 @@ pub(crate) enum InvalidStep {
     LaunchPendingKeepsSlot,
     AlreadyLaunched,
     MachineTerminated,
-    /// A reason whose wording is the same at every feature level.
+    /// Any other reason, as a message that is the same at every feature level.
     Other(&'static str),
 }
 

@@ -61,7 +61,7 @@ impl LaunchFailures {
         }
     }
 
-    /// Returns the record after one more machine never became ready.
+    /// Returns the failure counts and backoff after another machine failed to become ready.
     pub(crate) fn after(
         before: Option<&Self>,
         machine: &Instance,

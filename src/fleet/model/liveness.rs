@@ -23,7 +23,7 @@ pub struct Loss {
     pub reason: Arc<str>,
 }
 
-/// A node's last heartbeat as of the last digest. It is stored separately from the node record.
+/// A node's last heartbeat that was written to the Raft log. It is not part of the node record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastSeen {
     /// The time of the heartbeat, by the leader's clock.

@@ -30,9 +30,9 @@ pub const INSTANCE_LABEL: &str = "navarch.instance";
 pub struct Node {
     /// The id that the agent reports.
     pub id: NodeId,
-    /// The node's number in heartbeat digests.
+    /// A compact ID that identifies the node in heartbeat batches in the Raft log.
     pub number: NodeNumber,
-    /// The provider that the agent reports. This, the region, the zone and the type may be empty.
+    /// The provider that the agent reports. Like the region, zone and type, it may be empty.
     pub provider: Arc<str>,
     /// The provider's region.
     pub region: Arc<str>,
@@ -40,7 +40,7 @@ pub struct Node {
     pub zone: Arc<str>,
     /// The provider's type of machine.
     pub instance_type: Arc<str>,
-    /// GPUs and metadata, packed.
+    /// The node's GPUs and metadata, in a compact encoding.
     pub inventory: Arc<[u8]>,
     /// How many GPUs the inventory holds.
     pub gpu_count: u32,
@@ -90,8 +90,8 @@ pub struct Node {
     pub health: Health,
     /// Whether the node is sending heartbeats.
     pub liveness: Liveness,
-    /// The node's conditions, holds and operation. From feature level 2 on, `administrative` and
-    /// `health` are derived from them.
+    /// The node's reported problems, cordons and current operation. From feature level 2 on,
+    /// `administrative` and `health` are derived from them.
     pub(crate) lifecycle: Option<Arc<Lifecycle>>,
     /// The node's switch path and NVLink domain. See [`Node::location`].
     pub(crate) location: Option<Arc<NodeLocation>>,

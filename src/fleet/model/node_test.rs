@@ -41,7 +41,7 @@ fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
 }
 
 #[test]
-fn status_precedence_is_terminated_draining_unhealthy_cordoned() {
+fn node_status_shows_terminated_over_draining_over_unhealthy_over_cordoned() {
     use NodeStatus::{Active, Cordoned, Draining, Terminated, Unhealthy};
     let draining = SchedulingState::Draining(Drain::default());
     // Each row has a scheduling state, then the expected status when the node is healthy, lost,

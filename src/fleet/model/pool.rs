@@ -43,22 +43,22 @@ pub struct Pool {
     /// The time at which an operator scaled the pool down, until the surplus is gone. Not recorded
     /// below level 2.
     pub scaled_down_at: Option<LogTime>,
-    /// The total number of launch requests, used as the round-robin counter.
+    /// The total number of launch requests, used to choose providers in round-robin order.
     pub choices: u64,
     /// The times of the last hour's replacements of failed machines, oldest first.
     pub replaced_at: Vec<LogTime>,
     /// The locations where the pool's instances never became ready.
     pub launch_failures: Vec<LaunchFailures>,
-    /// The size that the pool has reached through launches that followed an increase of its target.
-    /// Other launches count against the hourly relaunch limit.
+    /// The size that the pool has reached by scaling up. Launches that only bring the pool back to
+    /// this size count against its hourly limit on replacing lost machines.
     pub grown_to: u32,
-    /// The times of the last hour's relaunches, oldest first.
+    /// The times of the last hour's launches that replaced lost machines, oldest first.
     pub repurchased_at: Vec<LogTime>,
     /// Cost and usage totals of the pool's spares, or `None` if it never had one.
     pub spare_totals: Option<SpareTotals>,
     /// The GPU time that active checks have used, in milliseconds.
     pub check_gpu_ms: u64,
-    /// The time, in Unix milliseconds, up to which finished jobs are counted in node track records.
+    /// Jobs that ended up to this time (Unix milliseconds) are included in per-node job statistics.
     pub jobs_counted_ms: u64,
 }
 
@@ -87,7 +87,7 @@ pub struct PoolCounts {
     pub failed: u32,
     /// Failed instances whose machine may still exist.
     pub failed_with_machine: u32,
-    /// Running instances with a pending replacement. Each pair counts as one toward the size.
+    /// Running instances with a pending replacement. Old and new count as one in the pool's size.
     pub being_replaced: u32,
 }
 

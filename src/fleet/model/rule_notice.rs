@@ -4,10 +4,10 @@ use navarch_proto::fleet::RuleRemarkKind;
 
 use crate::time::LogTime;
 
-/// The deduplication key of a rule notice.
+/// The deduplication key for logging a health rule's evaluation error or dry-run match.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RuleNoticeKey {
-    /// Whether the rule failed or matched in shadow mode.
+    /// Whether the health rule failed to evaluate, or matched in shadow (dry-run) mode.
     pub kind: RuleRemarkKind,
     /// The rule's name.
     pub rule: Arc<str>,
@@ -15,7 +15,7 @@ pub struct RuleNoticeKey {
     pub node_id: Arc<str>,
 }
 
-/// A logged notice about a shadowed or failed health rule, kept to suppress duplicates.
+/// A logged evaluation error or dry-run match of a health rule, kept to suppress duplicates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleNotice {
     /// The time at which the notice was logged.

@@ -14,7 +14,7 @@ pub struct SchedulerStatus {
     pub cordoned_by_us: bool,
     /// The reason for a scheduler cordon set outside Navarch, or empty if there is none.
     pub cordoned_by_others: Arc<str>,
-    /// Whether the scheduler set `cordoned_by_others` automatically. False below feature level 2.
+    /// Whether the scheduler itself, not an admin, cordoned the node. False below feature level 2.
     pub is_automatic: bool,
     /// The work that the node's drain is waiting for, or empty if none is known.
     pub waits_for: Arc<str>,

@@ -56,7 +56,7 @@ pub(crate) enum SchedulingStep {
 pub(crate) enum InvalidSchedulingStep {
     NotCordoned,
     OtherDrain,
-    /// A reason whose wording is the same at every feature level.
+    /// Any other reason, as a message that is the same at every feature level.
     Other(&'static str),
 }
 
@@ -136,7 +136,7 @@ impl SchedulingState {
         match self {
             Self::Active => Ok(Self::Draining(fresh)),
             Self::Cordoned => Ok(Self::Draining(Drain { cordoned_before: true, ..fresh })),
-            // A drain requested for another reason must continue after the verdict is cleared.
+            // A drain also requested for a non-health reason continues after recovery.
             Self::Draining(drain) => Ok(Self::Draining(Drain {
                 deadline,
                 for_verdict: drain.for_verdict && for_verdict,

@@ -2,8 +2,8 @@ use navarch_proto::fleet::proposal::Kind;
 
 use crate::{outcome::Refusal, state::FleetState, wording::wording};
 
-/// Rejects launches, terminations and failures in adopt mode or in a superseded group. The match on
-/// kinds is exhaustive, so every new kind needs a decision.
+/// Rejects launches, terminations and instance failures while a restored fleet awaits review or
+/// after another replica group took over. Every new proposal kind must be classified here.
 pub(super) fn check(kind: &Kind, state: &FleetState) -> Result<(), Refusal> {
     if let (RequiredMode::Normal, Some(reason)) = (required_mode(kind), state.superseded()) {
         return Err(Refusal::precondition(reason));
@@ -21,11 +21,11 @@ pub(super) fn check(kind: &Kind, state: &FleetState) -> Result<(), Refusal> {
     }
 }
 
-/// The mode in which a kind of proposal is allowed.
+/// Whether a kind of proposal is allowed in adopt mode, the review period after a restore.
 enum RequiredMode {
     /// The proposal launches, terminates, fails or autoscales, so it needs normal operation.
     Normal,
-    /// The proposal is valid only in adopt mode.
+    /// The proposal is valid only while a restored fleet awaits review (adopt mode).
     Adopt,
     Any,
 }
@@ -50,8 +50,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::ActivateSpare(_)
         | Kind::SetPoolTarget(_) => RequiredMode::Normal,
         Kind::EndAdoption(_) | Kind::AdoptMachine(_) => RequiredMode::Adopt,
-        // The proposals that are allowed in any mode include operator actions. A target set in
-        // adopt mode takes effect when the mode ends.
+        // Operator actions are among the proposals that are always allowed. A pool size that is set
+        // in adopt mode (after a restore) takes effect when that mode ends.
         Kind::OpenSession(_)
         | Kind::ApplyFleetSpec(_)
         | Kind::BeginAdoption(_)

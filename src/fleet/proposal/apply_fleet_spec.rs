@@ -51,7 +51,7 @@ pub(super) fn apply(
     }
     if before.as_deref() != Some(&spec) {
         let before = before.unwrap_or_default();
-        // The change summary is outdated if another configuration was applied after the comparison.
+        // The caller's diff is outdated if another configuration was applied after it was computed.
 
         let changes = if compared { proposal.changes.as_str() } else { "" };
         let reason = stored(&proposal.reason, MAX_REASON_BYTES).to_string();
@@ -174,8 +174,8 @@ fn changed_pool(
         });
     }
     let taken_back = known.is_some_and(|known| known.retiring);
-    // Retirement set the target to 0, so a pool that is added back to the configuration uses its
-    // remaining size as its target.
+    // Removing a pool sets its target to 0, so a pool that is added back to the configuration uses
+    // its remaining size as its target.
     let target = if taken_back { size } else { pool.target };
     let target = target.clamp(spec.min_nodes, spec.max_nodes);
     let reason = if taken_back {

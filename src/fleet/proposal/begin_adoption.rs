@@ -9,8 +9,8 @@ use crate::{
     wording::wording,
 };
 
-/// Enters adopt mode after a restore from a snapshot. An existing machine label is kept, even from
-/// an earlier restore.
+/// Enters adopt mode, which suspends launches and terminations after a restore from a snapshot. The
+/// cluster ID on the machines' labels is kept, even if it is from an earlier restore.
 pub(super) fn apply(
     proposal: BeginAdoption,
     state: &mut FleetState,

@@ -61,7 +61,7 @@ fn clear(
     let next = match health.latched {
         // Another rule still marks the node unhealthy, so the node's drain continues.
         true => node.administrative,
-        // `CancelDrain` applies only to a drain that the verdict started.
+        // `CancelDrain` cancels only a drain that an unhealthy verdict started.
         false => {
             node.administrative.next(SchedulingStep::CancelDrain).unwrap_or(node.administrative)
         }

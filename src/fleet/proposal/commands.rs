@@ -1,4 +1,4 @@
-//! Ends node commands.
+//! Marks node commands as finished or expired.
 
 use super::{gpu_records, lifecycle::results::CommandEnd, shared::command_event};
 use crate::{

@@ -9,8 +9,8 @@ use crate::{
     wording::wording,
 };
 
-/// Ends adopt mode. Unregistered instances get a full registration timeout again, because timeouts
-/// were suspended.
+/// Resumes normal operation after a restore. Instances whose agent has not registered get a full
+/// registration timeout again, because timeouts were suspended.
 pub(super) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,

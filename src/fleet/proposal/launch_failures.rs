@@ -34,8 +34,8 @@ pub(super) fn record_node(
     }
 }
 
-/// Records that an instance never became ready, unless another recent launch at the same location
-/// is healthy.
+/// Counts an instance that never became ready toward its pool's launch backoff. A first failure is
+/// ignored if another recent launch at the same location is healthy.
 pub(super) fn record_failure(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -96,7 +96,7 @@ fn has_healthy_peer(state: &FleetState, instance: &Instance) -> bool {
     })
 }
 
-/// Checks that the launch location is not on hold, because the proposer's view may be outdated.
+/// Rechecks that launches at the location are not in backoff: the proposal may be outdated.
 pub(super) fn check(
     state: &FleetState,
     pool: &Pool,

@@ -66,7 +66,7 @@ fn machine_of<'a>(state: &'a FleetState, provider: &str, id: &str) -> Option<&'a
     only.or(named)
 }
 
-/// Returns whether no node other than `node_id` is joined to the instance.
+/// Returns whether no node other than `node_id` is linked to the instance.
 fn is_free_for(state: &FleetState, instance: &Instance, node_id: &str) -> bool {
     match &instance.node_id {
         None => true,
@@ -174,7 +174,7 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
             spares::reserve_if_surplus(state, context, node_id.as_str());
         }
     }
-    // A healthy running instance clears the bad-GPU backoff for its location.
+    // A healthy running instance ends the launch backoff caused by a quarantined GPU.
     let runs = state.instances.get(instance.id.as_str());
     if !is_adopted && runs.is_some_and(|one| one.state == InstanceState::Running) {
         let key = instance.backoff_key();

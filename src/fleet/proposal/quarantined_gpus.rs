@@ -35,7 +35,7 @@ pub(super) fn remember(
     quarantine(state, context, instance, uuids, reason);
 }
 
-/// Like [`remember`], for the given GPUs of the instance's node.
+/// Quarantines the given GPUs of an instance's node, unless another live node reports them.
 pub(super) fn quarantine(
     state: &mut FleetState,
     context: &Context<'_>,
@@ -73,7 +73,7 @@ pub(super) fn quarantine(
 /// Fails a newly running instance whose node has a quarantined GPU. This also starts a backoff, so
 /// that the same machine is not launched repeatedly.
 pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
-    // No instance is failed in adopt mode.
+    // No instance is marked as failed while a restored fleet awaits review (adopt mode).
     if state.given_up_gpus.is_empty() || state.adoption.is_some() {
         return;
     }

@@ -10,7 +10,7 @@ use crate::{
     text::stored,
 };
 
-/// Records the start of the registration timeout. Only the first report counts. Needs level 2.
+/// Records that a machine booted, which starts its registration timeout. Needs feature level 2.
 pub(super) fn apply(
     proposal: &RecordBoot,
     state: &mut FleetState,

@@ -5,7 +5,6 @@ use crate::{
     state::FleetState, time::LogTime, wording::wording,
 };
 
-/// The sentinel value for unknown utilization in a digest.
 const UNKNOWN_UTILIZATION: u8 = u8::MAX;
 
 /// Updates nodes' last heartbeat times. Lost nodes stay lost, and node revisions do not change.

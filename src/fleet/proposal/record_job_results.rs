@@ -8,7 +8,7 @@ use crate::{event::Context, outcome::Refusal, state::FleetState};
 /// Maximum distinct users whose job failures are counted per node and day.
 const MAX_USERS: usize = 16;
 
-/// Adds the jobs that ended in a period to the track records of their nodes.
+/// Adds the jobs that ended in a period to the job statistics of their nodes.
 pub(super) fn apply(
     proposal: &RecordJobResults,
     state: &mut FleetState,

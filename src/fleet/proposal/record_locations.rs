@@ -12,7 +12,7 @@ use crate::{
     state::FleetState,
 };
 
-/// Records the locations that one source reports. Unknown nodes are ignored.
+/// Records the network locations of nodes, as one source reports them. Skips unknown nodes.
 pub(super) fn apply(
     proposal: &RecordLocations,
     state: &mut FleetState,

@@ -90,7 +90,7 @@ fn check_termination(
     permit.map(|_| node.cloned()).map_err(|denial| Refusal::stale(denial.reason))
 }
 
-/// Rechecks that an abandoned launch's machine may be terminated, if its node is being removed.
+/// Rechecks the safety rules for terminating a machine that appeared after its launch failed.
 pub(super) fn check_late(
     state: &FleetState,
     context: &Context<'_>,

@@ -13,7 +13,7 @@ use crate::{
     state::FleetState,
 };
 
-/// Records what a pool's scheduler reports. Requires level 2.
+/// Records a pool's job demand and node resources from its scheduler. Requires feature level 2.
 pub(super) fn apply(
     proposal: RecordPoolDemand,
     state: &mut FleetState,
@@ -43,8 +43,8 @@ pub(super) fn apply(
     Ok(Accepted::default())
 }
 
-/// Clears the learned node shapes of pools whose new machines may differ from the earlier ones, and
-/// the recorded demand of pools that no longer autoscale on it.
+/// Clears the recorded node resources, labels and taints of pools whose new machines may differ
+/// from earlier ones, and the recorded demand of pools that no longer autoscale on it.
 pub(super) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after: &FleetSpec) {
     for pool in pools.iter_mut().filter(|pool| pool.shapes.is_some() || pool.demand.is_some()) {
         let name = pool.name.as_str();

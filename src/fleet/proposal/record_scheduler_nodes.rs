@@ -61,8 +61,8 @@ fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, before: &
     findings::follow_readiness(state, context, &node);
 }
 
-/// Clears a node's scheduler status if the node no longer has a scheduler, or only its readiness if
-/// it is no longer required to join. Nothing else would clear the resulting faults and holds.
+/// Clears a node's scheduler status if it no longer has a scheduler, or only its readiness if it no
+/// longer has to join one. Nothing else would clear the resulting faults and cordons.
 pub(super) fn forget_unchecked(state: &mut FleetState, context: &mut Context<'_>) {
     let is_unchecked = |node: &&Arc<Node>| {
         node.scheduler.as_ref().is_some_and(|status| {

@@ -59,7 +59,7 @@ impl FleetState {
     /// Returns whether a verdict would be accepted at `now` and change nothing, so that it need not
     /// be logged. It applies the verdict to a copy, which is cheap because copies share structure.
     pub fn is_unchanged_by(&self, verdict: &RecordVerdict, now: LogTime) -> bool {
-        // Without events or rule notices, any change also changes the node's revision.
+        // Health events and rule notices change the state without changing the node's revision.
         if !verdict.reported_events.is_empty() || !verdict.remarks.is_empty() {
             return false;
         }
@@ -124,7 +124,7 @@ fn reason_of_change<'a>(before: &Health, after: &'a Health) -> &'a Arc<str> {
     added.map_or(&after.reason, |finding| &finding.reason)
 }
 
-/// Checks that the verdict used the current policy, node incarnation and history.
+/// Checks that the report was evaluated against the current policy, registration and history.
 fn check_fresh(proposal: &RecordVerdict, state: &FleetState, node: &Node) -> Result<(), Refusal> {
     if proposal.policy_revision != state.policy_revision {
         return Err(Refusal::stale(format!(

@@ -105,11 +105,10 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
     })
 }
 
-/// A registration that passed its checks.
 struct Registration {
-    /// The request, without its inventory.
+    /// The registration request, without its GPUs and metadata.
     request: RegisterNodeRequest,
-    /// The packed inventory.
+    /// The node's GPUs and metadata, in a compact encoding.
     inventory: Vec<u8>,
     gpu_count: u32,
     /// Whether the agent states a switch path or an NVLink domain.
@@ -212,7 +211,6 @@ fn hash_prefix(node: &Node) -> String {
     start.unwrap_or_default()
 }
 
-/// Returns a node record with default values.
 fn blank(id: NodeId, number: NodeNumber) -> Node {
     Node {
         id,

@@ -55,7 +55,7 @@ pub(super) fn count_known(state: &mut FleetState, name: &str) {
     }
 }
 
-/// Refunds a failed launch request to the relaunch limit or growth allowance that it used.
+/// Undoes the counting of a failed launch request, so that it uses none of the hourly limit.
 pub(super) fn refund(state: &mut FleetState, order: &Instance) {
     if state.level() == 0 || order.replaces.is_some() {
         return;
@@ -69,8 +69,8 @@ pub(super) fn refund(state: &mut FleetState, order: &Instance) {
     state.pools.insert(after.name.clone(), Arc::new(after));
 }
 
-/// Lowers `grown_to` after a surplus instance is terminated, so that a later scale-up counts as
-/// growth.
+/// Lowers the pool's recorded peak size after a scale-down, so that scaling up again does not count
+/// against the hourly limit on replacing lost machines.
 pub(super) fn shrink(state: &mut FleetState, machine: &Instance) {
     let Some(pool) = state.pools.get(machine.pool.as_str()) else { return };
     let size = state.instances.counts(machine.pool.as_str()).size();

@@ -11,7 +11,7 @@ use crate::{
     wording::wording,
 };
 
-/// Removes a retiring pool that has no machines left.
+/// Deletes a pool that was removed from the configuration, once it has no machines left.
 pub(super) fn apply(
     proposal: &RemovePool,
     state: &mut FleetState,

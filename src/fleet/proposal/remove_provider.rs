@@ -10,7 +10,7 @@ use crate::{
     wording::wording,
 };
 
-/// Removes a retiring provider that has no machines left.
+/// Deletes a provider that was removed from the configuration, once it has no machines left.
 pub(super) fn apply(
     proposal: &RemoveProvider,
     state: &mut FleetState,

@@ -92,13 +92,13 @@ fn check_replacement(
     let node = node.ok_or_else(|| {
         Refusal::stale(format!("instance {} no longer needs a replacement", replaced.id))
     })?;
-    // The node is treated as idle: a launch kills no jobs, so the controller's own check suffices.
+    // A launch kills no jobs, so the controller's check for running jobs is not repeated here.
     let permit = state.gate(context.now).check(node, Step::LaunchReplacement, Witness::Idle);
     permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))
 }
 
 fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), Refusal> {
-    // A launch with outdated settings is rejected, because its drift would go undetected.
+    // A machine launched with outdated settings would wrongly appear to match the configuration.
     if ![0, state.spec_revision].contains(&proposal.spec_revision) {
         return Err(Refusal::stale("the configuration has changed since the launch was planned"));
     }
@@ -114,8 +114,8 @@ fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), R
         )));
     }
     shared::check_provider(state, &proposal.provider)?;
-    // A retiring provider accepts no launches. Machines in a pool that is not retiring are never
-    // drained, so such a launch would block the provider's removal forever.
+    // A provider that is being removed accepts no launches. Nothing would drain the new machine
+    // from a pool that stays, so it would block the provider's removal forever.
     match state.provider_spec(&proposal.provider) {
         Some(provider) if provider.retiring => Err(Refusal::precondition(wording!(
             state.level(),
@@ -125,7 +125,7 @@ fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), R
     }
 }
 
-/// Returns the provider's name, unless the requested offering is in backoff.
+/// Returns the provider's name, unless launches of this type and location are in backoff.
 fn provider(
     state: &mut FleetState,
     proposal: &RequestInstance,

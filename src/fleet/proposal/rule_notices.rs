@@ -1,4 +1,4 @@
-//! Logs notices about shadow-mode matches and rule evaluation failures, at most once an hour each.
+//! Logs dry-run (shadow) matches and evaluation errors of health rules, each at most once an hour.
 
 use std::sync::Arc;
 
@@ -14,7 +14,6 @@ use crate::{
     wording::wording,
 };
 
-/// Validates each notice's kind and rule name.
 pub(super) fn check(remarks: &[Remark], level: u32) -> Result<(), Refusal> {
     for remark in remarks {
         crate::ids::check_text("rule", &remark.rule).map_err(Refusal::from)?;
@@ -31,7 +30,7 @@ pub(super) fn check(remarks: &[Remark], level: u32) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Logs the notices that were not logged within the last hour.
+/// Logs the health rule errors and dry-run matches that were not logged within the last hour.
 pub(super) fn make(
     state: &mut FleetState,
     context: &mut Context<'_>,

@@ -16,7 +16,6 @@ use crate::{
     wording::wording,
 };
 
-/// Returns the node, or a not-found rejection.
 pub(super) fn node(state: &FleetState, id: &str) -> Result<Arc<Node>, Refusal> {
     let id = NodeId::new(id)?;
     state.nodes.get(id.as_str()).cloned().ok_or_else(|| {
@@ -24,7 +23,6 @@ pub(super) fn node(state: &FleetState, id: &str) -> Result<Arc<Node>, Refusal> {
     })
 }
 
-/// Returns the instance, or a not-found rejection.
 pub(super) fn instance(state: &FleetState, id: &str) -> Result<Arc<Instance>, Refusal> {
     let id = InstanceId::new(id)?;
     state
@@ -34,7 +32,6 @@ pub(super) fn instance(state: &FleetState, id: &str) -> Result<Arc<Instance>, Re
         .ok_or_else(|| Refusal::not_found(wording!(state.level(), instance_not_found(&id))))
 }
 
-/// Returns the pool, or a not-found rejection.
 pub(super) fn pool(state: &FleetState, name: &str) -> Result<Arc<Pool>, Refusal> {
     let name = PoolName::new(name)?;
     state.pools.get(name.as_str()).cloned().ok_or_else(|| {
@@ -42,7 +39,7 @@ pub(super) fn pool(state: &FleetState, name: &str) -> Result<Arc<Pool>, Refusal>
     })
 }
 
-/// Checks that the pool is not retiring.
+/// Rejects the proposal if the pool is being removed.
 pub(super) fn check_not_retiring(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
     if !state.is_retiring(pool.name.as_str()) {
         return Ok(());
@@ -306,13 +303,13 @@ pub(super) struct Hold {
     pub(super) field: &'static str,
     /// Accesses the reason field in a pool's record.
     pub(super) reason_of: fn(&mut Pool) -> &mut Arc<str>,
-    /// The event emitted when the hold is set or changed.
+    /// The event emitted when the pool's actions are suspended, or the reason changes.
     pub(super) held: EventKind,
-    /// The event emitted when the hold is cleared.
+    /// The event emitted when the pool's actions resume.
     pub(super) released: EventKind,
 }
 
-/// Sets, changes or clears a hold on the pool `name`.
+/// Sets or clears the reason that a pool's launches, replacements or scale-down are suspended.
 pub(super) fn record_hold(
     hold: &Hold,
     name: &str,

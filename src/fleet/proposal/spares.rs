@@ -129,8 +129,8 @@ fn count_activation(state: &mut FleetState, node: &Node, pool: &str) {
     if let Some(totals) = state.spare_totals_mut(node) {
         totals.activations = totals.activations.saturating_add(1);
         totals.activated_ms.push(now.as_ms());
-        // A pool that has grown to its maximum size has no room to replenish its activated spares,
-        // so those activations are no longer tracked.
+        // Activation times are kept only for spares that will be replenished. A pool at its maximum
+        // size has no room for new spares.
         totals.activated_ms.truncate(lacking);
     }
 }

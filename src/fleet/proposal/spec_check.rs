@@ -45,7 +45,6 @@ fn at_most(what: &str, is: usize, limit: usize) -> Result<(), Refusal> {
     Err(Refusal::invalid(format!("{is} {what}; the limit is {limit}")))
 }
 
-/// Checks that sorted names contain no duplicates.
 fn unique<'a>(
     what: &str,
     names: impl Iterator<Item = &'a String>,

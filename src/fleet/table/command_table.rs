@@ -32,7 +32,6 @@ impl CommandTable {
         self.by_id.iter().map(|(_, command)| command)
     }
 
-    /// A node's open commands, in order.
     pub(crate) fn open<'a>(
         &'a self,
         node: &str,

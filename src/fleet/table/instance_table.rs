@@ -12,8 +12,8 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub(crate) struct InstanceTable {
     by_id: OrdMap<InstanceId, Arc<Instance>>,
-    /// Instances by provider reference. A reference repeats only after its earlier machine is
-    /// terminated.
+    /// Instances by the provider's machine ID. A provider reuses an ID only after the earlier
+    /// machine is terminated.
     by_ref: OrdMap<ProviderRef, OrdMap<ProviderName, OrdSet<InstanceId>>>,
     by_pool: Index<PoolName, InstanceId>,
     by_state: Index<InstanceState, InstanceId>,

@@ -16,7 +16,7 @@ pub(crate) struct NodeTable {
     /// How many nodes each zone has.
     zones: OrdMap<Zone, usize>,
     attention: OrdSet<NodeId>,
-    /// The nodes that are held, or whose lifecycle can change with time. See `Node::is_tracked`.
+    /// The nodes that are cordoned or lost, or have a problem or operation. See `Node::is_tracked`.
     tracked: OrdSet<NodeId>,
     gpu_holders: GpuHolders,
     last_seen: OrdMap<NodeNumber, LastSeen>,
@@ -34,7 +34,7 @@ impl Default for NodeTable {
             tracked: OrdSet::new(),
             gpu_holders: GpuHolders::default(),
             last_seen: OrdMap::new(),
-            // Numbers start at 1, so that an unset field never matches a node.
+            // Node numbers start at 1, so that an unset field never matches a node.
             next_number: 1,
         }
     }

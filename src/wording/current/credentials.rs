@@ -33,14 +33,16 @@ texts! {
     no_node_secret(node) => "node {node} has no per-node secret; there is nothing to reset";
 
     invalid_node_secret_hash(length) =>
-        "the secret's hash has {length} bytes; a BLAKE3 hash has 32";
+        "the hash of the node's secret has {length} bytes; send a 32-byte BLAKE3 hash";
 
-    empty_token_id => "the token id is empty; set it to the public part of the secret";
+    empty_token_id =>
+        "cannot create a token with an empty id; set the id that follows `nvr_` in the token";
 
     duplicate_token_name(name) =>
         "token {name:?} already exists; to replace its secret, run `navarch token rotate {name}`";
 
-    duplicate_token_id => "a token with this id already exists; generate a new secret";
+    duplicate_token_id =>
+        "a token with this id already exists; create the token again to get a new id";
 
     invalid_token_name(name) =>
         "{name:?} is not a valid token name; use 1 to {MAX_TOKEN_NAME_BYTES} bytes of letters, \

@@ -1,4 +1,4 @@
-//! Texts about feature levels, adopt mode and administration.
+//! Messages about feature levels, recovery after a restore, and replica group administration.
 
 texts! {
     paused_in_adopt_mode =>
@@ -7,7 +7,8 @@ texts! {
          `navarch snapshot end-adoption`";
 
     empty_machine_tag =>
-        "machine tag is empty; set it to the id that the fleet's machines are labeled with";
+        "the restore request's machine tag is empty; set it to the cluster id that the fleet's \
+         machines are labeled with";
 
     adopt_mode_began =>
         "restored from a snapshot; nothing is launched or terminated until an operator ends \
@@ -39,7 +40,7 @@ texts! {
 
     level_raised => "all replicas support this feature level";
 
-    unspecified_action => "the administrative action is not specified";
+    unspecified_action => "the request to log an administrative action does not name the action";
 
     observed_event_not_found(index, newest) =>
         "event {index} does not exist; the newest event is {newest}";

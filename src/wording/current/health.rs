@@ -1,4 +1,4 @@
-//! Texts about verdicts, GPUs, breakers and alerts.
+//! Messages about node health, GPU quarantine, circuit breakers and alerts.
 
 use crate::limits::{MAX_ALERTS, MAX_BREAKERS};
 
@@ -15,12 +15,14 @@ texts! {
         "GPU {uuid:?} is not quarantined; `navarch gpu list` shows the quarantined GPUs";
 
     unspecified_alert_step =>
-        "the alert update has no step; it must record that the alert is firing, is resolved, or \
+        "the alert update names no change; specify whether the alert is firing, is resolved, or \
          was sent";
 
-    empty_rule => "the rule is empty; specify the rule or check whose verdicts to clear";
+    empty_rule =>
+        "the rule is empty; specify the health rule or check whose unhealthy verdicts to clear";
 
-    empty_clear_reason => "the reason is empty; specify why the verdicts are being cleared";
+    empty_clear_reason =>
+        "the reason is empty; specify why the nodes' unhealthy verdicts are being cleared";
 
     rules_with_verdicts(rules) => "rules with active verdicts: {rules}";
 
@@ -36,7 +38,8 @@ texts! {
         "{kind} is not a valid health event type; use a value from 1 to 9";
 
     invalid_rule_notice_kind(kind, rule) =>
-        "{kind} is not a valid kind of notice for rule {rule:?}; use 1 (shadowed) or 2 (failed)";
+        "{kind} is not a valid kind of notice for health rule {rule:?}; use 1 (matched in shadow \
+         mode) or 2 (failed to evaluate)";
 
     alert_limit_reached() => "the limit of {MAX_ALERTS} active alerts is reached";
 
@@ -44,7 +47,7 @@ texts! {
         "{scope} is not a valid breaker scope; use fleet, pool, zone or domain";
 
     named_fleet_breaker(name) =>
-        "the fleet breaker has no name; omit {name:?}, or use the pool, zone or domain scope";
+        "the fleet-wide breaker has no name; omit {name:?}, or use the pool, zone or domain scope";
 
     known_zones_prefix => "zone names have the form provider/region/zone; zones with nodes: ";
 

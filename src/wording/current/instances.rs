@@ -40,7 +40,8 @@ texts! {
     launch_pending => "the provider has not responded to its launch request";
 
     launch_pending_keeps_slot =>
-        "the provider has not responded to its launch request, so it keeps its slot in the pool";
+        "the provider has not responded to its launch request, so it still counts toward the \
+         pool's max_nodes";
 
     already_launched => "the instance has already been launched";
 
@@ -49,7 +50,8 @@ texts! {
 
     launch_request_failed => "the launch request failed";
 
-    duplicate_orphan_id(id) => "instance {id} exists already; use a new id for the orphan";
+    duplicate_orphan_id(id) =>
+        "instance {id} exists already; use a new id to record the orphaned machine";
 
     invalid_price(price_per_hour) =>
         "{price_per_hour} is not a valid price; use US dollars per hour, or 0 if the price is \

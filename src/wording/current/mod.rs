@@ -1,4 +1,5 @@
-//! The texts of feature level 2 and higher. They can change only until level 2 is released.
+//! The messages that the state machine stores from feature level 2 on. They must not change once
+//! level 2 is released, because all replicas must store the same bytes.
 
 mod credentials;
 mod group;

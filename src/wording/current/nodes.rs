@@ -43,14 +43,15 @@ texts! {
          its agent is running";
 
     digest_lengths_differ(count, ages, utilizations) =>
-        "the heartbeat digest has {count} nodes, {ages} heartbeat ages and {utilizations} \
+        "the heartbeat batch has {count} nodes, {ages} heartbeat ages and {utilizations} \
          utilization values; send one of each per node";
 
     repair_cancelled => "the command was cancelled because the node returned to service";
 
     awaiting_preflight(name) => "waiting for preflight check {name} to pass";
 
-    lost_node_expired => "the node was lost for longer than the retention period";
+    lost_node_expired =>
+        "the node sent no heartbeats for longer than the retention period for node records";
 
     instance_record_deleted => "the record of the node's instance was deleted";
 

@@ -123,7 +123,7 @@ impl Log {
         self.keep(fleet, &envelope, &applied);
     }
 
-    /// Appends the entry that led to `fleet`.
+    /// Appends a log entry, and stores `fleet` as the state after that entry.
     fn keep(&mut self, fleet: Fleet, envelope: &Envelope, applied: &Applied) {
         self.fleet = fleet;
         envelope.encode_length_delimited(&mut self.entries).unwrap();

@@ -1,4 +1,4 @@
-//! Covers the CLI commands for active checks, with a real agent whose check prints a file.
+//! Tests the `navarch check` commands, with a real agent whose health check prints a fixed result.
 
 use std::fs;
 

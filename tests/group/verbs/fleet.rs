@@ -82,14 +82,15 @@ async fn replace(cli: &Cli<'_>) {
 }
 
 async fn quarantine(cli: &Cli<'_>, group: &Group) {
-    // A fault of the newest machine would count as a failed launch, and delay the replacement.
+    // The oldest node is chosen, because a fault on the newest would count as a failed launch and
+    // delay the replacement.
     let nodes = cli.output("list --pool a --status active").await;
     let nodes = nodes.as_array().unwrap().iter();
     let node = nodes.min_by_key(|node| text(node, "/registered_at")).unwrap();
     let (id, gpu) = (text(node, "/node_id"), text(node, "/gpus/0/uuid"));
     let options = ClientOptions::new(cli.host().clock.clone(), cli.host().spawner.clone());
     let client = Client::new(&group.addresses(), options).unwrap();
-    // The second report confirms the fault.
+    // A GPU fault counts as confirmed only after a second health report.
     for _ in 0..2 {
         assert_eq!(report_fatal_xid(&client, &id).await, None);
     }

@@ -72,7 +72,8 @@ async fn operations(cli: &Cli<'_>) {
     let own = json!({"id": id, "node_id": "own", "cause": "operator"});
     cli.shows("operation list --node own", json!([own])).await;
     cli.shows("get own", json!({"operation": own, "holds": [{"owner": "operation"}]})).await;
-    // After the second attempt, the step waits for 15 seconds.
+    // After its second failed attempt, the GPU reset is not retried automatically for 15 seconds,
+    // which leaves time to test `operation retry`.
     cli.wait(&get, json!({"step": "reset-gpu", "attempts": 2})).await;
     let retried = json!([{"kind": "operation-retried"}]);
     cli.causes(&format!("operation retry {id}"), "events --subject node/own", retried).await;

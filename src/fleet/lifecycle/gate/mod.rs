@@ -22,11 +22,11 @@ use crate::{
 };
 
 named_enum! {
-    /// A reason for which the gate can deny a step.
+    /// A safety rule that can block a step of an operation, such as a drain or a reboot.
     GateRule {
-        /// The fleet is in adopt mode, or another group has taken it over.
+        /// The fleet awaits review after a restore, or another replica group has taken it over.
         Suspended = "suspended",
-        /// The machine's provider is in observe mode.
+        /// The machine's provider is in observe (read-only) mode.
         Observe = "observe",
         /// The pool is paused.
         Pause = "pause",
@@ -42,9 +42,9 @@ named_enum! {
         Rollout = "rollout",
         /// The pool's disruption budget is used up.
         Budget = "budget",
-        /// The pool needs the machine.
+        /// The pool needs the machine to stay at its target size.
         Needed = "needed",
-        /// The node sends heartbeats and is not drained.
+        /// The node is reachable and has not been drained, so it may be running jobs.
         NotDrained = "not-drained",
         /// The scheduler has not confirmed that no work would be lost.
         Witness = "witness",
@@ -79,14 +79,14 @@ impl fmt::Display for Denial {
     }
 }
 
-/// Evaluates the rules for one state and time. It keeps each pool's use of its disruption budget, so
-/// that checking many nodes scans each pool only once.
+/// Evaluates the safety rules against the fleet state at one point in time. It caches each pool's
+/// remaining disruption budget, so that checking many nodes scans each pool only once.
 pub struct Gate<'a> {
     fleet: &'a FleetState,
     now: LogTime,
     usage: BTreeMap<PoolName, Usage>,
     loads: BTreeMap<RolloutId, RolloutLoad>,
-    /// The number of nodes that this gate has allowed to start their rollout action.
+    /// How many nodes this `Gate` has allowed a rollout to start on so far.
     turns: usize,
 }
 
@@ -108,7 +108,7 @@ struct Request<'a> {
 struct Planned<'a> {
     rollout: &'a Rollout,
     load: &'a RolloutLoad,
-    /// How many of the rollout's nodes are in progress, or `None` unless a new node is to start.
+    /// How many of the rollout's nodes are in progress. Set only when starting on another node.
     ahead: Option<usize>,
 }
 
@@ -118,8 +118,8 @@ impl FleetState {
         Gate { fleet: self, now, usage: BTreeMap::new(), loads: BTreeMap::new(), turns: 0 }
     }
 
-    /// Returns the reason if observe mode, a pause or a breaker stops the node's operation. A step
-    /// that has already started must then end no jobs.
+    /// Returns the reason if observe mode, a paused pool or an open circuit breaker stops the
+    /// node's operation. Even a step that has already started must then not kill jobs.
     #[doc(hidden)]
     pub fn stop_reason(&self, node: &Node, now: LogTime) -> Option<String> {
         let (operation, step, witness) = (node.operation()?, Step::Drain, Witness::Unspecified);
@@ -175,13 +175,13 @@ impl Gate<'_> {
         pool.and_then(|pool| rules::paused(pool)).map_or(Ok(()), Err)?;
         let node = self.fleet.node_of_instance(instance.id.as_str());
         let denial = node.filter(|node| !by_operator && !node.is_gone()).and_then(|node| {
-            let reason = format!("node {} runs on the machine, and may have work", node.id);
+            let reason = format!("node {} is on the machine and may be running jobs", node.id);
             GateRule::NotDrained.deny(reason, None)
         });
         denial.map_or(Ok(Permit(())), Err)
     }
 
-    /// Decides whether the provider may be called now to perform a step that is already committed.
+    /// Decides whether the provider may be called now for a step that is already in the Raft log.
     ///
     /// # Errors
     ///
@@ -240,7 +240,7 @@ impl Gate<'_> {
         surplus.saturating_sub(leaving.count())
     }
 
-    /// Changes the result of [`Self::surplus`] for a step that is about to be proposed.
+    /// Adjusts the pool's cached count of surplus machines for a step that is about to be proposed.
     pub fn add_surplus(&mut self, node: &Node, machines: i64) {
         if let Some(usage) = self.usage_of(node) {
             usage.surplus += machines;

@@ -9,7 +9,7 @@ use crate::{
 };
 
 impl Node {
-    /// Returns whether an operation is removing this standalone node's orphaned machine.
+    /// Returns whether an operation is removing this node's machine, which has no instance record.
     #[doc(hidden)]
     pub fn is_orphan_being_removed(&self) -> bool {
         self.instance_id.is_none() && self.operation().is_some_and(|one| one.cause == Cause::Orphan)

@@ -44,7 +44,7 @@ impl Gate<'_> {
         self.loads.entry(rollout.id).or_insert_with(|| self.fleet.rollout_load(rollout))
     }
 
-    /// Counts a rollout's drain that is about to be proposed as a node that is out of service.
+    /// Counts a node that a rollout is about to drain against the rollout's `max_unavailable`.
     pub(super) fn charge_drain(&mut self, operation: &Operation) {
         let begins = operation.step() == Some(Step::Drain) && !operation.holds_node();
         if let Some(rollout) = self.fleet.rollout_of(operation).filter(|_| begins) {
@@ -68,7 +68,7 @@ impl Request<'_> {
         };
         let at_limit = || format!("max-unavailable is {limit}, with {}{remedy}", load.describe());
         if rollout.state != RolloutState::Running {
-            // Even a paused or canceled rollout reboots a machine on which its program has run.
+            // Once the rollout's program has run, the reboot follows even after a pause or cancel.
             let reason = format!("rollout {id} is {}", rollout.state);
             return (!self.operation.has_acted()).then_some(reason);
         }
@@ -82,7 +82,7 @@ impl Request<'_> {
         };
         match rollout.spec.max_surge {
             _ if ahead > 0 && !rollout.has_passed_canary => {
-                Some("the canary has to be verified first".to_owned())
+                Some("waiting for the rollout's first node (the canary) to be verified".to_owned())
             }
             Some(surge @ 1..) if ahead >= surge as usize => Some(format!("max-surge is {surge}")),
             _ => (load.total() >= limit).then(at_limit),

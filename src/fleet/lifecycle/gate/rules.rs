@@ -82,7 +82,7 @@ impl Request<'_> {
     }
 
     fn observe(&self) -> Option<Objection> {
-        // A standalone node's provider is unknown, so all providers of its pool are checked.
+        // The provider of a node without an instance is unknown, so check all in its pool.
         let pool = || self.fleet.spec_of(self.node).filter(|_| self.cause() == Cause::Fault);
         let denial = match self.fleet.instance_of(self.node) {
             Some(instance) => observed(self.fleet, instance.provider.as_str())?,
@@ -119,7 +119,7 @@ impl Request<'_> {
         // A machine that was rebooted at the end of its maintenance gets time to come back.
         let grace_ends =
             node.lifecycle().released_at?.plus_ms(fleet.settings().heartbeat_timeout_ms);
-        let reason = "the node's maintenance has just ended, and its state is being read again";
+        let reason = "the node's maintenance has just ended, so it gets time to send a heartbeat";
         (self.cause() == Cause::Unreachable && now < grace_ends)
             .then(|| (reason.to_owned(), Some(grace_ends)))
     }
@@ -177,7 +177,7 @@ impl Request<'_> {
     fn budget(&self) -> Option<Objection> {
         let usage = self.usage.filter(|_| !self.fleet.has_begun(self.node, self.operation))?;
         let at_once = match self.cause() {
-            // Rollouts ignore the hourly replacement limit: at 10 % they would take ten hours.
+            // Rollouts skip the hourly replacement limit, or they would take ten hours by default.
             Cause::Planned => {
                 let is_turn = self.planned?.ahead.is_some();
                 let reason = "the pool's disruption budget is used up by machines that are out of \
@@ -215,8 +215,8 @@ impl Request<'_> {
                     || (self.witness != Witness::Idle && self.fleet.has_scheduler(self.node)),
                 "the scheduler has not confirmed that the node has no work",
             ),
-            // Removing a surplus or failed new machine has no deadline that would justify killing
-            // newly started jobs.
+            // Removing a surplus machine or a failed new one is not urgent, so it waits for any
+            // jobs that have just started there.
             Cause::ScaleDown | Cause::Preflight | Cause::NotJoined => objection(
                 self.witness == Witness::Busy && self.step.ends_work(),
                 "the scheduler reports work on the node",

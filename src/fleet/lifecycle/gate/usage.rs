@@ -19,14 +19,14 @@ pub(super) struct Usage {
     /// other lost machines count against this limit.
     pub(super) lost_at_once: usize,
     pub(super) per_hour: usize,
-    /// The nodes that rollouts have in progress. They use only what is left of `at_once`, so that
-    /// they never delay a repair.
+    /// The number of nodes that rollouts are working on. Rollouts use only the disruption budget
+    /// that repairs leave over, so that they never delay a repair.
     pub(super) planned: usize,
     /// The number of machines by which the pool exceeds its target. See `Gate::surplus`.
     pub(super) surplus: i64,
-    /// The nodes that have a fault outside maintenance.
+    /// The number of the pool's nodes that have a fault and are not in maintenance.
     pub(super) faulty: usize,
-    /// The nodes that are not terminated.
+    /// The number of the pool's nodes that are not terminated.
     pub(super) nodes: usize,
 }
 

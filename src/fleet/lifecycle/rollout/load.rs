@@ -8,7 +8,7 @@ use crate::{
     state::FleetState,
 };
 
-/// What counts against a rollout's `max_unavailable`, over all of its pools.
+/// The unavailable nodes and machines that count against a rollout's `max_unavailable`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RolloutLoad {
     /// The nodes that any rollout has in progress. Each counts until it, or its machine's
@@ -78,7 +78,7 @@ impl FleetState {
 
     fn add_load(&self, rollout: &Rollout, pool: Option<&PoolName>, load: &mut RolloutLoad) {
         let counts = |id: &NodeId| pool.is_some() || rollout.member(id.as_str()).is_some();
-        // Nodes and missing machines that count as in progress must not be counted again below.
+        // Tracks the nodes and missing machines counted as in progress, to avoid double counting.
         let (mut counted, mut counted_missing) = (BTreeSet::new(), 0);
         for (id, member) in self.members_in_progress(pool).filter(|(id, _)| counts(id)) {
             let successor = member.successor.as_ref().and_then(|id| self.instance(id.as_str()));

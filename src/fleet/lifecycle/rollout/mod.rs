@@ -68,11 +68,11 @@ named_enum! {
 named_enum! {
     /// The progress of a rollout on one node.
     MemberState {
-        /// The node waits for its turn.
+        /// The rollout has not started on the node yet.
         Pending = "pending",
         /// The rollout's operation is running on the node, or the replacement is not verified yet.
         InProgress = "in-progress",
-        /// The action is done.
+        /// The rollout's action succeeded on the node.
         Succeeded = "succeeded",
         /// The action, or the verification after it, has failed.
         Failed = "failed",
@@ -103,7 +103,7 @@ pub struct Member {
 pub struct Rollout {
     /// The rollout's number.
     pub id: RolloutId,
-    /// The action and its limits.
+    /// The rollout's action, such as a reboot, and its concurrency and failure limits.
     pub spec: RolloutSpec,
     /// The operator or component that started the rollout.
     pub actor: Arc<str>,
@@ -115,9 +115,9 @@ pub struct Rollout {
     pub created_at: LogTime,
     /// When the rollout ended.
     pub finished_at: Option<LogTime>,
-    /// Whether a node has been verified. Until then, only one node is in progress at a time.
+    /// Whether the first (canary) node has succeeded. Until then, nodes are handled one at a time.
     pub has_passed_canary: bool,
-    /// The nodes that have failed since the rollout was started or last resumed.
+    /// How many nodes have failed since the rollout was started or last resumed.
     pub failures: u32,
     members: OrdMap<NodeId, Member>,
     /// The following fields are derived from `members`.
@@ -146,7 +146,7 @@ impl Rollout {
         }
     }
 
-    /// Adds a node that waits for its turn.
+    /// Adds a node to the rollout in the `Pending` state.
     pub fn add(&mut self, node: &crate::model::Node) {
         let (pool, state, since) = (node.pool.clone(), MemberState::Pending, self.created_at);
         let message = Arc::default();
@@ -197,17 +197,17 @@ impl Rollout {
         self.counts[state as usize]
     }
 
-    /// Returns the pools of the nodes. `None` stands for the nodes without a pool.
+    /// Returns the pools of the rollout's nodes. `None` stands for nodes without a pool.
     pub fn pools(&self) -> impl Iterator<Item = Option<&PoolName>> {
         self.pools.iter().map(Option::as_ref)
     }
 
-    /// Returns the pool that all of the nodes are in, if there is one.
+    /// Returns the pool of the rollout's nodes, if they are all in the same pool.
     pub fn only_pool(&self) -> Option<&PoolName> {
         self.pools().next().flatten().filter(|_| self.pools.len() == 1)
     }
 
-    /// Returns whether any of the nodes is in `pool`.
+    /// Returns whether any of the rollout's nodes is in `pool`.
     pub fn has_pool(&self, pool: &str) -> bool {
         self.pools().flatten().any(|name| name.as_str() == pool)
     }
@@ -222,7 +222,7 @@ impl Rollout {
         self.failures >= if self.has_passed_canary { self.spec.max_failures } else { 1 }
     }
 
-    /// Returns whether the rollout is open, or was canceled and still has nodes in progress.
+    /// Returns whether the rollout is running, paused, or canceled with nodes still in progress.
     pub fn is_at_work(&self) -> bool {
         self.is_open() || !self.in_progress.is_empty()
     }
@@ -236,7 +236,7 @@ impl Rollout {
         })
     }
 
-    /// Returns the step that performs the action.
+    /// Returns the operation step, such as a reboot, that performs the rollout's action.
     pub fn goal(&self) -> Step {
         RepairAction::named(&self.spec.action).map_or(Step::Run, Step::of_repair)
     }
@@ -265,12 +265,12 @@ impl FleetState {
         self.rollout(operation.rollout?)
     }
 
-    /// Returns the newest rollout that the pool's `drift` block has started.
+    /// Returns the pool's newest rollout that was started automatically to fix configuration drift.
     pub fn last_automatic_rollout(&self, pool: &str) -> Option<&Arc<Rollout>> {
         self.rollouts().rfind(|one| !one.spec.drift_digest.is_empty() && one.has_pool(pool))
     }
 
-    /// Checks that no rollout other than `own` claims any of the nodes.
+    /// Checks that none of the nodes is pending or in progress in a rollout other than `own`.
     ///
     /// # Errors
     ///

@@ -22,7 +22,7 @@ pub const AWAIT_IDLE: &str = "await-idle";
 pub enum Readiness {
     /// Nothing about the node itself prevents the rollout from starting on it.
     Ready,
-    /// Another operation has to end first.
+    /// Another operation on the node must end before the rollout can start on it.
     Occupied(String),
     /// The node is unavailable. It is skipped unless it recovers before all other nodes are done.
     Held(String),
@@ -58,9 +58,11 @@ impl FleetState {
                     .to_owned(),
             ),
             Step::Terminate => None,
-            Step::RepairHost if node.boot_id().is_empty() => {
-                Some("the agent reports no boot id, which shows that a repair is over; upgrade the agent".to_owned())
-            }
+            Step::RepairHost if node.boot_id().is_empty() => Some(
+                "the agent reports no boot id, which is needed to detect the end of a \
+                 repair; upgrade the agent"
+                    .to_owned(),
+            ),
             Step::RepairHost => None,
             Step::Run if !node.has_current_agent() => Some(
                 "the agent is from release 0.2.0 or earlier, and cannot run programs for a \
@@ -81,7 +83,7 @@ impl FleetState {
     /// Returns whether the rollout can start on a pending node.
     pub fn readiness(&self, rollout: &Rollout, id: &NodeId, member: &Member) -> Readiness {
         let Some(node) = self.node(id.as_str()).filter(|node| !self.is_leaving(node)) else {
-            return Readiness::Lost("the machine was terminated for another reason".to_owned());
+            return Readiness::Lost("the machine was terminated outside the rollout".to_owned());
         };
         if node.pool != member.pool {
             return Readiness::Lost("the node has moved to another pool".to_owned());
@@ -92,11 +94,13 @@ impl FleetState {
         let is_retry = node.is_held_for(member) && node.lifecycle().scheduler_hold_since.is_none();
         let held = match node.operation() {
             _ if node.is_lost() && node.operation().is_none() => "the node sends no heartbeats",
-            // A repair that has not begun does not block retrying a node on which the rollout
-            // failed, because the repair is itself waiting for the node's maintenance to end.
+            // A pending repair does not block the rollout's retry of a failed node, because the
+            // repair is itself waiting for the node's maintenance to end.
             Some(one) if is_retry && one.cause == Cause::Fault && !self.has_begun(node, one) => "",
             _ if !is_retry && node.maintenance_since().is_some() => "the node is in maintenance",
-            Some(one) if one.state == OperationState::Blocked => "the node's operation is blocked",
+            Some(one) if one.state == OperationState::Blocked => {
+                "an operation on the node is blocked"
+            }
             Some(one) => {
                 return Readiness::Occupied(format!("operation {} ({})", one.id, one.cause));
             }
@@ -196,7 +200,7 @@ impl FleetState {
                 let is_full = pool.is_none_or(|pool| {
                     self.pool_counts(pool.name.as_str()).size() >= self.wanted_size(pool)
                 });
-                let message = "the machine was terminated, and its pool is at its target";
+                let message = "the machine was terminated, and its pool needs no replacement";
                 (is_full && self.lacks_successor(member, now))
                     .then(|| (MemberState::Succeeded, message.to_owned()))
             }

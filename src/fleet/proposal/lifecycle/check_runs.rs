@@ -1,4 +1,4 @@
-//! Runs of an active check. A run reserves each node with an operation, and never drains it.
+//! Starts and ends runs of an active health check. A run cordons its nodes but never drains them.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -35,7 +35,7 @@ fn held(state: &FleetState, run: &CheckRun) -> Vec<Arc<Node>> {
     nodes.filter(|node| node.is_being_checked()).cloned().collect()
 }
 
-/// Adds a run and cordons its nodes. Does nothing if one of them has become unavailable.
+/// Adds a health check run and cordons its nodes, unless one of them has become unavailable.
 pub(super) fn prepare(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -71,7 +71,7 @@ pub(super) fn prepare(
     });
 }
 
-/// Sends a prepared run's commands, or ends the run if that is not possible.
+/// Sends the health check commands to a run's nodes, or ends the run if that is not possible.
 pub(super) fn start(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -97,7 +97,7 @@ fn send(
     let (check, nodes, now) =
         (sweep.check.clone().unwrap_or_default(), held(state, run), context.now);
     if nodes.len() != run.node_ids.len() {
-        return Err("a node was needed for something else".to_owned());
+        return Err("a node is no longer available for this health check".to_owned());
     }
     let address = |node: &Arc<Node>| {
         let metadata = node.metadata();
@@ -133,7 +133,7 @@ fn no_result(number: u32, message: &str) -> CheckRun {
     CheckRun { number, state, message, ..CheckRun::default() }
 }
 
-/// Records an open check run's result and releases its nodes, or sets a measured run's verdict.
+/// Records a check run's result and releases its nodes, or grades a run's earlier measurement.
 pub(super) fn record(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -158,7 +158,7 @@ pub(super) fn record(
     let (end, message) = match run.state() {
         CheckRunState::NoResult => (OperationState::Canceled, run.message.as_str()),
         CheckRunState::Failed => (OperationState::Failed, run.message.as_str()),
-        _ => (OperationState::Succeeded, "the active check has run"),
+        _ => (OperationState::Succeeded, "the active health check has finished"),
     };
     let took_ms = now.as_ms().saturating_sub(run.created_at.as_ref().map_or(0, to_unix_ms));
     for node in held(state, run) {
@@ -167,12 +167,12 @@ pub(super) fn record(
             pool.check_gpu_ms = pool.check_gpu_ms.saturating_add(gpu_ms);
         }
         operations::finish(state, context, node.id.as_str(), end, message);
-        let reason = format!("a run of {} has ended", sweep_name(sweep.id));
+        let reason = format!("a health check run of {} has ended", sweep_name(sweep.id));
         settle_from(state, context, &node, Note { kind: None, reason });
     }
 }
 
-/// Ends all unfinished check runs of a sweep when the sweep ends.
+/// Ends the health check runs that are still unfinished when their sweep ends.
 pub(super) fn abandon_all(
     state: &mut FleetState,
     context: &mut Context<'_>,

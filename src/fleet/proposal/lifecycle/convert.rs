@@ -1,4 +1,4 @@
-//! Converts verdicts, cordons and repairs in progress when the group reaches level 2.
+//! Migrates node health, cordons and repairs in progress to the records of feature level 2.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ pub(in crate::proposal) fn convert(state: &mut FleetState, context: &mut Context
             "the node accepts work until shortly before the cloud interrupts it".to_owned();
         settle_from(state, context, &node, Note { kind: None, reason });
         holds::follow_scheduler(state, context, id);
-        keep_machine(state, context, id, "the instance's node needs no replacement now");
+        keep_machine(state, context, id, "the instance's node no longer needs a replacement");
     }
 }
 
@@ -73,7 +73,7 @@ fn removal(node: &Node) -> Option<Cause> {
     .then_some(Cause::Orphan)
 }
 
-/// Stores the node's conditions, its operator's hold and its last restart.
+/// Migrates the node's health verdicts, operator cordon and last restart to its lifecycle record.
 fn convert_records(state: &mut FleetState, context: &Context<'_>, node: &Node) {
     let now = context.now;
     let has_begun = matches!(node.administrative, SchedulingState::Draining(drain) if drain.for_verdict)

@@ -1,4 +1,4 @@
-//! Turns what the leader has found out about a node into conditions.
+//! Records node problems that the leader detects, such as a failed active check, as conditions.
 
 use navarch_proto::{
     api::DecidingEvent,

@@ -1,4 +1,4 @@
-//! Places and releases the holds of operators and of the scheduler's administrator.
+//! Applies the cordons, drains and uncordons that operators make in Navarch or in the scheduler.
 
 use navarch_proto::{
     api::NodeCommandType,
@@ -20,7 +20,7 @@ use crate::{
     wording::wording,
 };
 
-/// The least pause before a drain that the workload system refused is requested again: one minute.
+/// The minimum delay before a drain that the workload system refused is retried: one minute.
 const REFUSED_PAUSE_MS: u64 = 60_000;
 /// An administrator's cordon in the scheduler is seen only at the next poll, so a fault reported up
 /// to this long (one minute) earlier may have been caused by the maintenance.
@@ -37,8 +37,8 @@ pub(in crate::proposal) fn cordon(
     let CordonNode { reason, command_id, parameters, until_ms, .. } = proposal;
     if let Some(hold) = node.operator_hold().filter(|hold| until_ms > 0 && hold.until.is_none()) {
         return Err(Refusal::precondition(format!(
-            "{} already holds the node without an expiry, which this cordon would end; to replace \
-             that hold, run `navarch uncordon {}` first",
+            "{} already cordoned or drained the node without an expiry; to replace that with a \
+             cordon that expires, run `navarch uncordon {}` first",
             hold.actor, node.id
         )));
     }
@@ -105,8 +105,8 @@ fn place(
     settle_from(state, context, node, Note { kind, reason: String::new() });
 }
 
-/// Returns a node to service: releases the operator's hold and, unless `keep_verdict` is set,
-/// overrides its conditions and cancels its operation.
+/// Returns a node to service: removes the operator's cordon or drain and, unless `keep_verdict` is
+/// set, overrides the node's conditions and cancels its operation.
 pub(in crate::proposal) fn uncordon(
     proposal: UncordonNode,
     state: &mut FleetState,
@@ -115,7 +115,7 @@ pub(in crate::proposal) fn uncordon(
     let node = shared::node(state, &proposal.node_id)?;
     let UncordonNode { reason, command_id, parameters, keep_verdict, .. } = proposal;
     let (id, now, settings) = (node.id.as_str(), context.now, state.settings.clone());
-    // Uncordon overrides the notice of a distant interruption only if the node is already active.
+    // A cloud notice that does not block jobs yet is overridden only if the node is active.
     let is_active = node.administrative == SchedulingState::Active;
     let is_meant = |one: &Condition| {
         one.holds(&settings, now)
@@ -211,8 +211,8 @@ fn reset_fault_confirmation(lifecycle: &mut Lifecycle, now: LogTime) {
     }
 }
 
-/// Places or releases the hold of the scheduler's administrator, after the node's status in the
-/// scheduler has changed.
+/// Starts or ends a node's maintenance after an administrator has cordoned or uncordoned the node
+/// in the workload scheduler.
 pub(in crate::proposal) fn follow_scheduler(
     state: &mut FleetState,
     context: &mut Context<'_>,

@@ -42,7 +42,7 @@ use crate::{
     text::stored,
 };
 
-/// Maximum transitions of one node per log entry. The longest real sequence has six.
+/// Maximum lifecycle changes of one node per log entry. The longest real sequence has six.
 const MAX_TRANSITIONS: usize = 16;
 
 /// Rejects proposals that controllers planned below feature level 2, which may still be in flight
@@ -65,7 +65,7 @@ pub(super) fn check_origin(kind: &Kind, context: &Context<'_>) -> Result<(), Ref
     };
     match is_superseded {
         true => Err(Refusal::stale(
-            "the group has reached feature level 2, in which operations perform this step; try again",
+            "the request was planned before the replica group reached feature level 2; try again",
         )),
         false => Ok(()),
     }
@@ -90,7 +90,7 @@ pub(super) fn settle_affected(state: &mut FleetState, context: &mut Context<'_>)
     }
 }
 
-/// Ends the active check that holds a node, if one does.
+/// Cancels the active health check for which the node is cordoned, if any.
 pub(super) fn interrupt_check(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -123,13 +123,13 @@ fn edit_operation(state: &mut FleetState, id: &str, change: impl FnOnce(&mut Ope
 /// How a change of a node's scheduling state appears in the event log.
 #[derive(Default)]
 struct Note {
-    /// The kind of an event that is emitted even if only the reason changes.
+    /// If set, an event of this kind is emitted even if only the state's reason has changed.
     kind: Option<EventKind>,
     /// Why the node left its earlier state.
     reason: String,
 }
 
-/// Performs the transitions that are due for a node, and updates its derived fields.
+/// Creates, advances or ends the node's operation as needed, and recomputes the node's status.
 pub(super) fn settle(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     if let Some(before) = state.nodes.get(id).filter(|_| state.has_operations()).cloned()
         && (before.lifecycle.is_some() || before.awaits_preflight || before.wants_attention())
@@ -138,7 +138,7 @@ pub(super) fn settle(state: &mut FleetState, context: &mut Context<'_>, id: &str
     }
 }
 
-/// Like [`settle`], for a handler that already changed the node. `before` is the earlier record.
+/// Like [`settle`], for a node that the caller has changed. `before` is its previous record.
 fn settle_from(state: &mut FleetState, context: &mut Context<'_>, before: &Node, mut note: Note) {
     let id = before.id.as_str();
     for _ in 0..MAX_TRANSITIONS {
@@ -177,7 +177,7 @@ fn keep_machine(state: &mut FleetState, context: &mut Context<'_>, id: &str, rea
     }
 }
 
-/// Performs a transition. Returns its reason if it may return the node to service.
+/// Applies one lifecycle change. Returns its reason if it may return the node to service.
 fn perform(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -216,7 +216,7 @@ fn perform(
     None
 }
 
-/// Stores a node's derived fields, and emits the events that workload systems and observers read.
+/// Stores a node's recomputed status, and emits the events for workload systems and observers.
 fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, note: Note) {
     let id = before.id.as_str();
     let Some(node) = state.nodes.get(id).cloned() else { return };

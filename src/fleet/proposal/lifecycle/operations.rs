@@ -70,7 +70,7 @@ pub(super) fn create(
     id
 }
 
-/// Gives a node's operation the goal of `need`.
+/// Replans a node's operation around the main step, such as a reboot, that `need` requires.
 pub(super) fn replan(state: &mut FleetState, context: &mut Context<'_>, node: &Node, need: Need) {
     let Some(operation) = node.operation() else { return };
     let mut plan = state.steps(node, &need);
@@ -90,7 +90,6 @@ pub(super) fn replan(state: &mut FleetState, context: &mut Context<'_>, node: &N
     });
 }
 
-/// Gives a node's operation the reason and the conditions of `need`.
 pub(super) fn restate(state: &mut FleetState, id: &str, need: &Need) {
     edit_operation(state, id, |operation| {
         operation.reason = stored(&need.reason, MAX_REASON_BYTES);
@@ -133,8 +132,8 @@ pub(super) fn finish(
     });
     rollout_turns::end(state, context, operation, end, &message);
     match operation.cause {
-        // Operations of active checks are not retained, so that a burn-in does not evict the
-        // records of repairs. Their results are in the sweep's record.
+        // Finished health check operations are not stored, so that a burn-in test does not evict
+        // the records of repairs. Their results are stored with the health check sweep.
         Cause::Check => return,
         Cause::Fault | Cause::Unreachable | Cause::Operator if operation.has_tried_repair() => {
             state.nodes.update(id, |node| node.count_repair(operation.cause, context.now));

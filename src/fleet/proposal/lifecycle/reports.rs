@@ -1,4 +1,4 @@
-//! Turns health reports and registrations into conditions.
+//! Records the problems found in health reports and node registrations as node conditions.
 
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ fn follows_repair(state: &FleetState, node: &Node) -> bool {
     }
 }
 
-/// Sets or clears a condition that a registration shows.
+/// Sets or clears a fault that is detected when a node registers, such as a missing GPU.
 pub(in crate::proposal) fn record_at_registration(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -201,7 +201,7 @@ pub(super) fn finding(
     }
 }
 
-/// Returns the condition that an observation shows, if any.
+/// Converts one finding of a health report to a node condition, if it indicates a problem.
 fn condition(observation: &Observation, is_listed: bool, now: LogTime) -> Option<Condition> {
     let event = observation.event.as_ref();
     let class = match observation.status() {
@@ -261,14 +261,14 @@ pub(super) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
         return;
     };
     match (known.class, seen.class) {
-        // An unknown result of a health check does not clear the check's fault or hold.
+        // An inconclusive health check does not clear the problem that it reported earlier.
         (ConditionClass::Hold | ConditionClass::Fault, _) if seen.is_unknown => {
             known.is_unknown = true
         }
         // An advisory event does not downgrade a fault that an earlier event caused.
         (ConditionClass::Fault, ConditionClass::Advisory) if known.event.is_some() => {}
         (before, now) if before != now => {
-            // An operator's override of a `Hold` condition also applies to the fault it becomes.
+            // An operator's override still applies if the condition escalates to a fault.
             let overridden_at =
                 known.overridden_at.filter(|_| before.min(now) == ConditionClass::Hold);
             *known = Condition { tried: known.tried.max(seen.tried), overridden_at, ..seen }
@@ -323,7 +323,7 @@ fn health(
     health.verdict = verdict;
     let (rule, reason) =
         (stored(&proposal.rule, MAX_REASON_BYTES), stored(&proposal.reason, MAX_REASON_BYTES));
-    // A repeated identical finding must not change the record.
+    // A repeat of the same health event must not change the node's record.
     if !health.latched && (&rule, &reason) != (&health.rule, &health.reason) {
         health.event =
             proposal.deciding_event.as_ref().map(|event| Arc::new(kept_event(event, now)));

@@ -101,7 +101,7 @@ pub(in crate::proposal) fn cancel(
         Cause::ScaleDown
             if node.pool.as_ref().is_some_and(|pool| state.is_retiring(pool.as_str())) =>
         {
-            Some("its pool is being removed; pause the pool, or apply it again".to_owned())
+            Some("its pool is being removed; pause the pool, or add it back".to_owned())
                 .filter(|_| proposal.by_operator)
         }
         Cause::Interruption => Some(format!(
@@ -124,7 +124,7 @@ pub(in crate::proposal) fn cancel(
     };
     let message = match operation.command.as_ref().filter(|_| operation.cause != Cause::Check) {
         Some(_) => {
-            format!("{reason}; a program that the agent has already started runs to its end")
+            format!("{reason}; a program that the agent has already started is not stopped")
         }
         None => reason.clone(),
     };
@@ -167,9 +167,9 @@ pub(in crate::proposal) fn retry(
     let (id, node_id) = (operation.id, node.id.as_str());
     let refuse = |why: String| Err(Refusal::precondition(why));
     match (operation.state, node.operation()) {
-        (OperationState::Failed, _) if let Some(rollout) = operation.rollout => {
-            refuse(format!("it is part of a rollout; run `navarch rollout resume {rollout}`"))
-        }
+        (OperationState::Failed, _) if let Some(rollout) = operation.rollout => refuse(format!(
+            "the operation is part of a rollout; run `navarch rollout resume {rollout}`"
+        )),
         (OperationState::Failed, Some(other)) => {
             refuse(format!("node {node_id} now has operation {}", other.id))
         }
@@ -224,7 +224,7 @@ pub(in crate::proposal) fn refresh(
 ) -> Result<Accepted, Refusal> {
     if proposal.nodes.len() > MAX_REFRESHED {
         return Err(Refusal::invalid(format!(
-            "{} nodes are to be refreshed at once; the limit is {MAX_REFRESHED}",
+            "cannot re-evaluate {} nodes in one request; the limit is {MAX_REFRESHED}",
             proposal.nodes.len()
         )));
     }

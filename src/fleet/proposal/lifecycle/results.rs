@@ -1,4 +1,4 @@
-//! Records the three results of a step: it succeeded, it failed, or it could not run.
+//! Records whether an operation's step succeeded, failed, or could not be executed.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -110,7 +110,7 @@ impl CommandEnd<'_> {
             // The leader ends the operation once every node in the check run has a result.
             Some(_) if node.is_being_checked() => {}
             None if node.is_being_checked() => {
-                let error = if error.is_empty() { "the program could not run" } else { error };
+                let error = if error.is_empty() { "the check could not run" } else { error };
                 let error = stored(error, MAX_REASON_BYTES);
                 edit_operation(state, node.id.as_str(), |operation| operation.message = error);
             }
@@ -176,7 +176,7 @@ pub(super) fn conclude(
     }
 }
 
-/// Records what a repair has achieved or ruled out, so that the next plan escalates.
+/// Records a repair's result on the node, so that a failed repair leads to a stronger one.
 fn remember(lifecycle: &mut Lifecycle, step: Step, result: StepResult, now: LogTime) {
     let Some(action) = step.repair() else { return };
     let has_succeeded = result == StepResult::Succeeded;

@@ -56,7 +56,7 @@ fn check(
     let AdvanceRollout { start, skip, .. } = proposal;
     if start.len() + skip.len() > MAX_REFRESHED || !(start.is_empty() || skip.is_empty()) {
         return Err(Refusal::invalid(format!(
-            "a rollout can either start or skip up to {MAX_REFRESHED} nodes in one proposal"
+            "a rollout update may start or skip up to {MAX_REFRESHED} nodes, but not do both"
         )));
     }
     let (mut gate, mut nodes) = (state.gate(context.now), Vec::<Arc<Node>>::new());

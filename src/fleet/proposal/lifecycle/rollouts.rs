@@ -35,7 +35,7 @@ pub(super) fn edit(state: &mut FleetState, id: RolloutId, change: impl FnOnce(&m
     }
 }
 
-/// Returns an event about a rollout. It belongs to a pool only if the whole rollout does.
+/// Builds an event about a rollout. It names a pool only if all of the rollout's nodes are in it.
 pub(super) fn event(kind: EventKind, rollout: &Rollout, reason: &str) -> Event {
     Event::new(kind, Subject::Text(&format!("rollout/{}", rollout.id))).reason(reason)
 }
@@ -52,7 +52,7 @@ pub(in crate::proposal) fn start(
     check_spec(&spec)?;
     if !(1..=MAX_ROLLOUT_NODES).contains(&node_ids.len()) {
         return Err(Refusal::invalid(format!(
-            "a rollout has 1 to {MAX_ROLLOUT_NODES} nodes, not {}",
+            "a rollout must have 1 to {MAX_ROLLOUT_NODES} nodes, not {}",
             node_ids.len()
         )));
     }
@@ -79,13 +79,13 @@ pub(in crate::proposal) fn start(
 fn check_spec(spec: &RolloutSpec) -> Result<(), Refusal> {
     let is_run = spec.action == Step::Run.name();
     let problem = if is_run == spec.program.is_empty() || (spec.then_reboot && !is_run) {
-        "only the action `run` has a program, and a reboot after it".to_owned()
+        "the action `run` needs a program; other actions take no program or extra reboot".to_owned()
     } else if !is_run && RepairAction::named(&spec.action).is_none() {
         format!("{:?} is not an action", spec.action)
     } else if spec.max_unavailable == 0 || spec.max_failures == 0 {
         "max_unavailable and max_failures must be at least 1".to_owned()
     } else if spec.encoded_len() > MAX_ROLLOUT_SPEC_BYTES {
-        format!("its texts and windows take more than {MAX_ROLLOUT_SPEC_BYTES} bytes")
+        format!("its settings and maintenance windows exceed {MAX_ROLLOUT_SPEC_BYTES} bytes")
     } else {
         return Ok(());
     };
@@ -178,7 +178,7 @@ fn resume(
     let before = rollout.spec.max_unavailable;
     let limit = Some(proposal.max_unavailable).filter(|limit| *limit > 0).unwrap_or(before);
     edit(state, id, |rollout| {
-        // The message is kept, because it identifies the cordon that the node's failure caused.
+        // Each node keeps its failure message, which identifies the cordon that the failure set.
         for (node, next, member) in changes {
             rollout.set(node, next, &member.message, now);
         }

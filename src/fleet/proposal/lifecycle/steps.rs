@@ -65,7 +65,7 @@ pub(in crate::proposal) fn advance(
     Ok(shared::accepted_node(state, node.id.as_str()))
 }
 
-/// Returns the operation and step that the proposal names, unless either has changed or is about to.
+/// Returns the operation and step that the proposal names, or a rejection if they are outdated.
 fn current<'a>(
     state: &FleetState,
     context: &Context<'_>,
@@ -130,7 +130,7 @@ fn start(
             terminate(state, context, node, &instance, permit);
         }
         Step::LaunchReplacement | Step::AwaitCloud | Step::Verify | Step::Check => {
-            return Err(Refusal::invalid(format!("step {step} is not started by a proposal")));
+            return Err(Refusal::invalid(format!("step {step} cannot be started directly")));
         }
     }
     let started = event(EventKind::OperationStepStarted, operation, &operation.reason);

@@ -1,4 +1,4 @@
-//! Starts, advances and ends the sweeps of active checks.
+//! Starts, advances and ends sweeps, which run an active health check on a set of nodes.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -152,7 +152,7 @@ pub(in crate::proposal) fn advance(
     Ok(Accepted { sweep_id: proposal.sweep_id, ..Accepted::default() })
 }
 
-/// Cancels the sweeps of a restored snapshot, whose measurements may be long outdated.
+/// Cancels running health check sweeps after a restore, as their measurements may be outdated.
 pub(super) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>, reason: &str) {
     let running = state.sweeps().filter(|one| one.state() == SweepState::Running);
     for mut sweep in running.map(|one| Sweep::clone(one)).collect::<Vec<_>>() {
@@ -161,7 +161,7 @@ pub(super) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>,
     }
 }
 
-/// Records a node's check verdict in the sweep and, if the check ran on the node, in its record.
+/// Stores a node's health check result in the sweep and, if the check ran, in the node's record.
 fn judge(state: &mut FleetState, context: &mut Context<'_>, sweep: &mut Sweep, verdict: SweepNode) {
     let Ok(index) = sweep.nodes.binary_search_by(|one| one.node_id.cmp(&verdict.node_id)) else {
         return;
@@ -215,7 +215,7 @@ fn event(kind: EventKind, sweep: &Sweep) -> Event {
     event.change("id", "", sweep_name(sweep.id)).change("check", "", name)
 }
 
-/// Stores a sweep. Automatic sweeps evict only each other, so that a burn-in's report is retained.
+/// Stores a health check sweep. Automatic sweeps never evict manual ones, such as a burn-in.
 fn store(state: &mut FleetState, mut sweep: Sweep) {
     let is_requested = |one: &Sweep| one.trigger() == SweepTrigger::Operator;
     let kind = is_requested(&sweep);
