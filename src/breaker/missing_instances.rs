@@ -31,6 +31,7 @@ impl MissingInstances {
         self.lock().values().flatten().cloned().collect()
     }
 
+    /// Returns the total number of missing instances.
     pub fn count(&self) -> usize {
         self.lock().values().map(BTreeSet::len).sum()
     }

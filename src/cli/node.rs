@@ -27,7 +27,7 @@ pub(crate) enum NodeCommand {
     /// Cordon nodes and evict their workloads (same as `navarch drain`)
     Drain(DrainArguments),
     /// Reset the GPUs of nodes, reboot them or replace them; several nodes that are in service
-    /// are repaired in a rollout
+    /// are repaired in a rollout (feature level 2)
     Repair(RepairArguments),
     /// List the nodes that have failed repeatedly in the last 28 days
     Suspects {

@@ -294,7 +294,7 @@ impl SecretArguments {
         let written = writeln!(file, "{}", secret.text()).and_then(|()| file.sync_all());
         written.map_err(|error| {
             let known =
-                "the token was created, but its secret was not saved; run `navarch token rotate` \
+                "the token exists, but its new secret was not saved; run `navarch token rotate` \
                  to generate a new secret";
             cannot_write(path, &error).help(known)
         })?;

@@ -161,8 +161,8 @@ impl Provider for DockerProvider {
             }
         }
         let Some(found) = self.inspect(name).await.map_err(after_acceptance)? else {
-            let message =
-                "the launch request is too old to resend, and its container does not exist";
+            let message = "the container does not exist: it was removed, or the launch request is \
+                           too old to resend";
             return Err(ProviderError::Invalid(message.to_owned()));
         };
         if found.state.status != "created" {

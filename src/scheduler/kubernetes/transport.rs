@@ -93,7 +93,10 @@ impl Transport {
         let body = Limited::new(response.into_body(), ANSWER_LIMIT).collect();
         let body = self.clock.timeout_at(deadline, body).await.map_err(|_| self.timed_out())?;
         let body = body.map_err(|error| match error.is::<http_body_util::LengthLimitError>() {
-            true => self.lost(&format!("the response is larger than {} MiB", ANSWER_LIMIT >> 20)),
+            true => SchedulerError::Failed(format!(
+                "the API server's response is larger than {} MiB, which is Navarch's limit",
+                ANSWER_LIMIT >> 20
+            )),
             false => self.lost(&root_cause(&*error)),
         });
         let body = body?.to_bytes().into();

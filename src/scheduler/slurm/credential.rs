@@ -44,8 +44,8 @@ impl SlurmCredential {
                 let token = text.trim().trim_start_matches("SLURM_JWT=");
                 if token.is_empty() {
                     return Err(format!(
-                        "the environment variable {name} is not set; set it to the output of \
-                         `scontrol token`"
+                        "the environment variable {name} is unset or empty; set it to the output \
+                         of `scontrol token`"
                     ));
                 }
                 Ok(SecretString::from(token))

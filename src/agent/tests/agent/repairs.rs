@@ -58,7 +58,7 @@ async fn execute(directory: &TempDir, commands: Vec<NodeCommand>) -> (String, Ve
 }
 
 #[tokio::test]
-async fn agent_that_cannot_write_its_command_history_runs_only_repair_commands() {
+async fn agent_that_cannot_write_its_command_history_runs_a_repair_but_no_plain_diagnostic() {
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir_all(directory.path().join("state/commands.json.new")).unwrap();
     let commands =
@@ -79,7 +79,7 @@ async fn agent_that_cannot_save_commands_to_disk_skips_reboot_if_boot_id_is_unkn
 }
 
 #[tokio::test]
-async fn command_interrupted_by_an_agent_restart_is_rerun_only_if_it_is_a_preflight_check() {
+async fn restarted_agent_reruns_an_interrupted_preflight_check_but_no_plain_diagnostic() {
     let directory = tempfile::tempdir().unwrap();
     let history = r#"[{"command_id":"c1","outcome":null},{"command_id":"c2","outcome":null}]"#;
     fs::write(config(&directory).state_dir.unwrap().join("commands.json"), history).unwrap();

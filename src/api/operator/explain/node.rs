@@ -26,8 +26,7 @@ pub(super) fn explain(
     if let Some(word) = &node.scheduler {
         let held = (!word.cordoned_by_others.is_empty())
             .then(|| format!("cordoned in the scheduler: {}", word.cordoned_by_others));
-        let waits =
-            (!word.waits_for.is_empty()).then(|| format!("still running {}", word.waits_for));
+        let waits = (!word.waits_for.is_empty()).then(|| format!("waiting for {}", word.waits_for));
         let text: Vec<String> = held.into_iter().chain(waits).collect();
         if !text.is_empty() {
             findings.push(finding("scheduler", text.join("; ")));
