@@ -129,7 +129,7 @@ impl Api {
     /// soon.
     pub(super) fn security_warnings(&self) -> Vec<String> {
         let settings = self.auth.settings.get().cloned().unwrap_or_default();
-        let now = LogTime::from_ms(self.store.log_time_ms());
+        let now = self.store.log_time();
         let wall = Duration::from_millis(self.clock().wall_ms());
         let own = warnings(&settings, &self.store.view().fleet, now, wall);
         [own, peer_warnings(self.replica(), wall)].concat()
@@ -143,7 +143,7 @@ impl Api {
 
     /// Returns the current mean GPU utilization of a pool, in percent.
     pub(super) fn pool_utilization(&self, pool: &str) -> Option<u8> {
-        let now = LogTime::from_ms(self.store.log_time_ms());
+        let now = self.store.log_time();
         mean_utilization(&self.store.view().fleet, &self.liveness, pool, now)
     }
 
@@ -219,12 +219,12 @@ impl Api {
     /// for `view` at the current time. Reuse the evaluator for a whole response, because it caches
     /// its scan of each pool.
     pub(super) fn gate<'a>(&self, view: &'a View) -> Gate<'a> {
-        view.fleet.gate(LogTime::from_ms(self.store.log_time_ms()))
+        view.fleet.gate(self.store.log_time())
     }
 
     /// Converts a node to its API message, with the last heartbeat known to this replica.
     pub(super) fn node_info(&self, view: &View, node: &Node, gate: &mut Gate<'_>) -> NodeInfo {
-        let (fleet, now) = (&view.fleet, LogTime::from_ms(self.store.log_time_ms()));
+        let (fleet, now) = (&view.fleet, self.store.log_time());
         let seen = self.liveness.last_seen(fleet, node.number);
         let placement = crate::placement::Placement::of(fleet, node);
         NodeInfo {
@@ -329,7 +329,7 @@ impl Call {
 
     /// Returns the current time on the clock that the replicas share through the Raft log.
     pub(super) fn now(&self) -> LogTime {
-        LogTime::from_ms(self.api.store.log_time_ms())
+        self.api.store.log_time()
     }
 
     fn within(&self, view: View) -> View {

@@ -52,7 +52,7 @@ mod throttled_views;
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use navarch_fleet::FleetState;
+use navarch_fleet::{FleetState, LogTime};
 use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::{Accepted, Envelope, Outcome, Proposal, outcome, proposal};
 use prost::Message as _;
@@ -219,6 +219,11 @@ impl FleetStore {
             LeadershipState::Leading { .. } => self.session_clock.now_ms().max(applied),
             LeadershipState::Following | LeadershipState::Opening => applied,
         }
+    }
+
+    /// Returns [`Self::log_time_ms`] as a [`LogTime`].
+    pub fn log_time(&self) -> LogTime {
+        LogTime::from_ms(self.log_time_ms())
     }
 
     /// Returns the underlying consensus layer, which reports leadership and quorum status.

@@ -11,7 +11,6 @@ use std::{
 };
 
 use navarch_cluster::ReplicaId;
-use navarch_fleet::LogTime;
 use navarch_store::liveness::interval_hint_ms;
 
 use crate::{call::Api, redundancy::Redundancy};
@@ -58,7 +57,7 @@ impl Rebalancer {
             let fleet = api.store.view().fleet;
             let interval_ms = u64::from(interval_hint_ms(fleet.settings(), fleet.node_count()));
             let window = Duration::from_millis(interval_ms.clamp(WINDOW_MS.0, WINDOW_MS.1));
-            let (group, now) = (api.replica_list(), LogTime::from_ms(api.store.log_time_ms()));
+            let (group, now) = (api.replica_list(), api.store.log_time());
             let redundancy = Redundancy::of(&group);
             if redundancy.is_complete() && !fleet.breakers().any(|(_, one)| one.is_open(now)) {
                 self.plan(redundancy.voters() as u64, window);

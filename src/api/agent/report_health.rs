@@ -1,4 +1,3 @@
-use navarch_fleet::LogTime;
 use navarch_health::Verdict;
 use navarch_proto::{
     api::{ReportHealthRequest, ReportHealthResponse},
@@ -85,7 +84,7 @@ fn response(call: &Call, node_id: &str, committed: &Committed) -> ReportHealthRe
 fn evaluate_driver(call: &Call, request: &mut ReportHealthRequest) {
     let fleet = call.api.store.view().fleet;
     if let Some(node) = fleet.node(&request.node_id) {
-        let now = LogTime::from_ms(call.api.store.log_time_ms());
+        let now = call.api.store.log_time();
         gpu_driver::evaluate(&fleet, node, &mut request.results, now);
     }
 }
@@ -112,7 +111,7 @@ async fn evaluate(
     let Some(node) = fleet.node(&request.node_id) else {
         return Err(unknown_node(&request.node_id));
     };
-    let (now, request_id) = (LogTime::from_ms(store.log_time_ms()), &call.context.request_id);
+    let (now, request_id) = (store.log_time(), &call.context.request_id);
     let evaluated = call
         .api
         .health_evaluator

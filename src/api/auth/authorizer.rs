@@ -3,7 +3,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, header, request::Parts, uri::Authority};
 use navarch_connect::{CallAuthorizer, listener::ClientAddress};
-use navarch_fleet::{FleetState, LogTime, role_word};
+use navarch_fleet::{FleetState, role_word};
 use navarch_provider::join_key::{JoinKey, PROOF_PREFIX};
 use secrecy::{ExposeSecret as _, SecretString};
 use subtle::ConstantTimeEq as _;
@@ -245,7 +245,7 @@ impl TokenAuthorizer {
         {
             return Ok(Principal::local(replica));
         }
-        let now = LogTime::from_ms(self.api.store.log_time_ms());
+        let now = self.api.store.log_time();
         self.look_up(|fleet| Principal::named(named, fleet, now))
     }
 

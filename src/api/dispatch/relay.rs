@@ -6,7 +6,6 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use navarch_cluster::{RelayHandler, ReplicaId};
-use navarch_fleet::LogTime;
 use navarch_proto::{
     frame,
     peer::{Effect, RelayedAnswer, RelayedCall},
@@ -165,7 +164,7 @@ async fn record_administration(
 /// Returns the principal that the forwarding replica authenticated. Fails if its token is no longer
 /// valid.
 fn principal(api: &Api, call: &RelayedCall) -> Result<Principal, Status> {
-    let fleet = || (api.store.view().fleet, LogTime::from_ms(api.store.log_time_ms()));
+    let fleet = || (api.store.view().fleet, api.store.log_time());
     let principal = Principal::relayed(&call.principal, fleet);
     principal.map(|principal| principal.by_old_secret(call.by_old_secret)).ok_or_else(|| {
         Status::unauthenticated(format!(

@@ -47,7 +47,7 @@ impl PoolHistory {
         pool: &str,
     ) -> Vec<Option<Sample>> {
         let (fleet, current) = (store.view().fleet, store.clock().wall_ms() / INTERVAL_MS);
-        let time = LogTime::from_ms(store.log_time_ms());
+        let time = store.log_time();
         let now = fleet.pool(pool).map(|pool| sample(&fleet, liveness, pool, time));
         let pools = self.lock();
         let earlier = |ago| pools.get(pool)?.get(&current.checked_sub(ago)?).copied();
@@ -72,8 +72,7 @@ impl PoolHistory {
                 .sleep(Duration::from_millis(INTERVAL_MS - store.clock().wall_ms() % INTERVAL_MS))
                 .await;
             gpus.forget_gone(&store.view().fleet);
-            let (now, interval) =
-                (LogTime::from_ms(store.log_time_ms()), store.clock().wall_ms() / INTERVAL_MS);
+            let (now, interval) = (store.log_time(), store.clock().wall_ms() / INTERVAL_MS);
             let samples = self.take(&store.view().fleet, liveness, now, interval);
             if let Some(file) = file.clone().filter(|_| !samples.is_empty())
                 && let Ok(saved) = spawner.on_thread("pool-history", move || save(&file, &samples))

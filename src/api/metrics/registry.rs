@@ -79,14 +79,9 @@ pub(crate) fn expose(api: &Api) -> String {
             api.auth.settings.get().is_some_and(|security| security.metrics_anonymous);
         fleet_series(&mut registry, &view, !is_anonymous);
         pool_series(&mut registry, &view);
-        breaker_series(&mut registry, &view, LogTime::from_ms(api.store.log_time_ms()));
+        breaker_series(&mut registry, &view, api.store.log_time());
         controller_series(&mut registry, api);
-        fleet_series::of_fleet(
-            &mut registry,
-            api,
-            &view,
-            LogTime::from_ms(api.store.log_time_ms()),
-        );
+        fleet_series::of_fleet(&mut registry, api, &view, api.store.log_time());
     }
     let mut text = String::new();
     // Writing to a string cannot fail.

@@ -56,7 +56,7 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
         fleet.nodes().filter(|node| !node.is_gone() && api.liveness.of(node.number).seen_ms == 0);
     message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
     message.objections = objections(api);
-    let now = LogTime::from_ms(api.store.log_time_ms());
+    let now = api.store.log_time();
     message.disruptions = fleet.nodes().filter_map(|node| disruption(node, now)).collect();
     let EndAdoptionResponse { terminations, unregistered, silent_nodes, disruptions, .. } =
         &mut message;

@@ -20,7 +20,7 @@ pub(crate) async fn get_costs(
 ) -> Result<Answer<GetCostsResponse>, Status> {
     let by: CostGroup = known_enum("by", request.by)?;
     let view = call.view().await?;
-    let now = LogTime::from_ms(call.api.store.log_time_ms());
+    let now = call.api.store.log_time();
     let day =
         |at: Option<&prost_types::Timestamp>| at.map(|at| LogTime::from_ms(to_unix_ms(at)).day());
     let days = (

@@ -35,7 +35,7 @@ pub(crate) async fn get_fleet_status(
         _ => String::new(),
     };
     let fleet = &view.fleet;
-    let now = LogTime::from_ms(call.api.store.log_time_ms());
+    let now = call.api.store.log_time();
     let open_breakers: Vec<_> = fleet.breakers_to_show(now).collect();
     let single = call.api.liveness.single_replica_nodes(fleet);
     let pools =

@@ -16,7 +16,7 @@ pub(crate) async fn list_breakers(
     _: ListBreakersRequest,
 ) -> Result<Answer<ListBreakersResponse>, Status> {
     let view = call.view().await?;
-    let now = LogTime::from_ms(call.api.store.log_time_ms());
+    let now = call.api.store.log_time();
     let scope = call.context.principal.scope();
     let keys = view.fleet.all_breakers();
     let keys = keys

@@ -1,4 +1,3 @@
-use navarch_fleet::LogTime;
 use navarch_proto::{
     api::{
         OverrideBreakerRequest, OverrideBreakerResponse, ResetBreakerRequest, ResetBreakerResponse,
@@ -27,7 +26,7 @@ pub(crate) async fn override_breaker(
         breaker_revision: 0,
     };
     let committed = call.propose(Kind::OverrideBreaker(override_request), &author).await?;
-    let now = LogTime::from_ms(call.api.store.log_time_ms());
+    let now = call.api.store.log_time();
     let breaker = Some(call.api.store.view().fleet.breaker_info(&key, now));
     Ok(Answer { message: OverrideBreakerResponse { breaker }, index: committed.index })
 }
@@ -49,7 +48,7 @@ pub(crate) async fn reset_breaker(
         breaker_revision: 0,
     };
     let committed = call.propose(Kind::OverrideBreaker(override_request), &author).await?;
-    let now = LogTime::from_ms(call.api.store.log_time_ms());
+    let now = call.api.store.log_time();
     let breaker = Some(call.api.store.view().fleet.breaker_info(&key, now));
     Ok(Answer { message: ResetBreakerResponse { breaker }, index: committed.index })
 }

@@ -1,5 +1,4 @@
 use bytes::Bytes;
-use navarch_fleet::LogTime;
 use navarch_proto::{
     api::{PausePoolRequest, PausePoolResponse},
     fleet::{PausePool, proposal::Kind},
@@ -18,7 +17,7 @@ pub(crate) async fn pause_pool(
     let author = call.operator_once("PausePool", &request);
     let until_ms = match request.duration_ms {
         0 => 0,
-        duration => LogTime::from_ms(call.api.store.log_time_ms()).plus_ms(duration).as_ms(),
+        duration => call.api.store.log_time().plus_ms(duration).as_ms(),
     };
     let pause = PausePool {
         pool: request.name.clone(),

@@ -21,7 +21,7 @@ use super::{
 };
 
 fn now(store: &FleetStore) -> LogTime {
-    LogTime::from_ms(store.log_time_ms())
+    store.log_time()
 }
 
 /// Returns the nodes that `pool scale --nodes 1` would remove, and its warning.

@@ -36,7 +36,7 @@ impl PageContext {
         let View { fleet, index, .. } = api.store.view();
         let scope = principal.scope();
         let fleet = if scope.is_all() { fleet } else { Arc::new(fleet.within(&scope)) };
-        let now = LogTime::from_ms(api.store.log_time_ms());
+        let now = api.store.log_time();
         Self { api: Arc::clone(api), principal, fleet, index, now, squares: OnceLock::new() }
     }
 

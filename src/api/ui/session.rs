@@ -27,7 +27,7 @@ const CONTEXT: &str = "navarch 2026-12-24 session of a browser";
 /// Authenticates a web UI request by its session cookie. No cookie is needed if authentication is
 /// disabled.
 pub(super) fn admit(gate: &TokenAuthorizer, headers: &HeaderMap) -> Result<Principal, Status> {
-    let now = LogTime::from_ms(gate.api.store.log_time_ms());
+    let now = gate.api.store.log_time();
     if let Some(session) = cookie(headers, SECURE, PLAIN)
         && let Some(principal) = principal(gate, session, now)
     {

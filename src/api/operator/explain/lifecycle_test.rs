@@ -46,7 +46,7 @@ fn fail_check(store: &FleetStore) {
 
 #[track_caller]
 fn assert_explains(store: &FleetStore, parts: &[&str]) {
-    let now = LogTime::from_ms(store.log_time_ms());
+    let now = store.log_time();
     let explained = node::explain(&store.view().fleet, "n", now).unwrap();
     let lines = explained.findings.iter().map(|one| format!("{}: {}", one.topic, one.text));
     let text = [explained.summary].into_iter().chain(lines).collect::<Vec<_>>().join("\n");

@@ -42,7 +42,7 @@ pub(crate) async fn explain(
 ) -> Result<Answer<ExplainResponse>, Status> {
     let view = call.view().await?;
     let (kind, id) = request.subject.split_once('/').unwrap_or_default();
-    let now = LogTime::from_ms(call.api.store.log_time_ms());
+    let now = call.api.store.log_time();
     let fleet = &view.fleet;
     let explained = match kind {
         "pool" => explain_pool(fleet, id, &call.api.autoscalers, &call.api.liveness, now),

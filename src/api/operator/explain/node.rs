@@ -293,7 +293,7 @@ mod tests {
                 ..RecordVerdict::default()
             }));
         }
-        let now = LogTime::from_ms(store.log_time_ms());
+        let now = store.log_time();
         let explained = explain(&store.view().fleet, "n", now).unwrap();
         let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
         let expected = "healthy in its latest report, but marked unhealthy by fatal-xid; the node remains unhealthy until an operator";

@@ -124,7 +124,7 @@ async fn pool_explanation_lists_each_reason_that_blocks_scaling() {
         for kind in kinds {
             accept(&store, kind);
         }
-        let now = LogTime::from_ms(store.log_time_ms());
+        let now = store.log_time();
         let explained =
             explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
                 .unwrap();
@@ -147,7 +147,7 @@ async fn pool_explanation_shows_an_open_circuit_breaker_and_why_it_opened() {
             ..RecordBreaker::default()
         }),
     );
-    let now = LogTime::from_ms(store.log_time_ms());
+    let now = store.log_time();
     let explained =
         explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
             .unwrap();
@@ -174,7 +174,7 @@ async fn pool_explanation_shows_why_the_removal_of_the_pool_has_not_finished() {
         }),
     );
     let explained = || {
-        let now = LogTime::from_ms(store.log_time_ms());
+        let now = store.log_time();
         explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
             .unwrap()
     };
@@ -226,7 +226,7 @@ async fn pool_explanation_recomputes_the_last_scaling_decision_from_its_recorded
     for (cause, expected) in [("steady", true), ("demand", false)] {
         let store = fleet();
         accept(&store, decision(cause, "because", false));
-        let now = LogTime::from_ms(store.log_time_ms());
+        let now = store.log_time();
         let explained =
             explain(&store.view().fleet, "a", &Autoscalers::default(), &Liveness::default(), now)
                 .unwrap();
@@ -285,7 +285,7 @@ async fn pool_explanation_recomputes_a_decision_only_if_its_custom_autoscaler_is
     ] {
         let store = fleet();
         accept(&store, decision("steady", decided, false));
-        let now = LogTime::from_ms(store.log_time_ms());
+        let now = store.log_time();
         let explained =
             explain(&store.view().fleet, "a", &here, &Liveness::default(), now).unwrap();
         assert_eq!(explained.reproduced, expected, "{decided} {here:?}");
@@ -308,14 +308,9 @@ fn explanation_reports_instances_that_drifted_from_the_configuration() {
     accept(&store, launch("i-1"));
     let fleet = store.view().fleet;
     let reported = |fleet: &FleetState| {
-        let explained = explain(
-            fleet,
-            "a",
-            &Autoscalers::default(),
-            &Liveness::default(),
-            LogTime::from_ms(store.log_time_ms()),
-        )
-        .unwrap();
+        let explained =
+            explain(fleet, "a", &Autoscalers::default(), &Liveness::default(), store.log_time())
+                .unwrap();
         let drifted = info_of_a(fleet).drifted;
         let finding = explained.findings.into_iter().find(|one| one.topic == "drift");
         (drifted, finding.map(|one| one.text))
