@@ -230,8 +230,8 @@ fn compared_repair_strategies_get_identical_failures_and_spare_nodes_reduce_job_
     let count = by_hand["jobs"]["failures"].as_f64().unwrap();
     assert!(count >= 5.0, "{compared:#}");
     let waiting = |run| lost(run, "total") - lost(run, "restart") - lost(run, "checkpoint");
-    // With manual repair, each failure stops 64 GPUs for an hour. Each restart takes a tenth of an
-    // hour.
+    // With manual repair, each failure idles the job's 64 GPUs for an hour (64 GPU hours). Each job
+    // restart takes 6 minutes (6.4 GPU hours).
     assert!((waiting(by_hand) / count - 64.0).abs() < 0.2, "{compared:#}");
     for run in [by_hand, replacement, repair, spares] {
         assert_eq!(run["jobs"]["failures"], by_hand["jobs"]["failures"]);
@@ -323,7 +323,8 @@ fn fault_trace_replay_gives_every_repair_strategy_the_same_failures_and_detectio
     }
     let waiting = |run| ["decision", "purchase_or_repair", "boot"].map(|cause| hours(run, cause));
     let waiting = |run| waiting(run).iter().sum::<f64>();
-    // The fault without a duration needs no repair, and each of the other four takes an hour.
+    // Manual repair takes an hour for each of four outages. The trace's fifth outage ends
+    // immediately and needs no repair.
     assert!((waiting(by_hand) - 4.0).abs() < 0.1, "{compared:#}");
     assert!(waiting(replacement).max(waiting(repair)) < 1.5, "{compared:#}");
     assert!(waiting(spares) < 0.05, "{compared:#}");
@@ -337,7 +338,8 @@ fn simulated_jobs_without_a_spare_host_wait_for_hardware_under_every_repair_stra
     let runs = compared["runs"].as_array().unwrap();
     assert_eq!(runs.len(), 3, "{compared:#}");
     for run in runs {
-        // The two outages that need new hardware last 24 and 12 hours.
+        // The job waits about 36 hours: two outages in the trace need new hardware, which takes 24
+        // and 12 hours.
         let hours = lost(run, "purchase_or_repair") / 128.0;
         assert!((35.9..37.5).contains(&hours), "{compared:#}");
     }

@@ -66,7 +66,7 @@ impl FleetState {
                 false => closed.key == *key,
             }
         };
-        // If two backoffs end at the same time, the one for exactly this offering is returned.
+        // The backoff that ends last wins. A tie goes to the one for exactly the requested region.
         let rank = |(closed, backoff): &(&Offering, Backoff)| (backoff.until, closed.key == *key);
         self.offering_backoffs().filter(applies).max_by_key(rank)
     }

@@ -22,7 +22,7 @@ const NVLINK_PREFIX: &str = "nvlink:";
 named_enum! {
     /// The source of a node's network location, in order of precedence.
     LocationSource {
-        /// The agent's flags.
+        /// The agent's command-line flags.
         Agent = "agent",
         /// The provider's API or configuration.
         Provider = "provider",

@@ -39,7 +39,7 @@ pub enum ApplyFault {
     UnknownFormat {
         /// The entry's log index.
         index: u64,
-        /// The entry's envelope format.
+        /// The format version of the log entry.
         format: u32,
         /// The log entry format that this build supports.
         known: u32,

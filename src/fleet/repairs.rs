@@ -278,7 +278,7 @@ fn step(node: &Node, by_operator: bool) -> Option<RepairStep> {
         SchedulingState::Cordoned if by_operator || node.spare_since.is_some() => {
             Some(RepairStep::Due)
         }
-        // No repair starts on a node that is out of service for an unrelated reason.
+        // No repair starts on a node taken out of service for a reason other than its health.
         SchedulingState::Cordoned | SchedulingState::Draining(_) | SchedulingState::Terminated => {
             None
         }

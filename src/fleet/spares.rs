@@ -133,7 +133,7 @@ impl FleetState {
         {
             return None;
         }
-        // An instance and its replacement must stay in one pool, so neither is exchanged.
+        // An instance and its replacement must stay in one pool, so neither is traded for a spare.
         let is_alone = |one: &&Arc<Instance>| {
             let replaced = one.replaces.as_ref().and_then(|id| self.instance(id.as_str()));
             !one.is_being_replaced() && replaced.is_none_or(|old| !old.is_being_replaced())

@@ -38,7 +38,7 @@ const EXPIRED_PER_INSERT: usize = 4;
 pub struct Session {
     /// The log index of the session's opening entry, or 0 if no session was ever opened.
     pub id: SessionId,
-    /// The replica that leads.
+    /// The name of the leader replica.
     pub replica: Arc<str>,
     /// Distinguishes process starts of the same replica.
     pub boot_id: Arc<str>,

@@ -138,8 +138,8 @@ async fn bench_command_reports_the_same_request_counts_as_the_server_received() 
     assert_eq!((&writes["failed"], &writes["errors"]), (&0.into(), &serde_json::json!({})));
     assert!(writes["latency_ms"]["p99"].as_f64().unwrap() > 0.0);
 
-    // The mock server ignores duplicate heartbeats. With an odd number of nodes, the benchmark
-    // sends different metrics in each of a node's ten heartbeats, so all are counted.
+    // The mock server counts only distinct heartbeats. The node count is odd, because the benchmark
+    // then generates different metrics for each of a node's ten heartbeats.
     let line = "bench heartbeats --nodes 25 --interval 100ms --duration 1s -o json";
     let heartbeats = mock.json(line).await;
     assert_eq!((heartbeats["ok"].as_u64(), heartbeats["clients"].as_u64()), (Some(250), Some(25)));

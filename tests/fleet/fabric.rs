@@ -127,7 +127,7 @@ fn operator_started_health_check_sweep_cancels_a_scheduled_sweep_and_uncordons_i
     };
     let sweep_id = fleet.accept(start(SweepTrigger::Weekly)).sweep_id;
     let run = CheckRun { round: 1, node_ids: node_ids.clone(), ..Default::default() };
-    // The second check run is dropped, because the first run already uses the same nodes.
+    // Two health check runs are requested for the same nodes, so the second is dropped.
     fleet.accept(Kind::AdvanceSweep(AdvanceSweep {
         sweep_id,
         prepare: vec![run; 2],

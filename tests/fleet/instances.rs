@@ -131,7 +131,8 @@ fn node_with_a_wrong_instance_label_is_unlinked_once_the_provider_returns_the_ma
         fleet.kinds_since(before),
         ["instance-bought", "node-unjoined", "node-joined", "instance-running"]
     );
-    // A node's instance label is ignored once that instance is known to have a different machine.
+    // A node whose label names an instance is not linked to it if the provider has already reported
+    // another machine for that instance.
     fleet.accept(register(node_request("stranger", &labels), ""));
     assert_eq!(instance_of(&fleet, "stranger"), None);
     fleet.check_indexes();

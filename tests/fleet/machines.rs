@@ -155,8 +155,8 @@ fn node_that_reports_another_nodes_gpu_uuid_cannot_get_that_gpu_quarantined() {
     assert_eq!(fleet.state.given_up_gpus().count(), 0);
     fleet.check_indexes();
 
-    // Once the node that falsely reported the GPU is terminated, reports from the GPU's real node
-    // count, even after the GPU moves.
+    // After the node that falsely claimed the GPU's UUID is terminated, incidents are recorded
+    // under that UUID again, including the GPU's move to another node.
     fleet.accept(terminate("i2"));
     fleet.accept(gone("i2"));
     report_gpu_fault(&mut fleet, "z-victim");

@@ -154,8 +154,8 @@ fn unchanged_health_report_emits_no_event() {
     let applied = fleet.apply(record_verdict(HealthStatus::Healthy, HealthStatus::Healthy));
     assert!(applied.events.is_empty());
     assert_eq!(fleet.state.node("n").unwrap().revision, revision);
-    // After an unhealthy event, each later report counts as unhealthy, but repeats add nothing to
-    // the event log.
+    // After a health event marks the node unhealthy, even passing reports increment
+    // `unhealthy_reports`. Repeated reports add nothing to the event log.
     fleet.accept(record_verdict(HealthStatus::Unknown, HealthStatus::Unhealthy));
     fleet.accept(record_verdict(HealthStatus::Healthy, HealthStatus::Unknown));
     let applied = fleet.apply(record_verdict(HealthStatus::Healthy, HealthStatus::Unknown));

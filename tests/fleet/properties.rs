@@ -60,7 +60,7 @@ fn check_retirement(state: &FleetState) {
     };
     for instance in state.instances().filter(expected) {
         assert!(state.provider_spec(instance.provider.as_str()).is_some(), "{instance:?}");
-        // An orphan's pool comes from its label and need not be configured.
+        // An orphaned machine's label may name a pool that is not in the configuration.
         let is_orphan = instance.id.as_str().starts_with('o');
         assert!(is_orphan || state.pool(instance.pool.as_str()).is_some(), "{instance:?}");
     }

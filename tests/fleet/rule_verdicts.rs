@@ -96,8 +96,8 @@ fn clearing_a_health_rule_cancels_its_drains_but_keeps_operator_cordons_and_drai
     fleet.accept(cordon("n0"));
     fleet.accept(drain("n1", true));
     fleet.accept(drain("n2", false));
-    // An operator's cordon remains after a later drain that an unhealthy verdict started, even if
-    // that drain finished.
+    // An operator cordons `n4` before it is drained as unhealthy, so clearing the unhealthy verdict
+    // must leave it cordoned.
     for step in [cordon("n4"), drain("n4", true), drained("n4")] {
         fleet.accept(step);
     }

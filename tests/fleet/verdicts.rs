@@ -60,8 +60,8 @@ fn node_health_event_history_ignores_duplicates_and_rejects_stale_updates() {
     assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen - 1))), RejectionCode::Stale);
     fleet.accept(Kind::RecordVerdict(at_revision(seen)));
     assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen))), RejectionCode::Stale);
-    // A verdict from rules that did not query the event history has no history revision, so a
-    // change to the history cannot make it stale.
+    // A health verdict that does not depend on the node's event history is accepted even though
+    // that history has changed.
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(5)])));
     // A report with no new events leaves the revision of the node's event history unchanged.
     let seen = fleet.state.history("n").unwrap().revision;

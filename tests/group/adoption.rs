@@ -102,8 +102,8 @@ impl Rig {
         let account = Arc::new(Mutex::new(Account { denied_tag: "none", ..Account::default() }));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        // The same server exposes one machine through the HTTP provider protocol, which does not
-        // support tagging.
+        // The mock EC2 server also acts as an HTTP provider with one machine, to test a provider
+        // that cannot tag machines.
         let plain = || async { r#"{"id": "own", "state": "running"}"# };
         let router = Router::new()
             .route("/", post(ec2))

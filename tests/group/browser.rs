@@ -56,8 +56,8 @@ async fn server_sent_event_stream_resumes_on_another_replica() {
     let (next, event) = until_event(host, &url(1), Some(seen), "node-registered").await;
     assert!(next > seen && event.contains(r#""subject":"node/second""#), "{event}");
 
-    // A client can request an index beyond the end of the event log after the group is restored
-    // from a backup.
+    // An index beyond the end of the event log is rejected. A client may have such an index after
+    // the group is restored from a backup.
     let beyond = format!("http://{}/v1/events?since={}", group.address(2), next + 1_000);
     let refused = browser().get(beyond).send().await.unwrap();
     assert!(refused.status().is_client_error(), "{}", refused.status());

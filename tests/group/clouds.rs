@@ -71,8 +71,8 @@ async fn pool_scales_up_replaces_and_scales_down_on_lambda_aws_and_gcp() {
             .await
             .unwrap();
         };
-        // The command is retried because a new group enables features beyond 0.1.0 only after a
-        // short delay.
+        // `pool scale` is retried, because a new replica group takes a moment to raise its feature
+        // level.
         until(&turn.host, "the pool", LIMIT, || async {
             let scaled = cli_output(&addresses, "pool scale a --nodes 4").await;
             if scaled.starts_with("0 ") { Ok(()) } else { Err(scaled) }
@@ -118,8 +118,8 @@ async fn spare_node_replaces_a_host_under_repair_across_leader_failover() {
         let active = cli_output(&addresses, "list --status active -o name").await;
         let machines = running(&client, "a").await;
         let broken = machines.iter().find(|one| active.contains(&one.provider_ref)).unwrap();
-        // The fake cloud's `breaks` fault keeps the host repair from finishing before a spare node
-        // is needed.
+        // The machine is killed with the fake cloud's `breaks` fault, so that its host repair does
+        // not finish before the pool has to activate its spare node.
         kill(&turn.host, &group, broken, "breaks").await;
         wait("events --since 0", "spare-activated").await;
         wait("cost", "1 activated").await;

@@ -144,8 +144,8 @@ fn assert_launched_once(folder: &Path) -> usize {
 #[tokio::test]
 async fn real_time_simulation_passes_despite_a_leader_kill_and_cleans_up_afterward() {
     let turn = Turn::take().await;
-    // The configuration sets only the heartbeat interval, so the simulation treats the replica
-    // group as unused and may run on it.
+    // A real-time simulation runs only on an unused replica group, so the configuration has no
+    // pools or providers.
     let fleet =
         FleetFile { server: vec!["heartbeat_interval: 24h".to_owned()], sections: String::new() };
     let options = GroupOptions { fleet, ..group() };

@@ -73,8 +73,8 @@ async fn stopped_former_leader_is_shown_as_unreachable_by_every_running_replica(
     });
     reported.await.unwrap();
 
-    // After this restart, the new leader has had no contact with the stopped replica or with an
-    // earlier leader.
+    // The running replicas are restarted, so that the next leader has no record of when the stopped
+    // replica was last seen.
     for &index in &running {
         group.kill(index).await.unwrap();
     }
@@ -166,8 +166,8 @@ async fn reported_time_without_a_leader_is_counted_from_when_the_leader_lost_its
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, group()).await.unwrap();
-    // The replica stays leader for a while, so that the test fails if the displayed seconds without
-    // a leader wrongly include that period.
+    // The group first runs with a leader for 3 s, which the reported time without a leader must not
+    // include.
     host.clock.sleep(std::time::Duration::from_secs(3)).await;
     let leader = group.leader(LIMIT).await.unwrap();
     let killed_at = host.clock.now();

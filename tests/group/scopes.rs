@@ -136,7 +136,8 @@ async fn pool_scoped_token_gets_the_same_errors_for_other_pools_as_for_nonexiste
                 let (code, response) = connect_call(&http, server, &token, &path, body).await;
                 let (same, unknown_response) =
                     connect_call(&http, server, &token, &path, &strange).await;
-                // Successful responses are only checked for leaks, because their order may vary.
+                // A successful response must not name anything outside the token's pools. Only
+                // errors are compared in full, because the order of results may vary.
                 match code {
                     200 => assert!(
                         names.iter().all(|name| !response.contains(name)),

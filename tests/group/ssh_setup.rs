@@ -47,7 +47,8 @@ impl Machines {
         let ports = free_ports(2).unwrap();
         let config = folder.path().join("sshd_config");
         fs::write(&config, sshd_config(folder.path(), ports[0])).unwrap();
-        // An unpacked sshd needs the libraries that were unpacked with it.
+        // An sshd that `tests/peers/install.sh` unpacked needs the libraries in its own directory
+        // tree.
         let libraries = program.parent().and_then(Path::parent).unwrap();
         let libraries = libraries.join("lib").join(format!("{}-linux-gnu", std::env::consts::ARCH));
         let variable = format!("LD_LIBRARY_PATH={}", libraries.display());

@@ -56,8 +56,8 @@ async fn web_ui_groups_nodes_by_topology_and_shows_a_failing_rack_as_one_problem
     let (_, text) = run(address, "get node a0");
     assert!(text.contains("spine/leaf-a (source: agent)") && text.contains("rack-a ("), "{text}");
 
-    // Too few nodes under the `spine` switch fail to open its circuit breaker. Node `c0` is outside
-    // the failing rack.
+    // All four nodes of one rack fail, as does `c0` outside the rack. That is not enough to open
+    // the circuit breaker of the `spine` switch.
     for node in ["a0", "a1", "a2", "a3", "c0"] {
         report(&client, node, api::HealthStatus::Unhealthy).await;
     }

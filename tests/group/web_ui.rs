@@ -105,7 +105,7 @@ async fn web_ui_uncordon_requires_confirmation_of_every_active_fault() {
     assert!(code == 200 && page.contains("<bdi>fatal-xid</bdi>) was cleared by"), "{code}: {page}");
     assert_eq!(status(&client).await, api::NodeStatus::Active);
 
-    // The same fault occurs again, and the earlier confirmation does not cover it.
+    // When the same GPU fault recurs, resubmitting the earlier uncordon confirmation is rejected.
     report_xid(&client, 79).await;
     assert_eq!(post(&follower, &confirmed(&second)).await.0, 409);
 }

@@ -122,8 +122,8 @@ async fn every_replica_returns_documented_errors_and_honors_deadlines() {
     // error.
     let leader = group.leader(LIMIT).await.unwrap();
     let alone = (leader + 1) % group.len();
-    // The leader is killed last. Otherwise, the survivor could be elected, and a leader without a
-    // quorum fails calls early.
+    // The follower is killed before the leader, so that the remaining replica cannot be elected. As
+    // a leader without a quorum, it would fail calls before their deadline.
     for other in [(leader + 2) % group.len(), leader] {
         group.kill(other).await.unwrap();
     }

@@ -31,8 +31,8 @@ impl CloudApiFault {
             FaultKind::SuccessThenTimeout => &["POST", "DELETE"],
             FaultKind::DelayedCommit | FaultKind::NoCapacity => &["POST"],
             FaultKind::StaleList => &["GET"],
-            // The injected 404 response affects only requests for a single instance. GET is not
-            // listed as affected, because a GET could also be a request for all instances.
+            // A GET request does not prove that the 404 fault took effect: it may have listed all
+            // instances, and the fault affects only requests for a single instance.
             FaultKind::Spurious404 => &["DELETE"],
             FaultKind::RateLimited
             | FaultKind::ErrorBefore

@@ -34,7 +34,7 @@ pub(super) enum PartitionScope {
     Cloud,
     /// All links between replicas.
     Replicas,
-    /// All links.
+    /// All network links.
     Everywhere,
 }
 
@@ -60,8 +60,7 @@ impl PartitionScope {
                 both_ways(&one, &endpoints)
             }
             Self::LeaderInMinority => {
-                // The minority side of the partition includes the leader, so it needs one follower
-                // fewer than its size.
+                // The leader is cut off together with as many followers as still form a minority.
                 let further = ((count - 1) / 2).saturating_sub(1);
                 let (with, against) = rest.split_at(further);
                 let minority: Vec<_> = one.iter().chain(with).copied().collect();

@@ -139,8 +139,7 @@ fn registers(recorder: &Recorder) -> (u64, BTreeSet<String>) {
     let events = recorder.events();
     let calls = PastCall::all(&events);
     let node = |call: &PastCall<'_>| match call.operation {
-        // Register keys that contain a space are skipped, because they name pool settings, not
-        // nodes.
+        // Only writes to nodes are collected. A key that contains a space names a pool setting.
         Operation::Write { key, .. } if !key.contains(' ') => Some(key.clone()),
         _ => None,
     };

@@ -28,8 +28,8 @@ pub struct Group {
     pub(super) host: Host,
     pub(super) options: GroupOptions,
     directory: Directory,
-    /// Two ports for each possible replica and one for the fake cloud, followed by the same number
-    /// of ports for their proxies.
+    /// The reserved TCP ports: an API port and a peer port for each of `MAX_REPLICAS` replicas,
+    /// then the fake cloud's port. The second half has a fault injection proxy port for each.
     pub(super) ports: Vec<u16>,
     pub(super) members: Vec<Member>,
     cloud: Option<Process>,

@@ -292,8 +292,8 @@ mod tests {
             let ups = process.log_tail().matches("up").count();
             std::future::ready(if ups == 2 { Ok(()) } else { Err(ups.to_string()) })
         });
-        // The wait for a second `up` in the log may time out, because the process may have been
-        // paused and killed before it printed the first.
+        // The test process prints `up` on each start. A timeout is ignored, because the first run
+        // may have been paused and killed before it printed anything.
         drop(host.clock.timeout(Duration::from_millis(300), up).await);
         let ended = process.terminate(&host, Duration::from_secs(10)).await.unwrap();
         assert_eq!(ended, "ended with code 7");

@@ -77,8 +77,8 @@ mod tests {
                 .iter()
                 .any(|one| one.starts_with("registers-linearizable: the history of register k "));
             assert_eq!(stale, expect_violation, "{violations:?}");
-            // The recorded calls never add to or read a set, so the invariants about sets are
-            // reported as inconclusive.
+            // This test's history has only register operations, so invariants that check set
+            // operations, such as `no-phantom`, are reported as inconclusive.
             assert!(violations.contains(&"no-phantom: unknown: nothing to check".to_owned()));
         }
     }

@@ -38,7 +38,7 @@ pub struct RestReport {
     pub unanswered: u64,
     /// The resource usage of each replica.
     pub replicas: Vec<IdleReplica>,
-    /// One message for each election.
+    /// One message for each leader election, because an idle group must not have any.
     pub violations: Vec<String>,
 }
 

@@ -74,8 +74,8 @@ pub(super) async fn wait_for_convergence(
     Ok(Evidence {
         history,
         heartbeats: cloud::heartbeats(host, &cloud).await.map_err(tool_error)?,
-        // Only a scale-down may terminate a node that sends heartbeats. The `healthy-kept`
-        // invariant checks this only during failovers, so the whole run is declared a failover.
+        // The `healthy-kept` invariant (only a scale-down may terminate a node that sends
+        // heartbeats) is checked only within failover windows, so one window spans the whole run.
         failovers: vec![Window { from_ms: 0, until_ms: u64::MAX }],
         terminated: journals.values().flat_map(|events| scaled_down(events)).collect(),
         journals,

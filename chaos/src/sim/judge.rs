@@ -70,8 +70,9 @@ pub(super) struct CheckResults {
 const WORKLOAD: WorkloadOptions = WorkloadOptions {
     writers: 3,
     write_pause: Duration::from_millis(250),
-    // The workload registers no new nodes. Such nodes send no heartbeats, so they would use up the
-    // rate limit on declaring nodes lost and delay the replacement of dead pool nodes.
+    // The test clients must not register nodes, which would have no agent to send heartbeats.
+    // Navarch declares nodes lost at a limited rate, so they would delay the detection of the node
+    // failures that the simulation injects.
     new_nodes: 0,
     read_pause: Duration::from_millis(150),
 };

@@ -177,8 +177,8 @@ impl FleetState {
         check_unique(&node.number, self.nodes.by_number(node.number).is_none())?;
         let next = self.nodes.next_number();
         if node.number.0 >= next {
-            // The snapshot is rejected, because a new node could later get the same number, and one
-            // node's heartbeats would then count for both.
+            // A new node could later be assigned this node's number. Heartbeats are recorded by
+            // node number, so one node's heartbeats would then count for both.
             return Err(RecordError::Other(format!(
                 "node {} has number {}, but the next node number in the header is {next}",
                 node.id, node.number

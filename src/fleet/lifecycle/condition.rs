@@ -40,7 +40,7 @@ named_enum! {
         Notice = "notice",
         /// The list of GPUs in the node's registration, for example if one is missing.
         Inventory = "inventory",
-        /// The workload scheduler. The condition lasts while the scheduler cannot use the node.
+        /// The workload scheduler (Kubernetes or Slurm), for as long as it cannot use the node.
         Scheduler = "scheduler",
         /// The provider's API, which reports when time-limited capacity expires.
         Provider = "provider",
@@ -193,8 +193,8 @@ impl Condition {
     /// Returns whether the condition keeps new work away from the node.
     pub fn holds(&self, settings: &Settings, now: LogTime) -> bool {
         let lead_ms = match self.source {
-            // Time-limited capacity is cordoned only shortly before it expires, because it is paid
-            // for until then and may not even last as long as the configured lead time.
+            // A machine with a fixed end time is cordoned only shortly before that time: it is paid
+            // for until then, and the configured lead time may exceed its whole lifetime.
             ConditionSource::Provider => NEAR_MS,
             _ => settings.interruption_lead_ms.max(NEAR_MS),
         };

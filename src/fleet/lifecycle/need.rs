@@ -139,8 +139,8 @@ impl FleetState {
 
     fn fault_need(&self, node: &Node, now: LogTime) -> Option<Need> {
         let is_confirmed = |fault: &Condition| self.is_confirmed(node, fault, now);
-        // Faulty GPUs are idle until repaired, so a health event starts a repair immediately. Only
-        // a replacement waits until the fault is confirmed.
+        // A health event starts a repair at once, because the faulty GPUs sit idle until then.
+        // Replacing the machine requires the fault to be confirmed first.
         let is_known = |one: &&Condition| one.source == ConditionSource::Event || is_confirmed(one);
         let faults: Vec<&Condition> = node.faults().filter(is_known).collect();
         let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair())?;
@@ -166,7 +166,7 @@ impl FleetState {
             // Scheduler and provider faults need no confirmation: the leader detects them itself,
             // and reports a scheduler fault only after the join timeout.
             ConditionSource::Scheduler | ConditionSource::Provider => true,
-            // A fault that is reported only once is confirmed by any later health reports.
+            // These sources report a fault only once, so later health reports or time confirm it.
             ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => {
                 has_lasted || fault.tried.is_some() || node.health.unhealthy_reports >= reports
             }
@@ -224,8 +224,8 @@ impl FleetState {
             (Step::Preflight | Step::Check, _) => vec![goal],
             _ => vec![Step::Drain, goal, Step::Verify],
         };
-        // A scheduler reports whether a lost node has jobs, so no drain is needed. A webhook can
-        // report that only in response to a drain.
+        // A lost node is drained only if its pool uses a webhook, which reports running jobs only
+        // in response to a drain. A workload scheduler can be queried directly.
         if cause == Cause::Unreachable && !self.has_webhook(node) {
             steps.retain(|step| *step != Step::Drain);
         }

@@ -163,7 +163,7 @@ pub struct FinishedStep {
 /// A sequence of steps that Navarch performs on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The operation's number.
+    /// The operation's numeric ID.
     pub id: OperationId,
     /// The node that the operation acts on.
     pub node_id: NodeId,

@@ -93,10 +93,11 @@ impl FleetState {
         });
         let wants = |operation: &Operation| match operation.cause {
             _ if operation.step() == Some(Step::LaunchReplacement) => true,
-            // An imminent interruption's drain does not wait for the replacement, so the launch may
-            // still be needed during later steps.
+            // When a cloud interruption is imminent, the node is drained without waiting for its
+            // replacement, so the replacement may still have to be launched in a later step.
             Cause::Interruption => operation.goal == Step::Terminate,
-            // No replacement is launched if preflight cannot run: it would get stuck there too.
+            // A node whose repair is blocked gets a replacement. A node whose preflight check is
+            // blocked does not, because the new node would be blocked too.
             Cause::Fault | Cause::Unreachable => {
                 operation.state == OperationState::Blocked
                     && self.offers(node, Step::LaunchReplacement)

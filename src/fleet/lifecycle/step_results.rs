@@ -45,7 +45,7 @@ impl FleetState {
             },
             Step::Drain => drain_result(node, operation, now),
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
-                // If the cloud only withdrew its interruption notice, the step has not succeeded.
+                // The wait succeeds only if the cloud's interruption occurred, not if withdrawn.
                 let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
                 (has_passed || node.registered_at > operation.created_at).then_some(())?;
                 conclude(StepResult::Succeeded, "the cloud's interruption notice has ended")

@@ -65,7 +65,7 @@ impl FleetState {
         if self.spec_of(node).is_none_or(|spec| spec.preflight.is_empty()) {
             Some("the pool no longer has a preflight check")
         } else if instance.rented_from().as_ms() < self.restored_ms && !has_failed {
-            // The machine may have started jobs since the restored snapshot, so skip preflight.
+            // Preflight needs an idle node, but a machine that predates the restore may run jobs.
             Some(
                 "the preflight check was skipped, because the machine was launched before the fleet was restored from a snapshot",
             )
@@ -114,7 +114,7 @@ impl FleetState {
         };
         match own? {
             need if is_open && differs(&need) => Some(Transition::Replan(need)),
-            // A different interruption notice is now the earliest, so the reason is updated.
+            // The operation's reason must describe the node's earliest cloud interruption notice.
             need if need.cause == Cause::Interruption
                 && cut(&need.reason, MAX_REASON_BYTES) != &*operation.reason =>
             {
@@ -134,8 +134,8 @@ impl FleetState {
             && match cause {
                 _ if operation.cause == Cause::Check => true,
                 Cause::Interruption if node.is_interruption_near(&self.settings, now) => true,
-                // A rollout's action is not abandoned halfway, and its verification step evaluates
-                // any faults that it caused.
+                // Once a rollout has begun to change the machine, its operation is not preempted.
+                // The rollout's verification step handles any faults that the change caused.
                 Cause::Interruption if operation.cause == Cause::Planned => !operation.has_acted(),
                 Cause::Fault if operation.cause == Cause::Planned => {
                     !operation.has_acted() && node.faults().any(|fault| !fault.in_maintenance)

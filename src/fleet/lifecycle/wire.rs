@@ -146,8 +146,8 @@ impl FleetState {
         if operation.state == OperationState::Running {
             "waiting".clone_into(&mut info.state);
         }
-        // A lost node is treated as idle here, because `waits_for` already has its scheduler's
-        // report on running jobs.
+        // For a lost node, the check for running jobs is skipped, so that the status message shows
+        // the scheduler's actual report, which is stored in `waits_for`.
         let is_lost = operation.cause == Cause::Unreachable;
         let witness = if is_lost { Witness::Idle } else { Witness::Unspecified };
         (info.message, info.next_at) = match gate.check(node, step, witness) {

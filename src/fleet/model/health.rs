@@ -105,7 +105,7 @@ impl Health {
         next.unhealthy_reports = if counts {
             self.unhealthy_reports.saturating_add(1)
         } else if report.checks == HealthStatus::Unknown {
-            // A report with only events does not show that failed checks have recovered.
+            // A report without health check results does not show that the node has recovered.
             self.unhealthy_reports
         } else {
             0

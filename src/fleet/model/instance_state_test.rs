@@ -28,8 +28,8 @@ fn letter(state: InstanceState, machine: Machine, step: InstanceStep) -> char {
 
 #[test]
 fn instance_transitions_match_the_expected_table() {
-    // Columns: provisioning, pending, running, terminating, terminated, failed with a machine,
-    // failed without.
+    // Each column is an initial state: provisioning, pending, running, terminating, terminated,
+    // failed with a machine, failed without a machine.
     let table = [
         (InstanceStep::Launch, "P===GGG"),
         (InstanceStep::Join, "=R=...."),

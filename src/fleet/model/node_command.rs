@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn node_command_stays_in_the_first_final_state_it_reaches() {
         use CommandState::{Delivered, Expired, Failed, Queued, Succeeded};
-        // Columns: queued, delivered, succeeded, failed, expired.
+        // Each column is an initial state: queued, delivered, succeeded, failed, expired.
         let table = [
             (CommandStep::Deliver, [Delivered, Delivered, Succeeded, Failed, Expired]),
             (CommandStep::HandOut, [Succeeded, Succeeded, Succeeded, Failed, Expired]),

@@ -136,7 +136,7 @@ impl SchedulingState {
         match self {
             Self::Active => Ok(Self::Draining(fresh)),
             Self::Cordoned => Ok(Self::Draining(Drain { cordoned_before: true, ..fresh })),
-            // A drain also requested for a non-health reason continues after recovery.
+            // A node's recovery cancels its drain only if bad health was the drain's sole cause.
             Self::Draining(drain) => Ok(Self::Draining(Drain {
                 deadline,
                 for_verdict: drain.for_verdict && for_verdict,

@@ -37,8 +37,8 @@ fn letter(before: SchedulingState, step: SchedulingStep) -> char {
 
 #[test]
 fn scheduling_state_transitions_match_the_expected_table() {
-    // Columns: active, cordoned, draining, draining (cordoned before), accepted, drained,
-    // terminated, then for a verdict: draining, drained, drained (cordoned before).
+    // Initial state per column: active, cordoned, draining, draining after a cordon, drain
+    // accepted, drained, terminated; then as unhealthy: draining, drained, drained after a cordon.
     let deadline = LogTime::optional(9);
     let drain = |deadline, for_verdict| SchedulingStep::Drain { deadline, for_verdict };
     let table = [

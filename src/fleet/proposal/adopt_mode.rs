@@ -50,8 +50,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::ActivateSpare(_)
         | Kind::SetPoolTarget(_) => RequiredMode::Normal,
         Kind::EndAdoption(_) | Kind::AdoptMachine(_) => RequiredMode::Adopt,
-        // Operator actions are among the proposals that are always allowed. A pool size that is set
-        // in adopt mode (after a restore) takes effect when that mode ends.
+        // These proposals, including operator actions, are allowed even while a restored fleet
+        // awaits review (adopt mode). A new pool size takes effect only after that mode ends.
         Kind::OpenSession(_)
         | Kind::ApplyFleetSpec(_)
         | Kind::BeginAdoption(_)
@@ -98,8 +98,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)
         | Kind::RecordMachineEnd(_)
-        // Operation proposals are allowed in adopt mode, because each step has its own safety
-        // check.
+        // Node operations, such as repairs, may be proposed while a restored fleet awaits review,
+        // because a separate safety check decides whether each step may start.
         | Kind::CreateOperation(_)
         | Kind::AdvanceOperation(_)
         | Kind::RefreshNodes(_)

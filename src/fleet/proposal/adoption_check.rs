@@ -104,9 +104,9 @@ fn target_with_one_more(state: &FleetState, pool: &Pool) -> Result<u32, Refusal>
             counts.occupancy()
         )));
     }
-    // The pool is scaling down. Raising the target would cancel the scale-down, and keeping the
-    // target could make the scale-down remove the adopted machine. Nothing is scaled down in adopt
-    // mode.
+    // Adoption is rejected during a scale-down: raising the target would cancel the scale-down, and
+    // keeping it could terminate the adopted machine. Adopt mode (after a restore) is exempt,
+    // because it suspends scale-downs.
     if counts.size() > state.wanted_size(pool) && state.adoption.is_none() {
         return Err(Refusal::precondition(format!(
             "pool {name} has {} machines, more than its target of {} needs; wait for the scale-down, or raise the target with \

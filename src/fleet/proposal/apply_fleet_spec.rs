@@ -161,7 +161,7 @@ fn changed_pool(
     let revision = pool.revision.next();
     if spec.retiring {
         let reason = Arc::from(format!("{} removed it from the configuration", context.actor));
-        // Starting a pool's removal unpauses the pool. Only a later pause delays the removal.
+        // The pool is unpaused so that its removal can proceed. An operator may pause it again.
         let (target, paused) = (0, false);
         return Arc::new(Pool {
             target,

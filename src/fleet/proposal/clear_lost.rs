@@ -35,8 +35,8 @@ pub(super) fn apply(
         .reason(wording!(state.level(), heartbeat_received()))
         .change("liveness", "lost", "beating");
     context.emit(shared::with_status_change(event, state, &node));
-    // The node's pending replacement is canceled. If the node stays unhealthy, a new replacement is
-    // requested. From feature level 2 on, the node's operation decides.
+    // The node is back, so its pending replacement is canceled, and requested again if the node is
+    // unhealthy. If the node has an operation (feature level 2), that operation decides instead.
     let instance = state.instance_of(&node).filter(|_| node.operation().is_none());
     if let Some(instance) = instance.filter(|one| one.is_being_replaced()).cloned() {
         keep_instance::cancel_replacement(

@@ -31,7 +31,7 @@ pub(super) fn apply(
         return Err(Refusal::invalid(wording!(state.level(), empty_clear_reason())));
     }
     if !proposal.pool.is_empty() && state.nodes.count_in_pool(&proposal.pool) == 0 {
-        // A pool without nodes is looked up, so that an unknown pool name gets its own error.
+        // The pool name matches no node, so return a specific error if the pool does not exist.
         shared::pool(state, &PoolName::new(&proposal.pool)?.to_string())?;
     }
     let decided = state.standing_verdicts(&proposal.rule, &proposal.pool);

@@ -20,7 +20,7 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     let next = match node.administrative {
-        // At level 0, a cordon does not cancel the drain.
+        // From feature level 1 on, cordoning a draining node cancels the drain.
         SchedulingState::Draining(_) if state.level() >= 1 => SchedulingState::Cordoned,
         _ => shared::next_administrative(&node, SchedulingStep::Cordon, state.level())?,
     };

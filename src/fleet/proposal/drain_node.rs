@@ -36,7 +36,7 @@ pub(super) fn apply(
     if let SchedulingState::Draining(drain) = &mut next
         && node.spare_since.is_some()
     {
-        // No operator cordoned the spare, so it must not stay cordoned after its repair.
+        // A spare's cordon is automatic, not an operator's, so it is not restored after the repair.
         drain.cordoned_before = false;
     }
     let command = shared::completed_command(

@@ -152,8 +152,8 @@ pub(super) fn fail(
         record.request_body = Bytes::new();
         record.status_message = stored(reason, MAX_REASON_BYTES);
     });
-    // At feature level 0, the pending replacement of the old instance is canceled only when a
-    // `FailInstance` proposal fails the new instance.
+    // If the failed instance was replacing another, that replacement is canceled. At feature level
+    // 0, only a `FailInstance` proposal cancels it.
     if state.level() > 0 {
         shared::release_replaced(state, context, instance, "its replacement failed");
     }

@@ -42,7 +42,7 @@ pub(super) fn record_failure(
     instance: &Instance,
     reason: &str,
 ) {
-    // An adopted machine's failure does not predict the outcome of a launch.
+    // Adopted machines are not new launches, so their failures do not count as launch failures.
     let pool = state.pools.get(instance.pool.as_str()).filter(|_| !instance.adopted);
     let Some(pool) = pool.map(Arc::clone) else { return };
     let place = instance.launch_place();

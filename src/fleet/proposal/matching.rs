@@ -153,8 +153,8 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         .reason(reason)
         .change("state", instance.state, InstanceState::Running);
     context.emit(event);
-    // An instance that registers in adopt mode counts as adopted, because its machine may have been
-    // running jobs since the snapshot was taken.
+    // If the agent registers while a restored fleet awaits review, the machine may have been
+    // running jobs since the snapshot was taken, so it counts as adopted rather than new.
     let is_adopted = instance.adopted || (state.level() >= 2 && state.adoption.is_some());
     state.instances.update(instance.id.as_str(), |instance| {
         instance.adopted = is_adopted;
@@ -166,8 +166,8 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         state.instances.get(instance.id.as_str()).and_then(|one| one.node_id.clone())
     {
         missing_gpus::check(state, context, &node_id);
-        // The preflight check and the reservation as a spare both cordon the node, on the
-        // assumption that it runs no jobs yet. Adopted machines skip both.
+        // Adopted machines may already run jobs, so they are not cordoned for a preflight check or
+        // set aside as spares.
         if !is_adopted {
             super::record_scheduler_nodes::await_join(state, context, node_id.as_str());
             await_preflight(state, context, &node_id);

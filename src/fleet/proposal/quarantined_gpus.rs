@@ -87,7 +87,7 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
     };
     let Some(uuid) = quarantined(state, node, context.now) else { return };
     if state.repairs_host_of(node) {
-        // A reservation would return the same host again, so request a host repair instead.
+        // A relaunch in reserved capacity would get the same faulty host, so request a host repair.
         let node = Arc::clone(node);
         let reason = wording!(state.level(), faulty_host_returned(&uuid));
         let action = RepairAction::RepairHost.name().to_owned();

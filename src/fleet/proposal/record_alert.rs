@@ -33,8 +33,7 @@ pub(super) fn apply(
                 Event::new(EventKind::AlertResolved, Subject::Text(&alert.subject))
                     .reason(&alert.text),
             );
-            // The notifier removes the alert later, because its firing notification may still be in
-            // flight.
+            // The resolved alert is kept, because its "firing" notification may still be in flight.
             let alert = Alert { over: Some(context.now), ..(*alert).clone() };
             state.alerts.insert(Arc::clone(&alert.key), Arc::new(alert));
         }

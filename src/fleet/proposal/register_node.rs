@@ -118,7 +118,7 @@ struct Registration {
     drops_secret: bool,
     /// Whether the node joins with a pool-scoped token.
     keeps_pool: bool,
-    /// The pool that the agent names.
+    /// The pool that the agent asks to join.
     pool: Option<PoolName>,
     /// The instance that the node runs on.
     instance: Option<Arc<Instance>>,

@@ -92,7 +92,7 @@ fn check_replacement(
     let node = node.ok_or_else(|| {
         Refusal::stale(format!("instance {} no longer needs a replacement", replaced.id))
     })?;
-    // A launch kills no jobs, so the controller's check for running jobs is not repeated here.
+    // Launching a replacement kills no jobs, so the safety check may treat the old node as idle.
     let permit = state.gate(context.now).check(node, Step::LaunchReplacement, Witness::Idle);
     permit.map(drop).map_err(|denial| Refusal::stale(denial.reason))
 }
@@ -176,8 +176,7 @@ fn replaced(
             replaced.id
         )));
     }
-    // The pool already launches a machine to make up for an instance that is not running, so a
-    // replacement would be surplus.
+    // Only running instances get a replacement: the pool makes up for others by normal scale-up.
     if replaced.state != InstanceState::Running {
         return Err(Refusal::stale(format!(
             "instance {} is {}; only a running instance can be replaced",

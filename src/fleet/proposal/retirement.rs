@@ -95,7 +95,7 @@ fn retiring_provider(
             omitted_provider_has_instances(&provider.name, machines)
         )));
     }
-    // A provider with machines in a remaining pool cannot be removed: nothing would drain them.
+    // A provider cannot be removed while a pool that stays configured has machines there.
     if !provider.retiring
         && let Some((pool, used)) = pool_using_provider(state, spec, &provider.name)
     {

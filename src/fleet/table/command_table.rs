@@ -17,7 +17,7 @@ pub(crate) struct CommandTable {
     open: Index<NodeId, (u64, CommandId)>,
     /// Each node's finished commands, by finish time.
     finished: Index<NodeId, (LogTime, u64, CommandId)>,
-    /// Open commands by deadline.
+    /// Unfinished commands, ordered by deadline.
     deadlines: OrdSet<(LogTime, CommandId)>,
     /// Finished commands by finish time.
     ends: OrdSet<(LogTime, CommandId)>,

@@ -13,7 +13,7 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HistoryTable {
     by_node: OrdMap<NodeId, Arc<NodeHistory>>,
-    /// Nodes by their oldest event.
+    /// Node IDs, ordered by the time of each node's oldest health event.
     by_oldest: OrdSet<(LogTime, NodeId)>,
     events: usize,
     displaced: u64,
@@ -56,8 +56,8 @@ impl HistoryTable {
             }
             history.drop_expired(event.at);
             if self.events + history.events().len() >= MAX_HISTORY {
-                // At the fleet-wide limit, a node evicts only its own events, so a noisy node
-                // cannot affect others.
+                // When the fleet's health event history is full, a node's new event evicts only
+                // that node's oldest event, so a noisy node cannot erase other nodes' history.
                 self.displaced += 1;
                 if history.events().is_empty() {
                     continue;

@@ -31,8 +31,8 @@ texts! {
     adopt_mode_ended(count) => "{count} machines were adopted";
 
     not_superseded =>
-        "the other replica group was not restored from a snapshot later than this group, so \
-         it does not supersede this group";
+        "this replica group keeps managing the fleet: only a group that was restored from a \
+         snapshot more recently can take over";
 
     level_is_not_next(current, next, level) =>
         "the group is at feature level {current}; it can be raised only to level {next}, not to \

@@ -4,8 +4,8 @@ use crate::limits::{MAX_ALERTS, MAX_BREAKERS};
 
 texts! {
     faulty_host_returned(uuid) =>
-        "the host of GPU {uuid} was released as faulty within the last 7 days, and the provider \
-         has allocated it again";
+        "the provider allocated a known faulty host: a machine with the same GPU ({uuid}) was \
+         released as faulty within the last 7 days";
 
     gpu_is_quarantined(uuid) =>
         "GPU {uuid} is quarantined because its previous machine failed within the last 7 days; \
@@ -15,8 +15,8 @@ texts! {
         "GPU {uuid:?} is not quarantined; `navarch gpu list` shows the quarantined GPUs";
 
     unspecified_alert_step =>
-        "the alert update names no change; specify whether the alert is firing, is resolved, or \
-         was sent";
+        "the request to update an alert has no new state; specify that the alert is firing, that \
+         it is resolved, or that its notification was sent";
 
     empty_rule =>
         "the rule is empty; specify the health rule or check whose unhealthy verdicts to clear";

@@ -63,7 +63,8 @@ texts! {
     machine_launched_late =>
         "the instance's machine was launched after the instance had failed or terminated";
 
-    node_is_not_the_machine => "the provider reported a different machine for the instance";
+    node_is_not_the_machine =>
+        "the node is not the machine that the provider launched for the instance";
 
     termination_verb => "be recorded as terminated";
 

@@ -14,9 +14,9 @@ texts! {
          being removed";
 
     provider_endpoint_changed(provider, machines, before, after) =>
-        "provider {provider} has {machines} instances at {before}, which could not be found or \
-         terminated at {after}; add the new cloud as a provider with a different name, or apply \
-         with --force if it is the same cloud at a new address";
+        "provider {provider} has {machines} instances at {before}, and changing it to {after} \
+         would leave Navarch unable to find or terminate them; add the new cloud as a provider \
+         with a different name, or apply with --force if it is the same cloud at a new address";
 
     retiring_pool_has_instances(name, occupancy) =>
         "pool {name} has {occupancy} instances; it is removed after they have terminated";

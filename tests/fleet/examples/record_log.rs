@@ -80,8 +80,8 @@ fn main() {
             log.keep(fleet, &envelope, &applied);
         }
     }
-    // This entry comes last, because a replica group that another group has taken over from rejects
-    // most proposals.
+    // `StandDown` hands the fleet to another replica group. It must be the last log entry, because
+    // most proposals are rejected afterwards.
     log.accept(Kind::StandDown(StandDown {
         restored_ms: log.fleet.now_ms + 1,
         machine: "m".to_owned(),
@@ -206,7 +206,7 @@ fn spares() -> Vec<Kind> {
     let scale = |target| Kind::ScalePool(ScalePool { pool: pool(), target, ..Default::default() });
     let mut kinds = vec![Kind::SetLevel(SetLevel { level: 1 }), apply_spec(with_spare), scale(2)];
     for (instance, node) in [("s0", "m0"), ("s1", "m1")] {
-        // The default test GPUs are already quarantined at this point.
+        // The node registers without GPUs, because earlier entries quarantined the default ones.
         let request = RegisterNodeRequest { gpus: Vec::new(), ..node_request(node, &[]) };
         kinds.extend([
             launch_request(instance, "a"),

@@ -69,7 +69,7 @@ pub(super) enum Load {
     /// Only the single write that measures downtime is sent. For a graceful leadership transfer,
     /// one closed-loop writer runs so that the gap between acknowledgments can be measured.
     Idle,
-    /// Many closed-loop writers.
+    /// Many clients write, each sending its next write as soon as the previous one returns.
     Loaded,
 }
 

@@ -52,8 +52,8 @@ impl Tally {
             return None;
         }
         let dips: Vec<_> = self.samples.iter().filter_map(|sample| sample.dip).collect();
-        // The recovery time statistics exclude faults after which throughput did not recover. Their
-        // sample count shows how many faults remain.
+        // Trials in which throughput never recovered have no recovery time, so these statistics may
+        // have fewer samples than there were trials.
         let recovery = self.spread(|sample| sample.dip?.recovered);
         let mut lowest: Vec<_> = dips.iter().map(|dip| dip.lowest_percent).collect();
         lowest.sort_unstable();

@@ -217,8 +217,8 @@ impl Run<'_> {
         self.run_points(options).await?;
         let mut idle = Vec::new();
         for (point, armed_at) in std::mem::take(&mut self.armed) {
-            // Pending crashes are canceled by removing their marker files. If a file is already
-            // gone, a leader has removed it and is about to crash.
+            // Each injected crash that has not happened yet is canceled by deleting the file that
+            // requests it. If the file is gone, a leader has consumed it and is about to crash.
             if self.points.disarm(&point)? {
                 idle.push(CrashPointResult { point, after_ms: None });
             } else {

@@ -22,7 +22,7 @@ impl Gate<'_> {
         let usage = self.usage_of(node).copied();
         let ahead = Some(rollout.count(MemberState::InProgress) + self.turns);
         let load = self.load_of(rollout);
-        // A node that is being retried is already out of service, cordoned by this rollout.
+        // The cordon that this rollout set when it failed on the node must not block the retry.
         let is_retry = rollout.member(node.id.as_str()).is_some_and(|one| node.is_held_for(one));
         let mut own = load.clone();
         own.others.retain(|id| *id != node.id);
@@ -68,7 +68,7 @@ impl Request<'_> {
         };
         let at_limit = || format!("max-unavailable is {limit}, with {}{remedy}", load.describe());
         if rollout.state != RolloutState::Running {
-            // Once the rollout's program has run, the reboot follows even after a pause or cancel.
+            // A paused or canceled rollout still finishes a node that it has begun to change.
             let reason = format!("rollout {id} is {}", rollout.state);
             return (!self.operation.has_acted()).then_some(reason);
         }

@@ -82,7 +82,7 @@ impl Request<'_> {
     }
 
     fn observe(&self) -> Option<Objection> {
-        // The provider of a node without an instance is unknown, so check all in its pool.
+        // If the node's provider is unknown, any observe-only provider of its pool blocks repairs.
         let pool = || self.fleet.spec_of(self.node).filter(|_| self.cause() == Cause::Fault);
         let denial = match self.fleet.instance_of(self.node) {
             Some(instance) => observed(self.fleet, instance.provider.as_str())?,
@@ -102,8 +102,8 @@ impl Request<'_> {
         let Self { fleet, node, now, .. } = *self;
         let until = match self.cause() {
             Cause::Operator => return None,
-            // For a cloud interruption, maintenance blocks only the termination step, and only
-            // until the time at which the cloud reclaims the machine anyway.
+            // If the cloud is about to reclaim a node that is in maintenance, the node is still
+            // drained, but is not terminated before the announced interruption time.
             Cause::Interruption if self.step != Step::Terminate => return None,
             Cause::Interruption => Some(self.notice()?.interrupts_at().filter(|at| now < *at)?),
             Cause::ScaleDown if !fleet.is_protected_from_scale_down(node, now) => return None,
@@ -177,7 +177,7 @@ impl Request<'_> {
     fn budget(&self) -> Option<Objection> {
         let usage = self.usage.filter(|_| !self.fleet.has_begun(self.node, self.operation))?;
         let at_once = match self.cause() {
-            // Rollouts skip the hourly replacement limit, or they would take ten hours by default.
+            // Rollouts ignore the hourly replacement limit: at its default, they would take 10 h.
             Cause::Planned => {
                 let is_turn = self.planned?.ahead.is_some();
                 let reason = "the pool's disruption budget is used up by machines that are out of \
@@ -215,8 +215,8 @@ impl Request<'_> {
                     || (self.witness != Witness::Idle && self.fleet.has_scheduler(self.node)),
                 "the scheduler has not confirmed that the node has no work",
             ),
-            // Removing a surplus machine or a failed new one is not urgent, so it waits for any
-            // jobs that have just started there.
+            // Terminating a surplus machine, or a new one that never became ready, is not urgent,
+            // so it waits while the scheduler reports jobs on the node.
             Cause::ScaleDown | Cause::Preflight | Cause::NotJoined => objection(
                 self.witness == Witness::Busy && self.step.ends_work(),
                 "the scheduler reports work on the node",

@@ -45,8 +45,8 @@ impl Usage {
             let percent = percent.filter(|percent| *percent > 0).unwrap_or(default);
             ((target as usize + standalone) * percent as usize / 100).max(1)
         };
-        // A machine that is terminated before its replacement runs is both terminating and missing.
-        // The larger count is used, so that the machine is counted once.
+        // A machine that is terminating before its replacement runs also leaves the pool below its
+        // target. Taking the larger of the two counts, not their sum, counts the machine once.
         let missing = counts.provisioning
             + counts.pending_registration
             + target.saturating_sub(counts.size());

@@ -78,7 +78,7 @@ impl FleetState {
 
     fn add_load(&self, rollout: &Rollout, pool: Option<&PoolName>, load: &mut RolloutLoad) {
         let counts = |id: &NodeId| pool.is_some() || rollout.member(id.as_str()).is_some();
-        // Tracks the nodes and missing machines counted as in progress, to avoid double counting.
+        // Nodes and missing machines counted as in progress must not also count as unavailable.
         let (mut counted, mut counted_missing) = (BTreeSet::new(), 0);
         for (id, member) in self.members_in_progress(pool).filter(|(id, _)| counts(id)) {
             let successor = member.successor.as_ref().and_then(|id| self.instance(id.as_str()));

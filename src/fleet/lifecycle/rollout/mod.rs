@@ -101,7 +101,7 @@ pub struct Member {
 /// One action, such as a reboot, that is performed on a fixed set of nodes, a few at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rollout {
-    /// The rollout's number.
+    /// The rollout's numeric ID.
     pub id: RolloutId,
     /// The rollout's action, such as a reboot, and its concurrency and failure limits.
     pub spec: RolloutSpec,

@@ -115,7 +115,7 @@ pub(in crate::proposal) fn uncordon(
     let node = shared::node(state, &proposal.node_id)?;
     let UncordonNode { reason, command_id, parameters, keep_verdict, .. } = proposal;
     let (id, now, settings) = (node.id.as_str(), context.now, state.settings.clone());
-    // A cloud notice that does not block jobs yet is overridden only if the node is active.
+    // Uncordoning an already active node overrides cloud interruption notices that are not yet due.
     let is_active = node.administrative == SchedulingState::Active;
     let is_meant = |one: &Condition| {
         one.holds(&settings, now)

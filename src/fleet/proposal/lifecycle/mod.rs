@@ -247,7 +247,7 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
     }));
     let explains = note.kind.is_some() && !note.reason.is_empty();
     emit_changes(state, context, &node, kind, if explains { &note.reason } else { &reason });
-    // An idle node that returns to service may become a spare before its scheduler sees it active.
+    // An idle, surplus node that returns to service becomes a spare before it can get jobs.
     let was_drained = matches!(before.administrative, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
     let was_restarted =
         |one: &Operation| one.has_done(Step::Restart) || one.has_done(Step::RepairHost);

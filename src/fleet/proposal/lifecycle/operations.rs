@@ -43,7 +43,7 @@ pub(super) fn create(
         Cause::ScaleDown | Cause::Orphan | Cause::NotJoined => {
             Some(DrainRequest { deadline: None })
         }
-        // An interruption's or a rollout's drain deadline does not carry over to another cause.
+        // The new operation does not inherit a cloud interruption's or rollout's drain deadline.
         _ if matches!(earlier.cause, Cause::Interruption | Cause::Planned) => {
             Some(DrainRequest { deadline: None })
         }
@@ -53,7 +53,7 @@ pub(super) fn create(
         id,
         actor: state.texts.share(context.actor),
         plan: state.steps(node, &need),
-        // A lost node whose agent has just responded gets time to send its first heartbeat.
+        // The retry delay is kept, so that a lost node whose agent is back can send a heartbeat.
         retry_at: earlier
             .filter(|one| one.attempts == 0 && node.is_lost())
             .and_then(|one| one.retry_at),
@@ -120,7 +120,7 @@ pub(super) fn finish(
         && match operation.cause {
             // A failed manual repair cordons an otherwise healthy node, to keep work off it.
             Cause::Operator => node.broken_since().is_none(),
-            // The rollout probably broke the machine, so it is cordoned instead of replaced.
+            // If a rollout fails after changing the machine, the node is cordoned, not replaced.
             Cause::Planned => operation.has_acted(),
             _ => false,
         };
@@ -132,8 +132,8 @@ pub(super) fn finish(
     });
     rollout_turns::end(state, context, operation, end, &message);
     match operation.cause {
-        // Finished health check operations are not stored, so that a burn-in test does not evict
-        // the records of repairs. Their results are stored with the health check sweep.
+        // Health checks stay out of the bounded history of operations, where a burn-in test would
+        // evict the repairs. Their results are stored with their batch of checks (the sweep).
         Cause::Check => return,
         Cause::Fault | Cause::Unreachable | Cause::Operator if operation.has_tried_repair() => {
             state.nodes.update(id, |node| node.count_repair(operation.cause, context.now));

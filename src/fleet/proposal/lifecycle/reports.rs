@@ -44,7 +44,7 @@ pub(in crate::proposal) fn record(
         state.nodes.update(id, |record| record.machine_facts = facts);
     }
     edit(state, id, |lifecycle| {
-        // If a report lists all checks or notices, conditions missing from the list are cleared.
+        // A full report of health checks or cloud notices clears the node conditions that it omits.
         lifecycle.conditions.retain(|known| {
             let is_listed = match known.class {
                 ConditionClass::Interruption => {
@@ -268,7 +268,7 @@ pub(super) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
         // An advisory event does not downgrade a fault that an earlier event caused.
         (ConditionClass::Fault, ConditionClass::Advisory) if known.event.is_some() => {}
         (before, now) if before != now => {
-            // An operator's override still applies if the condition escalates to a fault.
+            // A condition that an operator overrode stays overridden if it becomes a fault.
             let overridden_at =
                 known.overridden_at.filter(|_| before.min(now) == ConditionClass::Hold);
             *known = Condition { tried: known.tried.max(seen.tried), overridden_at, ..seen }

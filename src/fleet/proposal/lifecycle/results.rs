@@ -54,7 +54,7 @@ impl CommandEnd<'_> {
     fn result(&self, state: &FleetState, node: &Node) -> Option<StepResult> {
         let operation = node.operation().filter(|_| !self.has_outdated_boot_id(state, node))?;
         let was_delivered = self.command.state == CommandState::Delivered;
-        // A timeout is a failure only if the machine went down for its repair and did not return.
+        // A command timeout fails the step only if the machine went down and did not come back.
         let stays_down = match operation.step()? {
             Step::Run | Step::Reboot => was_delivered && node.is_lost(),
             Step::Restart => operation.is_confirmed && node.is_lost(),
@@ -107,7 +107,7 @@ impl CommandEnd<'_> {
     ) {
         let error = self.error.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
         match self.result(state, node) {
-            // The leader ends the operation once every node in the check run has a result.
+            // A health check's operation stays open until all nodes tested together have a result.
             Some(_) if node.is_being_checked() => {}
             None if node.is_being_checked() => {
                 let error = if error.is_empty() { "the check could not run" } else { error };
@@ -142,7 +142,7 @@ pub(super) fn conclude(
     let (id, now) = (node.id.as_str(), context.now);
     let finished = event(EventKind::OperationStepFinished, operation, message);
     context.emit(finished.change("step", "", step).change("result", "", result));
-    // An agent that has just answered is alive, although its first heartbeat is still to come.
+    // A lost node whose agent reported this failure is alive, so it gets time to send a heartbeat.
     let is_just_back =
         node.is_lost() && result == StepResult::Failed && context.actor.starts_with("agent");
     let retry_at = is_just_back.then(|| now.plus_ms(state.settings.heartbeat_timeout_ms));

@@ -145,7 +145,7 @@ pub(super) fn end(
     let member = rollout.member(node_id.as_str());
     let Some(member) = member.filter(|one| one.state == MemberState::InProgress) else { return };
     match end {
-        // A terminated node stays in progress until its replacement is verified.
+        // The rollout is not done with a terminated node until the replacement is verified.
         OperationState::Succeeded
             if operation.goal == Step::Terminate
                 && !operation.has_done(Step::LaunchReplacement) => {}

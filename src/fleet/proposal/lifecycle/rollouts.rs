@@ -138,7 +138,7 @@ pub(in crate::proposal) fn change(
         }
         (Change::Cancel, RolloutState::Running | RolloutState::Paused) => {
             enter(state, context, id, RolloutState::Canceled, &reason("canceled"));
-            // Only an operator's cancellation keeps an automatic rollout from starting again.
+            // An automatic rollout may start again if a controller, not an operator, canceled it.
             if context.is_by_controller() {
                 edit(state, id, |rollout| rollout.spec.drift_digest.clear());
             }
@@ -170,7 +170,7 @@ fn resume(
         own.filter(|one| one.has_done(Step::Terminate)).map(|one| &one.node_id).collect();
     let next = |node| match proposal.skip_failed {
         true => MemberState::Skipped,
-        // A failed node that is already terminated waits for a new replacement.
+        // If the rollout already terminated the failed node, only its replacement is retried.
         false if terminated.contains(node) => MemberState::InProgress,
         false => MemberState::Pending,
     };
@@ -178,7 +178,7 @@ fn resume(
     let before = rollout.spec.max_unavailable;
     let limit = Some(proposal.max_unavailable).filter(|limit| *limit > 0).unwrap_or(before);
     edit(state, id, |rollout| {
-        // Each node keeps its failure message, which identifies the cordon that the failure set.
+        // Failure messages are kept, because the rollout recognizes its own cordons by that text.
         for (node, next, member) in changes {
             rollout.set(node, next, &member.message, now);
         }

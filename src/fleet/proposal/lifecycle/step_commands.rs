@@ -73,14 +73,14 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
     let rollout = node.operation().and_then(|operation| state.rollout_of(operation));
     let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
     let left_ms = deadline.map(|at| at.as_ms().saturating_sub(now.as_ms()));
-    // A node counts as drained once a rollout's program has run on it, because its agent may then
-    // be unable to list the GPUs' processes.
+    // After a rollout has run its update program, the agent may be unable to list GPU processes, so
+    // the node is assumed to be still drained.
     let member = rollout.and_then(|rollout| rollout.member(node.id.as_str()));
     let is_drained = state.has_workload_system(node)
         || node.operation().is_some_and(Operation::explains_outage)
         || member.is_some_and(|member| member.is_retry);
-    // Without a workload system, the agent itself waits for the GPUs to become idle. A rollout does
-    // that in a separate step, so its commands get no extra timeout.
+    // Without a workload scheduler or webhook, the agent waits for idle GPUs, which extends the
+    // command's timeout. Rollouts need no extension, because they wait in a separate step.
     let (idle_ms, extra_ms) = match (rollout, step) {
         (None, _) => (left_ms.unwrap_or(0), left_ms.unwrap_or(0)),
         (Some(_), step) if step != Step::AwaitIdle && is_drained => (0, 0),

@@ -136,8 +136,8 @@ impl Builder {
 
     fn by_provider(mut self, setting: &'static str, step: &str, requests: usize) -> Self {
         self.case.effects.provider_repairs = requests;
-        // The expected number of agent commands includes a machine restart, which the agent
-        // acknowledges. It excludes a host repair by the cloud, which the leader acknowledges.
+        // Only commands that the agent acknowledges are counted. The agent acknowledges a machine
+        // restart, whereas the leader acknowledges a host repair.
         self.case.effects.commands += u32::from(step == "restart");
         self.repair(setting, |case| case.step(step))
     }
