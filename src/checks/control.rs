@@ -80,7 +80,7 @@ impl Search<'_> {
     /// Describes why a node that has failed every check run is not marked as faulty.
     pub(crate) fn why_not_blamed(&self, id: &str) -> String {
         let why = match self.control(id) {
-            _ if !self.is_suspect(id) => "a partner was a different kind of machine".to_owned(),
+            _ if !self.is_suspect(id) => "was paired with a different kind of machine".to_owned(),
             Some(run) if has_failed(run) => format!(
                 "a control run without the node also failed, so the check or the fabric is \
                  probably at fault: {}",
@@ -90,8 +90,8 @@ impl Search<'_> {
                 format!("a control run of the check on other nodes had no result: {}", run.message)
             }
             None => {
-                "too few machines of its kind were idle for a control run, which would show that \
-                 the check can pass"
+                "too few similar machines were idle to verify that the check can pass on other \
+                 nodes"
                     .to_owned()
             }
         };

@@ -89,7 +89,7 @@ impl Checks {
             Some("the check's settings were changed")
         } else {
             (routine::gives_way(sweep.trigger()) && self.0.has_waiting_jobs(fleet, &pool.name, now))
-                .then_some("jobs may be waiting for the nodes")
+                .then_some("jobs may be waiting for the nodes that the check uses")
         }
     }
 

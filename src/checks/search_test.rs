@@ -166,8 +166,8 @@ fn two_nodes_that_fail_a_pairwise_check_get_no_verdict_if_no_third_node_is_avail
 
 #[test]
 fn bandwidth_check_is_inconclusive_for_nodes_that_can_only_be_retested_across_a_slow_uplink() {
-    // The last rack has two nodes. Their run together was slow by chance, and all other partners
-    // are in other racks.
+    // The last rack has only two nodes, and the test between them is slow by chance. They can be
+    // retested only with nodes in other racks.
     let rate = |nodes: &[usize]| Ok(if nodes.iter().any(|one| *one >= 20) { 150 } else { 300 });
     let (sweep, _) = play(sweep(22, 2), rate);
     assert_eq!(with_verdict(&sweep, CheckVerdict::Unknown), [20, 21]);
@@ -234,5 +234,5 @@ fn node_is_not_marked_faulty_for_failing_with_partners_of_another_machine_type()
         |nodes: &[usize]| if nodes.contains(&0) { Err(CheckRunState::Failed) } else { Ok(300) };
     let node = play_in_pool(sweep(1, 2), "aaabbb", rate).0.nodes.remove(0);
     assert_eq!(node.verdict(), CheckVerdict::Unknown);
-    assert_eq!(node.reason, "failed 3 runs, but a partner was a different kind of machine");
+    assert_eq!(node.reason, "failed 3 runs, but was paired with a different kind of machine");
 }

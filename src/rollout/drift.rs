@@ -32,7 +32,7 @@ fn cancellation(spec: &FleetSpec, pool: &PoolSpec, rollout: &Rollout) -> Option<
     let reason = match pool.drift {
         None => "the pool no longer replaces drifted machines",
         Some(_) if is_own && rollout.spec.drift_digest != digest(spec, pool) => {
-            "the pool's configuration has changed again"
+            "the pool's configuration changed after the rollout started"
         }
         Some(_) => return None,
     };

@@ -94,9 +94,11 @@ fn replacement_wait(fleet: &FleetState, member: &Member, now: LogTime) -> String
     let successor = member.successor.as_ref().filter(|_| !fleet.lacks_successor(member, now));
     match (successor, pool.map_or("", |pool| &pool.held_reason)) {
         (Some(id), _) => {
-            format!("terminated; waiting for instance {id} to run and report its health")
+            format!("machine terminated; waiting for its replacement {id} to report its health")
         }
-        (None, "") => "terminated; waiting for the pool to launch a replacement".to_owned(),
-        (None, held) => format!("terminated; the pool has not launched a replacement yet: {held}"),
+        (None, "") => "machine terminated; waiting for the pool to launch a replacement".to_owned(),
+        (None, held) => {
+            format!("machine terminated; the pool has not launched a replacement yet: {held}")
+        }
     }
 }

@@ -145,7 +145,7 @@ fn action(request: &StartRolloutRequest) -> Result<(&str, &str), RequestError> {
             "{given:?} is not an action; use replace, reboot, reset-gpu, repair-host or run:NAME"
         ))),
         None if request.then_reboot => Err(Invalid(format!(
-            "only run:NAME can be followed by a reboot, not {given}; remove --then"
+            "--then works only with --action run:NAME, not with {given}; remove --then"
         ))),
         None => Ok((given, "")),
     }

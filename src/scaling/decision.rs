@@ -22,7 +22,7 @@ const HOLDING: &str = ": holding ";
 pub enum Cause {
     /// Metrics are missing, so the target is unchanged.
     NoData,
-    /// The metrics require no change.
+    /// The metrics call for no change in the pool's size.
     Steady,
     /// The target was outside the limits. This change applies even during a cooldown or after
     /// manual scaling.

@@ -159,8 +159,8 @@ impl fmt::Display for LaunchHold {
 /// Returns the `kind` metric label for the stored text that explains why a pool's launches are
 /// blocked. Any release may have written the text.
 pub fn hold_label(reason: &str) -> &'static str {
-    // The first three phrases are the prefixes of `ProviderError` messages, which are quoted in the
-    // reason why launches are on hold.
+    // "no capacity", "quota exceeded" and "refused:" are the prefixes of `ProviderError` messages,
+    // which `reason` may quote.
     if reason.contains("no capacity") {
         "capacity"
     } else if reason.contains("quota exceeded") {

@@ -4,13 +4,13 @@ use navarch_proto::fleet::{Autoscaling, autoscaling::Strategy};
 /// collected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
-    /// The current GPU utilization.
+    /// Whether the autoscaler needs the current GPU utilization.
     pub utilization: bool,
-    /// Earlier utilization samples.
+    /// Whether the autoscaler needs earlier GPU utilization samples.
     pub history: bool,
-    /// The number of pending jobs.
+    /// Whether the autoscaler needs the number of pending jobs.
     pub pending_jobs: bool,
-    /// The number of pending and running jobs.
+    /// Whether the autoscaler needs the number of pending and running jobs.
     pub queue_depth: bool,
 }
 

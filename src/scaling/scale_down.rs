@@ -59,8 +59,9 @@ impl<'a> ScaleDownPlan<'a> {
             if !node.is_lost() {
                 plan.awaited.get_or_insert(node);
             } else if is_protected(node) {
-                // This lost node cannot be removed during maintenance, but its machine is probably
-                // gone. Reduce the surplus, so that no working machine is removed instead.
+                // A lost node in maintenance cannot be removed, but its machine is probably gone.
+                // Count it as removed, so that scale-down does not remove a working machine
+                // instead.
                 surplus = surplus.saturating_sub(1);
             }
         }

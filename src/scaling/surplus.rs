@@ -55,7 +55,8 @@ pub fn removal_order<'a>(
         (*in_use, *all) = (*in_use + usize::from(utilization(node) > 0), *all + 1);
     }
     let rank = |one: &Arc<Instance>| match fleet.node_of_instance(one.id.as_str()) {
-        // A replacement that is no longer needed is removed early, but after faulty machines.
+        // Scale-down removes faulty machines first, then machines that were launched as
+        // replacements but are no longer needed.
         Some(node) if condition(node) > 1 && fleet.is_needless_replacement(one) => {
             (1, u8::MAX, true, None, one.created_at)
         }

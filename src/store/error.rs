@@ -26,7 +26,7 @@ pub enum ProposeError {
     /// The proposal may or may not be applied. A retry is safe only with the same request ID.
     #[error("the outcome is unknown: {reason}")]
     Unknown {
-        /// Why no outcome was received.
+        /// Why the result of the write is unknown.
         reason: String,
     },
 }

@@ -209,7 +209,7 @@ impl ControlPlane {
 fn finish<T>(time: &FakeClock, future: impl Future<Output = T>) -> T {
     let (mut future, mut context) = (pin!(future), Context::from_waker(Waker::noop()));
     loop {
-        // A future may yield without waiting for the clock.
+        // Poll several times before advancing the clock, because the future may only have yielded.
         for _ in 0..4 {
             if let Poll::Ready(result) = future.as_mut().poll(&mut context) {
                 return result;

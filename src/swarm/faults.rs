@@ -97,7 +97,7 @@ impl Machine {
             reported_at: None,
             is_overridden: false,
         };
-        // A new fault justifies new repair attempts, even if earlier ones could not run.
+        // A new fault justifies new repairs, so reset the count of attempts that could not run.
         self.attempts_not_run = 0;
         match *fault {
             Fault::Xid { code, fixed_by } => {

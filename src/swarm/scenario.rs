@@ -248,7 +248,7 @@ pub(crate) enum CloudError {
 pub(crate) enum Maintenance {
     /// The GPU check fails while the driver is unloaded.
     DriverUpgrade,
-    /// The machine is down.
+    /// The machine is down while its firmware is updated.
     FirmwareUpdate,
 }
 

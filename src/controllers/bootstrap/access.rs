@@ -70,7 +70,7 @@ impl SshAccess {
             "Provider" => instance.provider.to_string(),
             "Region" => instance.region.to_string(),
             "InstanceType" => instance.instance_type.to_string(),
-            // `render` rejects templates that use any other variable.
+            // This arm is never used, because `render` rejects unknown template variables.
             _ => String::new(),
         };
         render(template, value).map_err(|error| error.message)

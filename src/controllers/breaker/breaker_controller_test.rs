@@ -117,8 +117,8 @@ async fn circuit_breaker_opens_when_many_nodes_miss_heartbeats_and_closes_after_
     let opening = breaker(&world, &BreakerKey::pool("a")).opening.unwrap();
     assert_eq!((opening.counts.silent, opening.counts.size), (6, 10));
     assert!(opening.reason.contains("6 silent and 0 newly unhealthy of 10 nodes, more than 55 %"));
-    // Three silent nodes are above the close threshold of the pool and the zone. Two (of 10 and
-    // of 7) are below it.
+    // Three silent nodes keep the breakers of the pool (10 nodes) and the zone (7 nodes) open. With
+    // two silent nodes, both breakers can close.
     leader.live(&world, 2 * WINDOW_S, 3).await;
     assert_eq!((open(&world).len(), lost(&world)), (2, 0));
     leader.live(&world, WINDOW_S - 20, 2).await;

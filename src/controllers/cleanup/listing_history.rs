@@ -167,7 +167,8 @@ impl ListingHistory {
                     continue;
                 }
                 ListingMatch::Late(id) => Some(id),
-                // If a provider uses names as IDs, this may be the recorded machine after a rename.
+                // An apparent duplicate is not an orphan if the instance's own machine is unlisted:
+                // at some providers, renaming a machine changes its ID.
                 ListingMatch::DuplicateOf(recorded) if !listed.contains(&*recorded) => continue,
                 ListingMatch::DuplicateOf(_) | ListingMatch::Orphan => None,
             };

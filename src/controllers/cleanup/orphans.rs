@@ -170,8 +170,8 @@ impl Orphans {
         let machines = match listed {
             Ok(machines) => machines,
             Err(error) => {
-                // Machines missing from the provider's previous listing may have reappeared, so
-                // they must not keep a breaker open.
+                // The listing failed, so forget which machines were missing from the previous one.
+                // They may have reappeared, and must not keep a circuit breaker open.
                 self.missing_instances.listed(&name, std::iter::empty());
                 known.next = Some(now + interval(&fleet));
                 report.fail(format!("cannot list the machines of provider {name}: {error}"));

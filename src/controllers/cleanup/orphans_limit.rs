@@ -34,7 +34,7 @@ pub(super) fn allowance(fleet: &FleetState, provider: &str, now_ms: u64) -> usiz
     if fleet.first_event_index() > 1 && events.peek().is_none_or(is_recent) {
         return 0;
     }
-    // An orphan that is reported but not terminated has no `provider` change in its event.
+    // An `OrphanFound` event has a `provider` field only if the orphan is being terminated.
     let is_termination = |event: &&Arc<FleetEvent>| {
         event.kind == EventKind::OrphanFound.as_str()
             && event.changes.iter().any(|one| one.field == "provider" && one.after == provider)

@@ -150,8 +150,8 @@ impl Plan<'_> {
         let Some(instance) = self.fleet.instance(instance_id) else { return };
         match self.disposal.obstacle(self.provider, machine, "") {
             Some(obstacle) => self.wait(machine, obstacle),
-            // The machine is treated as an orphan, because only an orphan's record can have a node
-            // ID other than the machine ID.
+            // This machine's node ID differs from its machine ID. Only an orphan's instance record
+            // can store both, so the machine is terminated as an orphan.
             None if self.differing_node_id(machine).is_some() => self.terminate(machine, ""),
             None => {
                 self.known.listing_history.forget(&machine.id);

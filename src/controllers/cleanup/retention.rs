@@ -31,7 +31,8 @@ impl Controller for Retention {
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
-        // A new command or pool pause may expire before the controller's next scheduled run.
+        // These events wake the controller because the new command or pool pause may expire before
+        // its next scheduled run.
         &[EventKind::CommandQueued, EventKind::PoolPaused]
     }
 

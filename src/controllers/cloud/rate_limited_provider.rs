@@ -164,12 +164,12 @@ impl RateLimitedProvider {
         self.reservations.refresh(id, (&self.clock, now), request).await;
     }
 
-    /// See [`Provider::has_topology`].
+    /// Returns whether the provider reports network topology.
     pub(crate) fn has_topology(&self) -> bool {
         self.provider.has_topology()
     }
 
-    /// See [`Provider::zones`].
+    /// Returns the zones of `region` that offer `instance_type`; see [`Provider::zones`].
     pub(crate) fn zones(&self, instance_type: &str, region: &str) -> Vec<String> {
         self.provider.zones(instance_type, region)
     }

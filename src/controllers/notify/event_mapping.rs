@@ -31,7 +31,8 @@ pub(crate) fn health_transition(
 ) -> Option<HealthTransition> {
     let node_id = node_of(event)?;
     let health = event.changes.iter().find(|change| change.field == "health")?;
-    // The event names the health rule only if it changed. Otherwise it is read from the node.
+    // An event includes the health rule only when the rule changed, so fall back to the node's
+    // rule.
     let same_rule = || fleet.node(node_id).map_or("", |node| &node.health.rule);
     Some(HealthTransition {
         event_index: event.index,

@@ -108,7 +108,8 @@ impl ObserverQueue {
                 break;
             }
             let lane = self.lane(change);
-            // To preserve order, a change that awaits a retry blocks later ones with the same key.
+            // To preserve order, a notification that awaits a retry blocks later notifications with
+            // the same ordering key.
             let first = passed.insert(lane) && !busy.contains(lane);
             if first && self.retries.is_due(index, now) {
                 due.push((lane.to_owned(), *index, Arc::clone(change)));

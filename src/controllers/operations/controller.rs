@@ -74,8 +74,8 @@ impl Controller for Operations {
         let mut report = Report::default();
         let clock = leader.store().clock();
         let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.rng());
-        // A controller's own events do not wake it, so a second round plans the steps that became
-        // due through a `RefreshNodes` proposal.
+        // Proposing `RefreshNodes` can make further steps due. A controller is not woken by its own
+        // events, so it plans a second time here.
         for _ in 0..2 {
             let steps = self.plan(&leader.view().fleet, leader.now_ms(), new_id);
             let refreshes = steps.iter().any(|step| matches!(step, Kind::RefreshNodes(_)));

@@ -21,7 +21,7 @@ async fn raise(fleet: &mut Fixture) {
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn raising_the_feature_level_at_any_step_of_a_repair_repeats_no_repair_command(
+async fn upgrade_to_feature_level_2_during_a_repair_does_not_repeat_the_gpu_reset_or_reboot(
     #[values(0, 1, 2, 3, 4, 5, 6)] raised_before: u32,
 ) {
     let mut fleet = Fixture::at_level(1, |_| {}).await;

@@ -141,7 +141,8 @@ async fn spare_node_replaces_only_a_node_in_its_own_nvlink_domain() {
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_empties_whole_racks() {
     let mut fleet = racks(4, 16, |_| {}).await;
-    // Scale-down normally removes the oldest machines, which are not in the easiest rack to empty.
+    // Moving `m-i12` leaves three machines in its former rack. Scale-down must remove those three
+    // instead of the oldest machines.
     fleet.register_with(&[("pool", "a"), (NVLINK_LABEL, "rack-0")], "m-i12", "boot-1");
     fleet.scale(13);
     fleet.run(1).await;

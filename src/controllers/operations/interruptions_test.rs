@@ -152,7 +152,8 @@ async fn machine_is_drained_65_minutes_before_it_expires_and_a_later_expiry_canc
         fleet.world.accept(Kind::RecordMachineEnd(end));
     };
     end_in(&fleet, 8 * HOUR);
-    // Only the provider reports a machine's expiry, so an agent report without notices keeps it.
+    // The expiry time comes from the provider, so an agent report without interruption notices does
+    // not clear it.
     fleet.report(NODE, vec![]).await;
     fleet.run(8 * HOUR - 66 * 60).await;
     assert_eq!((fleet.status(NODE), fleet.requested()), (NodeStatus::Active, vec![]));

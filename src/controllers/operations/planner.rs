@@ -182,7 +182,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             // The orphans controller terminates the machine after the provider lists it again.
             Step::Terminate if operation.cause == Cause::Orphan => {
                 return Err(Wait::Brief(
-                    "waiting for the provider's next machine list to confirm the orphan".to_owned(),
+                    "waiting for the provider to list the orphaned machine again".to_owned(),
                 ));
             }
             _ => {}
@@ -336,7 +336,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             _ => 0,
         };
         let is_sold_out = self.launches.is_sold_out(spec, placement);
-        // A healthy machine is kept if its termination would not make a launch possible.
+        // With no provider capacity, a healthy machine is kept unless its replacement could use the
+        // capacity that terminating it frees.
         let is_futile = is_sold_out
             && operation.cause == Cause::Planned
             && !self.launches.could_reuse(spec, instance, placement);

@@ -281,7 +281,8 @@ async fn rollout_plan_puts_idle_nodes_first_and_estimates_the_cost_of_downtime()
     let plan = prepared.unwrap().plan;
     let order: Vec<_> = plan.nodes.iter().map(|node| &node.node_id[3..]).collect();
     assert_eq!(order, ["4", "5", "1", "2", "3"]);
-    // The canary and two pairs take 10 minutes each, on five machines at $2 an hour.
+    // Three batches (one canary node, then two nodes twice) take 10 minutes each. The cost is 10
+    // minutes on each of five machines at $2 an hour.
     assert_eq!((plan.expected_seconds, plan.expected_cents), (1_800, Some(167)));
 }
 

@@ -13,7 +13,8 @@ pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<
     let pool = fleet.pool(&spec.name)?;
     let size = fleet.pool_counts(&spec.name).size();
     let lost = pool.grown_to.min(fleet.wanted_size(pool)).saturating_sub(size);
-    // Replacement launches beyond their hourly limit would count as growth, so they are capped.
+    // A pool that has spent its cost budget may replace lost machines but not grow. Launches beyond
+    // `max_repurchases_per_hour` would count as growth, so they are not allowed.
     let left = fleet.repurchases_left(spec, now).max(spec.min_nodes.saturating_sub(size));
     let reason =
         LaunchHold::CostBudgetSpent { pool: spec.name.clone(), dollars: budget.dollars_a_month };

@@ -22,7 +22,7 @@ pub(crate) fn record_launch(
             // Without a matching idempotency key, the provider may have returned the same machine
             // for two requests.
             let reason =
-                format!("the provider returned {id}, which is the machine of instance {other}");
+                format!("the launch returned machine {id}, which belongs to instance {other}");
             return vec![fail(instance, FailureKind::Invalid, reason)];
         }
         // Two live machines never share an ID, so the earlier machine with this ID must be gone.
@@ -43,7 +43,8 @@ pub(crate) fn record_launch(
     let next = match state {
         MachineState::Provisioning => None,
         MachineState::Running => record_boot(fleet, instance),
-        // The machine never became ready, and may be billed until it is gone.
+        // A machine that is already shutting down may still be billed, so its instance fails as
+        // never ready (`Stale`) rather than as gone (`Vanished`).
         MachineState::Terminating => Some(fail(instance, FailureKind::Stale, reason)),
         MachineState::Terminated => Some(fail(instance, FailureKind::Vanished, reason)),
     };

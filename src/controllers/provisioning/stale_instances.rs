@@ -183,7 +183,8 @@ impl Controller for StaleInstances {
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
-        // After these events, an instance may time out before the controller's next scheduled run.
+        // A launch or a finished boot starts a timeout, which may expire before the controller's
+        // next scheduled run.
         &[EventKind::InstanceBought, EventKind::InstanceBooted]
     }
 

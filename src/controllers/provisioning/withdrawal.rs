@@ -68,8 +68,8 @@ fn unneeded_in<'a>(
         } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
             Some("the requested provider is in observe mode, which does not launch machines")
         } else {
-            // A launch request stays withdrawn even if that is not committed yet and the pool has
-            // grown.
+            // Once this leader has decided to withdraw a launch request, the decision is final,
+            // even if the pool's target rises before the withdrawal is committed.
             withdrawn.contains(&request.id).then_some(ENOUGH)
         }
     };
@@ -126,7 +126,7 @@ mod tests {
             "i0 may have been sent by an earlier leader"
         );
         assert!(!sent.send(&world.instance("i1").id), "a withdrawn request must not be sent");
-        // The withdrawals were not committed, and the pool's target has since grown.
+        // The pool's target rises before the withdrawals of the launch requests are committed.
         let (pool, target) = ("a".to_owned(), 10);
         world.accept(Kind::ScalePool(ScalePool { pool, target, ..ScalePool::default() }));
         let again = words(&withdraw(&world.fleet(), &sent));

@@ -190,8 +190,8 @@ pub(crate) fn retire(case: &ReplacementCandidate<'_>, now_ms: u64) -> Option<Kin
         SchedulingState::Active | SchedulingState::Cordoned => false,
     };
     if drained && *kind != FailureKind::NodeLost && node.health.leaves_at().is_some() {
-        // A reclaimed machine is terminated instead of failed, so that its GPUs are not quarantined
-        // and it counts toward no breaker.
+        // A machine that the cloud is reclaiming is terminated without being marked as failed, so
+        // that its GPUs are not quarantined and no circuit breaker counts it.
         return Some(Kind::TerminateInstance(TerminateInstance {
             instance_id: instance.id.as_str().to_owned(),
             reason: reason.clone(),

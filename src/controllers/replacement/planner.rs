@@ -209,7 +209,7 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
             self.steps.push(in_place_of(case, order));
             budget.room -= 1;
         } else {
-            // There is no room for another machine, so the old one is removed first.
+            // At `max_nodes` or without provider capacity, the old machine is removed first.
             self.steps.extend(retire(case, self.now_ms));
         }
         budget.at_once = budget.at_once.saturating_sub(1);

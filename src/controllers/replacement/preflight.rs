@@ -34,8 +34,8 @@ fn step(
     let commands = fleet.commands_of(node.id.as_str());
     let mut checks = commands.iter().rev().filter(|command| is_check(command, since));
     let check = checks.next();
-    // A machine launched before a restore skips the check, because it may have accepted work since
-    // the snapshot.
+    // A machine launched before a snapshot restore skips the preflight check, because it may have
+    // started jobs since the snapshot was taken.
     let is_failed = check.is_some_and(|check| check.state == CommandState::Failed);
     if instance.rented_from().as_ms() < fleet.restored_ms() && !is_failed {
         return Some(serve(

@@ -118,8 +118,8 @@ impl Controller for Replacer {
         let needs_action = |node: &Arc<Node>| {
             !node.is_gone() && (node.health.latched || node.is_lost() || node.awaits_preflight)
         };
-        // A recovered node is no longer inactive, but its replacement must still be cancelled
-        // promptly.
+        // The controller runs often while any replacement is pending, so that it cancels the
+        // replacement promptly if the node recovers.
         let replaces = fleet.pools().any(|pool| {
             fleet.pool_counts(pool.name.as_str()).being_replaced > 0
                 || !pool.replacement_held.is_empty()

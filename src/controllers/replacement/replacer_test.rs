@@ -147,7 +147,7 @@ async fn single_unhealthy_event_without_later_reports_triggers_replacement_after
     assert_eq!(planned(&world), [""; 0]);
     world.advance(1).await;
     assert_eq!(planned(&world), ["drain m-a2"]);
-    // The instance is failed only after its node has drained.
+    // The instance is marked as failed only after its node has drained.
     world.reconcile(&mut replacer(&world));
     assert_eq!(planned(&world), [""; 0]);
     world.reconcile(&mut world.drainer());

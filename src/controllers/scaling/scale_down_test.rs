@@ -137,7 +137,8 @@ async fn scale_down_drain_is_cancelled_when_target_rises() {
     assert_eq!(planned(&world), ["refuse-drain m-i1", "refuse-drain m-i4"]);
     pass(&world);
     assert_eq!(["m-i1", "m-i4"].map(administrative), ["active", "cordoned"]);
-    // A finished drain is also undone, unless the node was cordoned before it.
+    // Raising the target also returns a fully drained node to service, unless the node was cordoned
+    // before the drain.
     scale(&world, 2);
     pass(&world);
     world.advance(7 * 86_400).await;

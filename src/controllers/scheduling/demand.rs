@@ -165,7 +165,7 @@ fn is_stalled(fleet: &FleetState, spec: &PoolSpec) -> bool {
 fn nodes(waiting: &Demand, usage: &Usage<'_>, has_current: bool) -> u32 {
     let trial = u32::from(waiting.unknown_fit > 0);
     let for_jobs = waiting.nodes.max(if has_current { 0 } else { trial });
-    // While jobs are waiting, unusable machines add to the demand so that the pool grows past them.
+    // While jobs are waiting, the pool needs one extra machine for each that cannot run jobs.
     let unusable = if for_jobs > 0 { usage.unusable } else { 0 };
     (usage.busy + usage.held + unusable).saturating_add(for_jobs.max(usage.protected)).max(trial)
 }
@@ -191,8 +191,8 @@ fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
     };
     summary += &match waiting.unknown_fit {
         0 => String::new(),
-        1 => ", 1 job may fit (unknown until the first node is ready)".to_owned(),
-        jobs => format!(", {jobs} jobs may fit (unknown until the first node is ready)"),
+        1 => ", 1 job may fit this pool (unknown until its first node is ready)".to_owned(),
+        jobs => format!(", {jobs} jobs may fit this pool (unknown until its first node is ready)"),
     };
     let mut others = Vec::from_iter(&waiting.others);
     others.sort_by_key(|(_, count)| Reverse(**count));

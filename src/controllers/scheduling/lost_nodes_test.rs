@@ -119,7 +119,8 @@ impl Fixture {
 
 #[tokio::test(flavor = "current_thread")]
 async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_scheduler() {
-    // The first case tries a restart first, and the second replaces the machine immediately.
+    // With the default `repair` list, a lost machine is restarted first. With only `reset-gpu`, it
+    // is replaced immediately.
     let repairs = [vec![], vec!["reset-gpu".to_owned()]];
     for (level, repair) in
         [1, 2].into_iter().flat_map(|level| repairs.clone().map(|one| (level, one)))

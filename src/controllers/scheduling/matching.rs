@@ -75,7 +75,8 @@ fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut Schedu
             && fleet.join_timeout_ms(node).is_some()
             && fleet.not_ready(node).is_none_or(|one| !one.is_joining)
     };
-    // Schedulers may drop dead machines, so missing nodes are suspicious only if one is alive.
+    // A scheduler may drop dead machines from its node list, so unlisted nodes suggest wrong
+    // `notifier` settings only if at least one of them is alive.
     let is_suspicious =
         |missing: &[&Arc<Node>]| missing.len() > 1 && missing.iter().any(|node| !node.is_lost());
     let mut all_missing = Vec::new();
@@ -104,8 +105,9 @@ fn keep_best(
         if rank(&nodes[other]) > rank(&nodes[*best]) {
             std::mem::swap(best, &mut other);
         }
-        // If only the machine's stale scheduler entry was ever cordoned, the missing cordon on its
-        // current entry does not mean that an operator uncordoned it.
+        // A machine can have both a stale and a current node in the scheduler. If Navarch cordoned
+        // only the stale node, the current node must not be mistaken for one that an operator
+        // uncordoned.
         nodes[*best].was_never_cordoned |= other != *best
             && nodes[other].cordoned_by_us.is_some()
             && !cordoned_before.contains(&nodes[*best].name);
@@ -122,7 +124,8 @@ fn by_id<'a>(fleet: &'a FleetState, spec: &NotifierSpec, seen: &SchedulerNode) -
                 return Match::Node(node);
             }
         } else if let Some(instance) = instance.filter(|one| one.is_finished()) {
-            // A launch that was abandoned may still produce a machine, which is not gone.
+            // An abandoned launch request may still produce a machine, so a node that responds to
+            // the scheduler is not treated as gone if its launch was never confirmed.
             is_gone |= instance.provider_ref.is_some() || !seen.is_responding;
         }
     }

@@ -158,7 +158,7 @@ async fn scale_down_keeps_a_busy_machine_whose_agent_has_not_registered() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn unready_node_that_is_protected_from_scale_down_counts_toward_the_needed_pool_size() {
+async fn pool_demand_includes_a_node_with_scale_down_protection_even_when_it_is_down() {
     let mut world = joined(2).await;
     world.slurm.run("n1", &["job 17"]);
     world.slurm.change("n2", |node| {

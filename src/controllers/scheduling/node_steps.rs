@@ -69,9 +69,8 @@ pub(super) fn plan(
             (None, Some(resumed(fleet, node, scheduler)))
         }
         (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
-        // A lost node is restarted or replaced once it is idle, so no job may start on it. Resuming
-        // the node in the scheduler has no lasting effect, because the node has no Navarch cordon
-        // to lift.
+        // A lost node is restarted or replaced once it is idle, so it is cordoned in the scheduler
+        // to keep new jobs away. If an operator resumes it there, it is cordoned again.
         (false, _) if is_acted_on(fleet, node) => {
             ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
         }

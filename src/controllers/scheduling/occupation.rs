@@ -168,7 +168,7 @@ fn is_of_pool(fleet: &FleetState, pool: &str, seen: &SchedulerNode) -> bool {
     let Some(spec) = fleet.pool_spec(pool) else { return false };
     let labels = spec.workload.as_ref().map(|one| &one.node_labels).filter(|all| !all.is_empty());
     let has = |(name, value)| seen.labels.get(name) == Some(value);
-    // Without partitions, only labels associate a node with a pool.
+    // A scheduler node that is in no Slurm partition is matched to a pool by its labels.
     match seen.partitions.is_empty() {
         true => labels.is_some_and(|labels| labels.iter().all(has)),
         false => seen.partitions.iter().any(|one| one == partition(fleet, spec)),

@@ -88,8 +88,8 @@ impl Pass {
         );
         let polled = view.as_deref().map_err(String::as_str);
         let demands = self.memory.pools.records(&fleet, &self.spec, polled);
-        // Job demand updates are not reported as steps, which would trigger an early scheduler
-        // poll.
+        // Updates of the pools' job demand are not counted in `report.steps`, because a nonzero
+        // count makes the controller poll the scheduler again early.
         let _ = self.leader.apply_steps(demands, &mut report).await;
         report.steps = 0;
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
@@ -155,8 +155,8 @@ impl Pass {
                 }
                 Some(why) => {
                     report.fail(format!("{} node {name}: {why}", view.name));
-                    // The drain counts as accepted by the scheduler even if an eviction must wait.
-                    // The evictions must succeed only for the drain to finish.
+                    // A blocked eviction only delays the end of the drain, so the drain is still
+                    // recorded as accepted by the scheduler.
                     let begun = fleet.node(&record.node_id).filter(|node| matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted));
                     steps.extend(
                         begun

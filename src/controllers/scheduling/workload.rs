@@ -41,14 +41,16 @@ impl Workload for KnownWork {
     fn stays_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<bool> {
         match self.1.of_any(fleet, node.pool.as_ref(), now.as_ms()) {
             SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Some(false),
-            // A poll reads nodes before jobs, so one that shows the cordon also shows all earlier
-            // jobs. Polls older than this operation are ignored: they may show a previous cordon.
+            // A scheduler poll reads nodes before jobs, so if it shows the node as cordoned, it
+            // also shows every job that started before the cordon. Polls from before the node's
+            // operation began are ignored, because they may show an earlier cordon.
             SchedulerAnswer::Fresh(view) => {
                 let is_held =
                     view.node(node.id.as_str()).is_none_or(|one| one.cordoned_by_us.is_some());
                 (is_held && node.operation()?.created_at.as_ms() < view.at_ms).then_some(true)
             }
-            // The agent refuses to start the check while a process uses the GPUs.
+            // No scheduler is needed here: the agent starts no active check while the GPUs are in
+            // use.
             SchedulerAnswer::NoScheduler => Some(true),
             SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => None,
         }

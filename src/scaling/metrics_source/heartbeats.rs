@@ -30,9 +30,9 @@ impl Heartbeats {
         Self { liveness, histories: Histories::default(), means: Mutex::default() }
     }
 
-    /// On a follower, records a utilization sample for each pool whose strategy needs history. Only
-    /// the replicated heartbeats are used, because any heartbeats that this replica received as an
-    /// earlier leader are older.
+    /// Keeps a follower's GPU utilization history current, for pools whose autoscaler needs it.
+    /// Samples come from the heartbeats in the Raft log, because a follower's in-memory heartbeats
+    /// are stale.
     pub fn follow(&self, fleet: &FleetState, autoscalers: &Autoscalers) {
         let now_ms = fleet.log_time_ms();
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);

@@ -14,8 +14,8 @@ pub struct Pushed {
 fn metric_value<T>(reported: Option<ReportedValue<T>>, now: LogTime) -> MetricValue<T> {
     match reported.filter(|reported| reported.holds_at(now)) {
         Some(reported) => MetricValue::known(reported.value, reported.at.as_ms()),
-        // The reason for the missing data is the same whether or not the expired metrics report has
-        // been deleted yet.
+        // One message covers both "never pushed" and "expired", so that it does not change when the
+        // expired value is deleted.
         None => MetricValue::missing(
             "no value was pushed for this metric, or the last pushed value has expired",
         ),

@@ -109,9 +109,9 @@ impl Backups {
     fn situation(&self, fleet: &FleetState, now_ms: u64) -> Situation {
         let outcomes = &self.parts.outcomes;
         let known = outcomes.newest(fleet).map(|backup| backup.taken_ms);
-        // A backup file counts as a completed backup only if the feature level is too low to record
-        // backups in the Raft log. A leader may have crashed after writing the file but before
-        // finishing the backup.
+        // A file on disk does not prove that a backup finished, because the leader may have crashed
+        // just after writing it. Files are trusted only at feature levels that cannot record
+        // backups in the Raft log.
         let found = self.found_ms.flatten().filter(|_| !can_record_backups(fleet));
         Situation {
             now_ms,

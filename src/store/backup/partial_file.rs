@@ -62,12 +62,12 @@ impl PartialFile {
     /// exists, even if it was created concurrently.
     pub fn link(self, target: &Path) -> Result<(), FileError> {
         match fs::hard_link(&self.path, target) {
-            // Dropping `self` removes the temporary name.
+            // The file's temporary path is unlinked when `self` is dropped.
             Ok(()) => sync_name(target),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 Err(FileError::of("create the link", target)(error))
             }
-            // Some file systems do not support hard links.
+            // Fall back to a rename, because some file systems do not support hard links.
             Err(_) => self.rename(target),
         }
     }

@@ -90,8 +90,8 @@ impl Fixture {
 
     /// Emits a fleet event attributed to `author`.
     fn event(&self, author: &Author) {
-        // Opening a session is the simplest way to emit an event, and the runner ignores session
-        // changes.
+        // `OpenSession` is used only because it is the simplest proposal that emits an event. The
+        // new leader session does not affect the controller runner.
         let open = OpenSession { replica: "r".to_owned(), ..OpenSession::default() };
         propose(self.leader.store(), Kind::OpenSession(open), author).unwrap();
     }

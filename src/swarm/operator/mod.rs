@@ -347,8 +347,8 @@ impl Context<'_> {
         self.plane.raise_level(level)?;
         let has_webhook = self.world.setup.workloads == Workloads::Webhook;
         for machine in &mut self.world.machines {
-            // A restore loses track of newer cordons, because a webhook cannot be queried for them
-            // (docs/runbook.md, "Adopt mode").
+            // Cordons made after the backup are forgotten on restore, because Navarch cannot read
+            // them back from a webhook (docs/runbook.md, "Adopt mode").
             let is_cordon_forgotten = has_webhook
                 && machine.cordon.is_some()
                 && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());

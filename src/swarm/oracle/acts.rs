@@ -193,7 +193,8 @@ impl Case<'_> {
         let has_passed = |deadline: u64| deadline <= now + REACTION;
         let pool_deadline = self.pool.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
         let repair_deadline = pool_deadline.unwrap_or(HOUR).min(HOUR);
-        // An agent newer than release 0.2.0 detects the job even without a workload system.
+        // A rollout may kill a job only after a drain deadline, even without a workload system,
+        // because agents newer than 0.2.0 detect running jobs themselves.
         if let Some(order) = self.rollout_order().filter(|_| !machine.has_old_agent) {
             let deadline =
                 order.deadline.map(|seconds| self.out_since + u64::from(seconds) * SECOND);
@@ -201,7 +202,7 @@ impl Case<'_> {
             return deadline.into_iter().chain(of_hold).any(has_passed);
         }
         let is_lost = match self.world.setup.workloads {
-            // Without a workload system, Navarch cannot know of the job.
+            // Killing a job is allowed when no workload system could have reported it.
             Workloads::Absent => return true,
             Workloads::Webhook => false,
             Workloads::Scheduler => has_passed(machine.reachable_at + 15 * MINUTE),
@@ -296,17 +297,17 @@ impl Case<'_> {
             }
             (Act::Terminate, FailureKind::NotJoined) => (self.world.join_defect(machine).is_none()
                 && !was_silent)
-                .then_some("as not joined, although its scheduler could use it"),
+                .then_some("for not joining its scheduler, although the scheduler could use it"),
             (Act::Terminate, FailureKind::Stale) => machine
                 .first_registered_at
                 .is_some_and(|at| at + REACTION <= self.now && !was_silent)
-                .then_some("as never registered, although it had registered"),
+                .then_some("for not registering, although its agent had registered"),
             (Act::Terminate, _) if !was_faulty && !was_silent => {
-                Some("as failed, although nothing was wrong with it")
+                Some("as a failed machine, although nothing was wrong with it")
             }
             (Act::Terminate, _) => self
                 .is_escalated_early()
-                .then_some("because a step could not run, without retrying it"),
+                .then_some("instead of retrying a repair step that could not run"),
         }
     }
 

@@ -64,8 +64,9 @@ impl Oracle {
                 && status(machine, fleet) == NodeStatus::Draining
         });
         let (drained, name) = (drained.count(), pool_name(pool));
-        let message =
-            || format!("{name} drains {drained} faulty nodes; its disruption budget is {limit}");
+        let message = || {
+            format!("{name} is draining {drained} faulty nodes; its disruption budget is {limit}")
+        };
         (drained > limit).then(|| (Invariant::SafeguardsApply, message()))
     }
 }
@@ -103,7 +104,7 @@ fn is_not_drained(machine: &Machine, world: &World, fleet: &FleetState) -> Optio
     let is_cordoned = world.setup.workloads == Workloads::Absent
         || machine.cordon.is_some()
         || machine.hold.is_some()
-        // The scheduler cordons a node that it rejects, and Navarch keeps the reason of that cordon.
+        // A node that the scheduler rejected already has the scheduler's own cordon.
         || world.join_defect(machine) == Some(Defect::IsRejected)
         || now < machine.held_at + REACTION;
     let is_draining =
@@ -278,7 +279,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
     };
     let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);
-    let message = || format!("{name} has been below its target without a cause");
+    let message = || format!("{name} has been below its target size for no valid reason");
     (is_short && !cannot_launch).then(|| (Invariant::PoolsRecover, message()))
 }
 

@@ -73,8 +73,8 @@ impl World {
             return Err(provider_error(error));
         }
         if !self.has_room(pool, &zone, is_reserved) {
-            // A capacity error justifies a pool below its target only if no other location has
-            // room.
+            // The invariant checks let a pool stay below its target after a failed launch, so the
+            // failure is recorded only if no other location has capacity.
             if !self.has_room_anywhere(pool) {
                 self.cloud.launch_failed_at = self.now;
             }
