@@ -64,7 +64,7 @@ impl DriftArguments {
                 nodes.into_iter().try_for_each(|node| printer.line(node))
             }
             Format::Table | Format::Wide if groups.is_empty() => {
-                message("no node reports a version");
+                message("no node reports any software or firmware version");
                 Ok(())
             }
             format @ (Format::Table | Format::Wide) => {

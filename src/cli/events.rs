@@ -125,8 +125,8 @@ impl EventReader {
     pub(super) async fn read(&self, invocation: &Invocation) -> Result<Vec<FleetEvent>, Failure> {
         let mut since = match self.since {
             Some(since) => since,
-            // Filtered results, including the audit log, are small, so they are read from the
-            // start.
+            // With a filter, as for the audit log, few events match, so the whole event log is
+            // searched instead of only the recent events.
             None if self.filter != ListEventsRequest::default() => 0,
             None => self.newest(invocation).await?.saturating_sub(RECENT),
         };

@@ -126,8 +126,8 @@ const SERVING_LEVEL: &str = "info,openraft=error,kube_client=off,kube_runtime=of
 /// Runs the command line `arguments`, which starts with the binary's name, and returns the exit
 /// code.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    // Generic code is compiled in the calling crate, so this wrapper delegates to a non-generic
-    // function.
+    // The work is done in a non-generic function, so that it is not compiled again in every crate
+    // that calls the generic `main`.
     run_arguments(arguments.into_iter().collect())
 }
 
@@ -139,8 +139,8 @@ fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
     let (Arguments { global, command }, matches) = match parsed {
         Ok(arguments) => arguments,
         Err(error) => {
-            // `--help` and `--version` also take this path, with exit code 0. A closed output is
-            // ignored.
+            // clap also returns `--help` and `--version` as errors, with exit code 0. A failure to
+            // print, such as to a closed pipe, is ignored.
             let _ = error.print();
             if is_address(&error) {
                 output::message(
@@ -153,7 +153,8 @@ fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
     };
     let result = prepare(&global, &command).and_then(|(settings, runtime)| {
         let result = runtime.block_on(run(settings, command, global.output, &matches));
-        // A normal shutdown would wait for any thread that is blocked on input.
+        // Shut down the async runtime without waiting for its threads, because one may be blocked
+        // reading input.
         runtime.shutdown_background();
         result
     });

@@ -221,7 +221,7 @@ fn retried(pool: &api::PoolInfo) -> String {
     let outlook = match wanted.saturating_sub(pool.size) {
         _ if pool.paused => format!("it is paused; run `navarch pool resume {name}`"),
         0 if pool.autoscaler == "demand" => {
-            "the autoscaler reconsiders the pool's waiting jobs".to_owned()
+            "the autoscaler will check again whether waiting jobs need more machines".to_owned()
         }
         0 => "the pool is not below its target size".to_owned(),
         1 => "it needs 1 more machine".to_owned(),

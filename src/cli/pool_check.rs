@@ -21,7 +21,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Returns a warning for each pool that none of its providers can launch instances for. Works
 /// offline.
 pub(crate) fn held_pools(config: &Config, invocation: &Invocation) -> Vec<String> {
-    // The replicas' environment is not available here, so every secret is assumed to be set.
+    // The CLI cannot read the replicas' environment variables, so it assumes that every provider
+    // secret is set.
     let context = context(config, invocation, Arc::new(|_| Some("secret".to_owned())));
     let held = |pool: &PoolSpec| {
         let reason = held(config, pool, &context)?;

@@ -217,7 +217,8 @@ async fn start(
     invocation: &Invocation,
 ) -> Result<Vec<ResultLine>, Failure> {
     let (node_ids, action) = (request.node_ids.clone(), request.action.clone());
-    let (mut next, mut rollout_id) = (format!("{action} would follow in a rollout"), String::new());
+    let (mut next, mut rollout_id) =
+        (format!("{action} would run as part of a rollout"), String::new());
     if !request.dry_run {
         let answer = invocation.call::<StartRollout>("start the rollout", request).await?;
         let api::RolloutInfo { id, max_unavailable, .. } = answer.rollout.unwrap_or_default();

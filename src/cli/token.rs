@@ -253,7 +253,8 @@ pub(crate) fn print_identity(
 
 /// Returns the token's public ID, which rotation preserves, or `None` if the token does not exist.
 async fn existing_id(name: &str, invocation: &Invocation) -> Result<Option<String>, Failure> {
-    // Only admins can list tokens, but any caller can rotate their own token.
+    // Check the caller's own token first, because non-admins may rotate their own token but cannot
+    // list tokens.
     let caller = invocation.call::<WhoAmI>("identify the caller", api::WhoAmIRequest {}).await?;
     if let Some(caller_token) = caller.token.filter(|token| token.name == name) {
         return Ok(Some(caller_token.id));

@@ -81,7 +81,7 @@ pub(super) struct Guard {
 /// How the message is framed in the request body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
-    /// The body is the message.
+    /// The request body is the message itself, without a frame header.
     Bare,
     /// The message is prefixed with flags and a length.
     Framed,

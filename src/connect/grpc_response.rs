@@ -63,7 +63,7 @@ pub(super) fn open(response: Response<Body>) -> Result<(HeaderMap, Body), Failur
     match status {
         Some(status) if status.code() != Code::Ok => Err(Failure { status, headers }),
         None if !parts.status.is_success() => {
-            let text = format!("the service returned HTTP {} without a gRPC status", parts.status);
+            let text = format!("the handler returned HTTP {} without a gRPC status", parts.status);
             Err(Status::internal(text).into())
         }
         Some(_) | None => Ok((headers, body)),
@@ -72,8 +72,9 @@ pub(super) fn open(response: Response<Body>) -> Result<(HeaderMap, Body), Failur
 
 /// Extracts the gRPC status from the trailers. The remaining trailers are metadata.
 pub(super) fn end_status(trailers: &mut HeaderMap) -> Status {
-    let status = Status::from_header_map(trailers)
-        .unwrap_or_else(|| Status::internal("the service ended its response without a status"));
+    let status = Status::from_header_map(trailers).unwrap_or_else(|| {
+        Status::internal("the handler ended its response without a gRPC status")
+    });
     head::remove_grpc(trailers);
     status
 }
@@ -119,8 +120,8 @@ fn only_message(mut chunks: Vec<Bytes>, limit: usize) -> Result<Bytes, Status> {
     let first = deframer.next(limit)?;
     match first {
         Some((0, message)) if deframer.is_empty() => Ok(message),
-        Some(_) | None => {
-            Err(Status::internal("the service did not return exactly one uncompressed message"))
-        }
+        Some(_) | None => Err(Status::internal(
+            "the gRPC handler did not return exactly one uncompressed message",
+        )),
     }
 }

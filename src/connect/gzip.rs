@@ -85,8 +85,8 @@ pub(super) fn pack(plain: &[u8]) -> io::Result<Bytes> {
 /// Returns the uncompressed size that the gzip trailer declares (ISIZE in RFC 1952, section 2.3.1),
 /// capped at the largest size to which `packed` could expand.
 fn declared_size(packed: &[u8]) -> usize {
-    // The source of gzip's maximum compression ratio is https://zlib.net/zlib_tech.html, "Maximum
-    // Compression Factor".
+    // gzip compresses by at most 1032:1. Source: "Maximum Compression Factor" in
+    // https://zlib.net/zlib_tech.html.
     const MAX_RATIO: usize = 1032;
     let declared = packed.last_chunk().map_or(0, |size| u32::from_le_bytes(*size));
     usize::try_from(declared).unwrap_or(usize::MAX).min(packed.len().saturating_mul(MAX_RATIO))

@@ -115,7 +115,8 @@ pub(super) fn convert_to_grpc(headers: &mut HeaderMap, left: Option<Duration>) {
     }
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert(TE, HeaderValue::from_static("trailers"));
-    // Digits followed by a letter are always a valid header value.
+    // Building the `grpc-timeout` header cannot fail, because its value is only digits and a unit
+    // letter.
     if let Some(value) = left.and_then(|left| HeaderValue::try_from(grpc_timeout(left)).ok()) {
         headers.insert(GRPC_TIMEOUT, value);
     }

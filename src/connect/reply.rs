@@ -116,7 +116,8 @@ where
         return response.into();
     }
     async move {
-        // The response is sent even if the body is too slow or too large.
+        // The response is sent even if the request body is too slow or too large to be read and
+        // discarded.
         let _ = clock.timeout(BODY_WAIT, discard(body)).await;
         response
     }

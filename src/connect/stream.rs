@@ -87,17 +87,17 @@ fn only_request(body: &[u8], coding: Coding, limit: usize) -> Result<(Coding, By
     deframer.push(body);
     let Some((flags, message)) = deframer.next(limit)? else {
         return Err(if deframer.is_empty() {
-            Status::unimplemented("the request has no message; this method takes one")
+            Status::unimplemented("the request has no message; this method takes exactly one")
         } else {
             Status::invalid_argument(format!(
-                "the request ends within its first message, after {} bytes",
+                "the request is truncated within its first message, after {} bytes",
                 body.len()
             ))
         });
     };
     if !deframer.is_empty() {
         return Err(Status::unimplemented(
-            "the request has more than one message; this method takes one",
+            "the request has more than one message; this method takes exactly one",
         ));
     }
     match (flags, coding) {
@@ -172,7 +172,7 @@ impl StreamBody {
                 frame::frame(&message, 0).map(Some)
             }
             Some((flags, _)) => Err(Status::internal(format!(
-                "the service sent a message with unexpected flags {flags:#010b}"
+                "the gRPC handler sent a message with unexpected flags {flags:#010b}"
             ))),
         }
     }

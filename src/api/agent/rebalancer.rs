@@ -75,8 +75,8 @@ impl Rebalancer {
         let tolerated = (share * TOLERATED_PERCENT / 100).max(share + TOLERATED_AGENTS);
         for load in loads.values_mut() {
             let agents = std::mem::take(&mut load.heartbeats);
-            // The heartbeat count still includes agents that have just left the replica, so only
-            // half of its excess agents are moved.
+            // Move only half of an overloaded replica's excess agents, because its heartbeat count
+            // still includes agents that have just moved to another replica.
             let moves = || ((agents - share) / 2).min(MOVES_PER_SECOND * window.as_secs());
             load.move_every = (agents > tolerated).then(|| agents.div_ceil(moves()));
         }

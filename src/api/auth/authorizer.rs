@@ -120,8 +120,8 @@ impl TokenAuthorizer {
     }
 
     fn context(&self, headers: &HeaderMap, principal: Principal) -> Result<CallContext, Status> {
-        // This deadline is only the default. `dispatcher` applies the caller's timeout later, from
-        // `grpc-timeout`. Connect's timeout header is converted to that header too.
+        // The call starts with the default deadline. The dispatcher later applies the caller's
+        // `grpc-timeout` header, to which Connect's timeout header is also converted.
         let deadline = self.api.clock().now() + DEFAULT_TIMEOUT;
         let given = headers.get(REQUEST_ID);
         let request_id = match given {

@@ -66,9 +66,9 @@ pub(crate) fn apply_instance_identity(
 /// Returns whether the node's instance was launched with a join credential. Such a node cannot
 /// register with the shared agent token.
 pub(crate) fn has_launch_credential(fleet: &FleetState, node_id: &str) -> bool {
-    // Registering with a join credential always gives a node a secret. A registered node without a
-    // secret is exempt, because it may have been launched before its pool's user data included the
-    // credential.
+    // A registered node without a secret did not use a join credential, which always sets a secret.
+    // It may keep using the shared agent token, because it may have been launched before its pool's
+    // user data included the credential.
     if fleet.node(node_id).is_some_and(|node| node.secret.is_none()) {
         return false;
     }

@@ -70,7 +70,8 @@ mod tests {
             assert_eq!(wait(node, 0), node as u128);
         }
         assert_eq!([wait(5_000, 2_000), wait(130_000, 2_000)], [3_000, 128_000]);
-        // A node whose assigned time has just passed may register without queuing again.
+        // A rate-limited node that retries shortly after its assigned registration time does not
+        // have to queue again.
         assert_eq!([wait(1_000, 3_000), wait(130_001, 3_000)], [0, 127_001]);
         // A node that missed its assigned registration time moves to the end of the queue.
         assert_eq!(wait(0, 70_000), 130_002 - 70_000);

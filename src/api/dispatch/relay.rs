@@ -39,7 +39,7 @@ impl RelayedCalls {
     /// Starts accepting calls that followers forward. Until then, calls are rejected as having had
     /// no effect.
     pub fn connect(&self, api: Arc<Api>) {
-        // Setting the API a second time is ignored, because the server is assembled only once.
+        // A second call to `connect` is ignored. The server calls it only once, at startup.
         let _ = self.ready.set(api);
     }
 
@@ -194,7 +194,8 @@ fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duratio
 async fn leads(api: &Api, timeout: Duration) -> bool {
     let mut leadership_states = api.store.leadership_states();
     let leadership = api.replica().leadership();
-    // Raft reports the election slightly before the replica starts to initialize as leader.
+    // Also wait if this replica has won the Raft election but is still `Following`, because its
+    // initialization as leader starts slightly later.
     let opening = |leadership_state: &LeadershipState| match leadership_state {
         LeadershipState::Leading { .. } => false,
         LeadershipState::Opening => true,

@@ -81,8 +81,8 @@ mod tests {
                 "text".to_owned()
             }
         };
-        // A canceled scrape leaves its thread running, and the next scrape must wait for that
-        // thread.
+        // The thread that renders the metrics keeps running when its scrape is canceled, and the
+        // next scrape must wait for it.
         let gone = exposition.text(&clock, &*spawner, make());
         assert!(clock.timeout(Duration::from_millis(20), gone).await.is_err());
         let all = join_all((0..20).map(|_| exposition.text(&clock, &*spawner, make())));

@@ -132,15 +132,15 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
         were skipped because they changed nothing";
     counter(registry, "health_reports_logged", help, api.metrics.logged_reports.get());
     let syncs = status.log_syncs;
-    let help = "Batches written to the log and synced since this replica started";
+    let help = "Batches written to the Raft log and synced since this replica started";
     counter(registry, "log_syncs", help, syncs.count);
     real(
         registry,
         "log_sync_seconds",
-        "Total time spent writing and syncing log batches, in seconds",
+        "Total time spent writing and syncing Raft log batches, in seconds",
         syncs.total.as_secs_f64(),
     );
-    let help = "Longest time spent writing and syncing one log batch, in seconds";
+    let help = "Longest time spent writing and syncing one Raft log batch, in seconds";
     real(registry, "log_longest_sync_seconds", help, syncs.longest.as_secs_f64());
     let help = "Log index of the entry with which the latest leader started its leadership";
     gauge(registry, "session", help, view.fleet.session().id.0);
@@ -235,7 +235,7 @@ fn fleet_series(registry: &mut Registry, view: &View, names_nodes: bool) {
     );
     let help = "Health events retained across all nodes for rules with time windows";
     gauge(registry, "health_history_events", help, view.fleet.remembered_events() as u64);
-    let help = "Health events dropped or evicted because the history was full";
+    let help = "Health events dropped or evicted because the health event history was full";
     counter(registry, "health_history_displaced", help, view.fleet.displaced_events());
 }
 

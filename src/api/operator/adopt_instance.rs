@@ -44,8 +44,8 @@ pub(crate) async fn adopt_instance(
         }
         None => record(&call, &request, &view.fleet, &*provider).await?,
     };
-    // A retried request keeps the instance id of its first attempt, so the id is read from the
-    // record.
+    // Look up the adopted machine's instance id in the fleet state, because a retried request keeps
+    // the id that its first attempt assigned.
     let fleet = call.api.store.view().fleet;
     let Some(instance) = fleet.instance_by_ref(name, id) else {
         return Err(Status::aborted(format!(
@@ -162,8 +162,8 @@ fn check_fit(
         return Err(format!("pool {name} is not configured"));
     };
     let fits = |what: &str, allowed: &[String], value: &str| {
-        // An empty value on the machine means "unknown", and an empty value in the pool means
-        // "any". In either case the machine is accepted.
+        // A machine's attribute also matches the pool if it is empty (unknown), or if the pool
+        // leaves that attribute empty (any value).
         let allows = |one: &String| one.is_empty() || one == value;
         if value.is_empty() || allowed.is_empty() || allowed.iter().any(allows) {
             return Ok(());

@@ -85,8 +85,8 @@ async fn attempt(
     message.notes.extend(describe_new_checks(fleet, &wanted));
     message.drift.retain(|one| scope.has(&one.pool));
     message.released_operations.retain(|one| scope.has(&one.pool));
-    // A retried request is proposed even if nothing would change, because the first attempt may
-    // have applied the changes already.
+    // A retried request is proposed to the Raft log even if nothing would change, because its first
+    // attempt may have applied the configuration already.
     if request.dry_run || (message.changes.is_empty() && !call.context.may_be_retry) {
         return Ok(Answer { message, index: view.index });
     }
@@ -123,7 +123,8 @@ fn earlier_changes(call: &Call, fleet: &FleetState, revision: u64) -> Option<Vec
 fn describe_new_checks(fleet: &FleetState, wanted: &FleetSpec) -> Option<String> {
     let checks = &wanted.settings.as_ref()?.enabled_health_checks;
     (*checks != fleet.settings().enabled_health_checks && fleet.node_count() > 0).then(|| {
-        "warning: running agents keep their server.enabled_health_checks; restart them".to_owned()
+        "warning: running agents keep the old server.enabled_health_checks until restarted"
+            .to_owned()
     })
 }
 

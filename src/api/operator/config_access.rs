@@ -175,8 +175,8 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
     let images = spec.pools.iter().flat_map(|pool| {
         let disks = pool.providers.iter().map(|entry| &entry.boot_disk).chain([&pool.boot_disk]);
         let images = disks.flatten().map(|disk| ("image", &disk.image));
-        // Launch options are sensitive too, because launch templates and networks determine what a
-        // machine runs and who can reach it.
+        // Changing launch options also requires an admin, because launch templates and networks
+        // determine what a machine runs and who can reach it.
         let options = pool.providers.iter().flat_map(|entry| &entry.launch_options);
         let options = options.chain(&pool.launch_options).map(|(key, value)| (key.as_str(), value));
         images.chain(options).map(|(key, one)| (format!("pools.{}.{key}", pool.name), one.clone()))

@@ -14,7 +14,8 @@ pub(crate) async fn forgive_gpu(
 ) -> Result<Answer<ForgiveGpuResponse>, Status> {
     let author = call.operator_once("ForgiveGpu", &request);
     let fleet = call.api.store.view().fleet;
-    // On a retry the GPU is already released, so a missing record is not an error.
+    // A missing quarantine record is not an error here, because an earlier attempt of this call may
+    // have released the GPU already.
     let gpu = fleet.given_up_gpu(&request.uuid).map(|gpu| info(&request.uuid, gpu));
     let forgive = ForgiveGpu { uuid: request.uuid, reason: request.reason };
     let committed = call.propose(Kind::ForgiveGpu(forgive), &author).await?;

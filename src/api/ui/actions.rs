@@ -74,8 +74,9 @@ pub(super) async fn of_node(
                     return Ok(Some(page));
                 }
                 if form.confirmed.is_empty() {
-                    // The node could be marked unhealthy just after it was checked for faults. The
-                    // uncordon must not clear that status without the operator's confirmation.
+                    // The node could become unhealthy between the fault check and the uncordon.
+                    // `keep_verdict` keeps that status, because the operator has not agreed to
+                    // clear it.
                     parameters.insert("keep_verdict".to_owned(), "true".to_owned());
                 }
                 NodeCommandType::Uncordon
@@ -266,7 +267,8 @@ pub(super) async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Res
 
 fn admit(ui: &Ui, headers: &HeaderMap, uri: &Uri, form: &ActionForm) -> Result<Principal, Status> {
     check_origin(headers, uri)?;
-    // Retrying an operation or starting a check does not require a reason.
+    // The operator must enter a reason for every action except retrying an operation and starting a
+    // hardware check.
     if form.reason.trim().is_empty() && form.what != "retry" && !form.what.starts_with("check:") {
         return Err(Status::invalid_argument("enter a reason; it is recorded in the event log"));
     }

@@ -242,7 +242,7 @@ fn list(class: &str, items: &[String]) -> Markup {
 fn estimate(plan: &RolloutPlan) -> Markup {
     html! {
         p {
-            "Each node is drained first. The first node runs alone, as a canary. "
+            "Each node is drained first. The rollout starts with a single canary node. "
             "With a limit of " (plan.max_unavailable) ", this takes about "
             (span(Duration::from_secs(plan.expected_seconds))) ", plus the waits for jobs and maintenance windows."
             @if let Some(cents) = plan.expected_cents { " The idle time costs about " (money(cents as f64 / 100.0)) "." }

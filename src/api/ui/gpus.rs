@@ -151,7 +151,8 @@ impl Week {
 
 /// Labels each day of the timeline at its midnight, UTC.
 fn day_labels(now: LogTime) -> Markup {
-    // 1 January 1970 was a Thursday.
+    // The weekday names start with Thursday, because days are counted from Thursday, 1 January
+    // 1970.
     const NAMES: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
     let percent = |day: u32| {
         100.0

@@ -126,7 +126,8 @@ fn has_words(node: &Node, square: Square, words: &[&str]) -> bool {
         &node.instance_type,
         &fault,
         square.word_for(node),
-        // A healthy node's stored reason is not searched, because the table does not show it.
+        // The search skips the reason for a healthy node's status, because the node table does not
+        // show it.
         if square.is_trouble() { node.reason() } else { "" },
     ];
     texts.extend(

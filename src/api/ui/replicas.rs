@@ -116,8 +116,8 @@ fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Ma
                 size => { (one.disk_free_bytes >> 30) " GiB " span class="unit" { "of " (size >> 30) } },
             } }
             td data-l="Certificate expires" { @match (ends, one.disk_size_bytes) {
-                // A replica reports its disk and certificate together, so a missing disk size means
-                // that both are unknown.
+                // A replica reports its disk size and certificate expiry together, so without a
+                // disk size, an expiry of 0 means "unknown" instead of "no certificate".
                 (0, 0) => (unknown),
                 (0, _) => span class="faint" { "no certificate" },
                 _ => { "in " (since(ctx.now, LogTime::from_ms(ends.saturating_mul(1_000)))) },

@@ -57,7 +57,8 @@ fn registration(node_id: String) -> api::RegisterNodeRequest {
         }),
         ..api::RegisterNodeRequest::default()
     };
-    // The padding makes the length prefixes of the label and the metadata grow by one byte each.
+    // Pad the request to `SIZE` with a label. Two bytes are reserved, because the padding adds one
+    // byte each to the protobuf length prefixes of the label and the metadata.
     let missing = SIZE.saturating_sub(request.encoded_len() + 2);
     if let Some(metadata) = &mut request.metadata {
         metadata.labels.insert("padding".to_owned(), "x".repeat(missing));

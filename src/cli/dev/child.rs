@@ -90,7 +90,7 @@ impl Supervisor {
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let child = Command::new(&self.program)
             .args(&self.arguments)
-            // The child exits when this pipe closes, so it cannot outlive this process.
+            // The child process exits when its stdin pipe closes, so it cannot outlive its parent.
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)

@@ -271,7 +271,8 @@ fn cloud_arguments(plan: &Plan) -> Vec<String> {
 
 /// Clears the log of an earlier run. Restarts within a run append to the same file.
 fn truncate_log(path: &Path) {
-    // An error is ignored here, because starting the process reports an unwritable log.
+    // A failure to truncate the log file is ignored, because an unwritable log is reported when the
+    // child process is started.
     let _ = fs::write(path, "");
 }
 

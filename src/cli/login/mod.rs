@@ -99,7 +99,8 @@ async fn call<R: Rpc>(
     request: R::Request,
     invocation: &Invocation,
 ) -> Result<R::Response, Failure> {
-    // The long timeout avoids a retry while the first attempt waits for the identity provider.
+    // Each sign-in attempt gets a long timeout, so that the CLI does not retry while the replica is
+    // still waiting for the identity provider.
     let options =
         CallOptions { attempt_timeout: Duration::from_secs(20), ..invocation.call_options() };
     match invocation.client()?.call::<R>(request, &options).await {

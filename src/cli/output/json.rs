@@ -60,7 +60,8 @@ fn pool() -> &'static Result<DescriptorPool, String> {
 /// present.
 fn fill_absent(message: &DynamicMessage, value: &mut Value) {
     let Value::Object(object) = value else {
-        // Well-known types such as timestamps are not objects in JSON.
+        // Protobuf's well-known types, such as timestamps, are not JSON objects, so they have no
+        // fields to fill in.
         return;
     };
     for field in message.descriptor().fields() {

@@ -123,8 +123,8 @@ impl StartArguments {
             let question =
                 format!("This starts {} on {}", plan.action, counted(plan.nodes.len(), "node"));
             confirm(&question, "yes", "--yes").await?;
-            // Only the confirmed nodes are sent, which excludes nodes that joined after the plan
-            // was made.
+            // Limit the rollout to the nodes in the plan that the user confirmed, so that nodes
+            // that joined in the meantime are excluded.
             request.node_ids = plan.nodes.into_iter().map(|node| node.node_id).collect();
         }
         let answer = invocation.call::<StartRollout>("start the rollout", request).await?;

@@ -201,7 +201,8 @@ impl Acceptor {
     /// limit is reached.
     fn admit(&self, stream: Stream, from: ClientAddress) -> bool {
         let permit = Arc::clone(&self.counts.permits).try_acquire_owned().ok();
-        // The count of open connections already includes the new connection.
+        // The connection limit is checked with `<=`, because the count of open connections already
+        // includes the new one.
         let Some(permit) = permit.filter(|_| self.counts.open() <= self.limit.0().max(1)) else {
             self.counts.record_refusal();
             return false;

@@ -27,7 +27,9 @@ pub(super) fn clears(
         check_custom_name(check).is_ok() && (repair.is_some() || class == ConditionClass::Hold);
     let is_counter = built_in(check).is_some_and(|rule| rule.window_ms > 0);
     let passes = match check {
-        "card-warning" => "a day after the last such message in the kernel log".to_owned(),
+        "card-warning" => {
+            "a day after the network card's last warning in the kernel log".to_owned()
+        }
         "card-fault" => "when the network card recovers or the machine reboots".to_owned(),
         "read-only" | "nvme-missing" => {
             "when the check passes, which takes a reboot if the kernel log reported the problem"
@@ -47,7 +49,7 @@ pub(super) fn clears(
         }
         _ if is_counter => {
             let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
-            counter(&format!("{lasts} after the counter last rose beyond its limit"), check)
+            counter(&format!("{lasts} after the check's counter last rose beyond its limit"), check)
         }
         _ => "when the check passes".to_owned(),
     };
@@ -58,7 +60,9 @@ pub(super) fn clears(
 }
 
 fn counter(end: &str, check: &str) -> String {
-    format!("{end}, or if `health.checks.{check}.limit` is raised to the counter's increase")
+    format!(
+        "{end}, or if `health.checks.{check}.limit` is raised to at least the counter's increase"
+    )
 }
 
 #[cfg(test)]
@@ -80,8 +84,13 @@ mod tests {
                 "when the machine reboots, or if `health.checks.port-flaps.limit`",
                 "increase",
             ),
-            ("port-flaps", (Hold, None), "5 min after the counter last rose", held),
-            ("port-recoveries", (Advisory, None), "60 min after the counter last rose", "increase"),
+            ("port-flaps", (Hold, None), "5 min after the check's counter last rose", held),
+            (
+                "port-recoveries",
+                (Advisory, None),
+                "60 min after the check's counter last rose",
+                "increase",
+            ),
             ("memory-warning", (Advisory, None), "24 h after", "lasts a day)"),
             ("card-fault", (Fault, replace), "when the network card recovers", held),
             ("port-down", (Hold, replace), "when the check passes", held),

@@ -102,8 +102,9 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
         ));
     }
     if one.is_unknown {
-        parts
-            .push("the condition's state is unknown at present, so it starts no repair".to_owned());
+        parts.push(
+            "it is unknown whether the condition persists, so it starts no repair".to_owned(),
+        );
     }
     if let Some(at) = one.overridden_at.filter(|_| one.is_overridden(now)) {
         let lapses = one.near_at().filter(|near| now < *near);

@@ -37,8 +37,8 @@ pub(super) fn explain(
     findings.extend(
         alerts.map(|alert| finding("alert", format!("{}: {}", when(alert.since, now), alert.text))),
     );
-    // Omit the health event if it stands for an operator's repair request, because the
-    // explanation's health line already shows that request.
+    // An operator's repair request is stored as a health event. Omit that event, because the
+    // `health` line of the output already shows the request.
     let event = node.health.event.as_deref().filter(|event| event.requested_by.is_empty());
     findings.extend(event.map(|event| finding("event", describe_event(event))));
     if fleet.has_operations() {

@@ -88,7 +88,9 @@ fn why_no_operation(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Str
     }
     let limit = match instance.map(|one| one.pool.as_str()) {
         _ if fleet.offers(node, Step::Terminate) => None,
-        None => Some("the node is standalone, so it is not replaced".to_owned()),
+        None => Some(
+            "the node is standalone (not launched by Navarch), so it is not replaced".to_owned(),
+        ),
         Some(pool) if fleet.is_retiring(pool) => Some(format!("pool {pool} is being removed")),
         Some(pool) if fleet.pool_spec(pool).is_some_and(|spec| !spec.auto_replace) => {
             Some(format!("auto_replace is off in pool {pool}"))

@@ -235,7 +235,8 @@ async fn client_that_keeps_its_flow_control_window_closed_is_dropped() {
         serves(&server, "while a client's window is closed").await;
         raw.end().await;
     }
-    // Here the connection-level window stalls the response, because it stays at 65,535 bytes.
+    // With a large stream window, the response stalls on the connection's flow-control window,
+    // which stays at 65,535 bytes.
     let mut raw = Raw::open(server.address, &[(4, 1_000_000)]).await;
     raw.write(&call(1, 0, &[])).await;
     raw.write(&frame(DATA, END_STREAM, 1, b"{\"nodeId\":\"long\"}")).await;
@@ -263,8 +264,8 @@ async fn unterminated_header_block_closes_the_connection() {
     let server = Server::start(setup).await;
     let mut raw = Raw::open(server.address, &[]).await;
     raw.write(&frame(HEADERS, 0, 1, &head(GET, JSON, &[]))).await;
-    // Only CONTINUATION frames may follow, so the client cannot answer pings and the keep-alive
-    // expires.
+    // An unfinished header block may be followed only by CONTINUATION frames, so the client cannot
+    // answer pings and the server's keep-alive times out.
     raw.end().await;
     for piece in [&[][..], &block(&[("x", &[b'y'; 8_000])])] {
         let mut raw = Raw::open(server.address, &[]).await;

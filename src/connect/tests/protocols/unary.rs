@@ -154,7 +154,8 @@ async fn request_over_the_memory_limit_is_rejected_and_frees_its_memory() {
     let limits = Limits { buffered_bytes: 50_000, ..Limits::default() };
     let server = Server::start(Setup { limits, ..Setup::default() }).await;
     for (version, client) in clients() {
-        // The later requests pass only if the earlier ones released their memory.
+        // Each 40 kB request fits the server's 50 kB buffer limit only if the previous request's
+        // memory was released.
         for (length, status) in [(60_000, 503), (40_000, 404), (40_000, 404)] {
             let body = format!(r#"{{"nodeId":"{}"}}"#, "x".repeat(length)).into_bytes();
             let response = get_node(&client, &server, body).await;
