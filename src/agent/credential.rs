@@ -117,7 +117,11 @@ impl Credential {
     pub(super) fn return_to(&self, earlier: NodeSecret) {
         let Some(node_secret) = &self.node_secret else { return };
         if let Err(error) = node_secret.files.replace(&earlier.secret) {
-            tracing::warn!(%error, "failed to save the node secret; it will be recovered after a restart");
+            tracing::warn!(
+                %error,
+                "switched back to an earlier node secret, but failed to save the change; the agent \
+                 will switch again after a restart"
+            );
         }
         node_secret.write(|current| *current = earlier);
     }
@@ -137,7 +141,7 @@ impl Credential {
         }
     }
 
-    /// Activates the next node secret.
+    /// Completes a rotation by replacing the node's current secret with the new one.
     pub(super) fn activate_next(&self) -> io::Result<()> {
         let Some(node_secret) = &self.node_secret else { return Ok(()) };
         let next = self.with_secret(node_secret.files.next()?, true)?;

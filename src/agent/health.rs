@@ -128,8 +128,8 @@ impl Reporter {
         }
         shared.check_requests.set_repaired_ms(None);
         let _ = shared.clock.timeout(WRITE_TIMEOUT, shared.outbox.written()).await;
-        // Send at most the batches that the queued events need, plus one, because the first batch
-        // may be a retry that is not full.
+        // Bound the loop by the number of event batches that are queued now. Allow one extra,
+        // because the first batch may be a retry that is not full.
         for _ in 0..=shared.outbox.counts().0.div_ceil(MAX_BATCH) {
             if !self.report_batch(shared).await {
                 return false;

@@ -103,8 +103,8 @@ fn replica_timeout(failures: u32) -> Duration {
 /// heartbeat's timeout.
 async fn call_options(shared: &Shared, failures: u32) -> CallOptions {
     let timeout = (shared.settings().heartbeat / 10).min(PROBE_TIMEOUT);
-    // Probing for a ready replica helps only if the probe's timeout exceeds the heartbeat's
-    // timeout, which is not the case with a short heartbeat interval.
+    // Connect before the heartbeat only if that allows more time for the handshake than the
+    // heartbeat call itself would. With a short heartbeat interval, it does not.
     let is_ready =
         failures > 0 && timeout > LONGEST_CALL && shared.client().find_ready_replica(timeout).await;
     let attempt_timeout = if is_ready { LONGEST_CALL } else { replica_timeout(failures) };

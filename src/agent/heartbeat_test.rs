@@ -121,8 +121,8 @@ async fn heartbeats_follow_the_configured_interval_and_missed_heartbeats_are_not
                 clock.sleep(Duration::from_secs(10)).await;
                 true
             }
-            // During a long heartbeat interval, another call fails because a replica does not know
-            // the node.
+            // Set a one-hour heartbeat interval, then simulate a replica answering "unknown node"
+            // to a call other than a heartbeat.
             10 => {
                 shared.next_interval(3_600_000);
                 shared.may_be_forgotten(1, None);

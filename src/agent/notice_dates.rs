@@ -51,7 +51,10 @@ impl NoticeDates {
         let bytes = serde_json::to_vec(self).map_err(Into::into);
         if let Err(error) = bytes.and_then(|bytes| fs::write(path, bytes)) {
             let path = path.display();
-            tracing::warn!(%path, %error, "failed to save the date of a cloud notice");
+            tracing::warn!(
+                %path, %error,
+                "failed to save the date of a cloud interruption or maintenance notice"
+            );
         }
     }
 }

@@ -64,7 +64,8 @@ pub(super) async fn run(shared: &Shared) {
         Err(error) => {
             return tracing::error!(
                 error,
-                "cannot create an HTTP client; cloud notices are disabled"
+                "cannot create an HTTP client; the cloud's interruption and maintenance notices \
+                 are not monitored"
             );
         }
     };
@@ -74,7 +75,11 @@ pub(super) async fn run(shared: &Shared) {
         let Some(problems) = shared.until_stopped(reader.poll(now_ms)).await else { return };
         failures = if problems.is_empty() { 0 } else { failures.saturating_add(1) };
         if failures == WARN_AFTER_FAILURES {
-            tracing::warn!(url, error = problems.join("; "), "failed to read cloud notices");
+            tracing::warn!(
+                url,
+                error = problems.join("; "),
+                "failed to read the cloud's interruption and maintenance notices"
+            );
         }
         let current: BTreeSet<Notice> = reader.notices().cloned().collect();
         // Update the list of current notices before queuing the events. A report with the old list

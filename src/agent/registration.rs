@@ -116,9 +116,9 @@ async fn delay_registration(shared: &Shared, last: Instant) -> bool {
 
 async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut Backoff) {
     let mut wait = backoff.next_delay(rand::random());
-    // An agent that lost its secret is rejected until its node's heartbeat timeout expires. Retry
-    // no later than that, because the control plane then considers the node lost and restarts the
-    // machine.
+    // An agent that lost its secret cannot register until its node's heartbeat timeout expires.
+    // Shorten the backoff to retry at that moment, before the control plane restarts the machine
+    // for being unreachable.
     if let Failure::Call(error) = failure
         && let Some(admitted_after) = error.retry_after()
         && error.code() == Code::AlreadyExists

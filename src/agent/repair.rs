@@ -106,7 +106,10 @@ pub(super) async fn execute(
 pub(super) async fn release_driver(shared: &Shared) {
     shared.resets_gpus.store(true, Ordering::Release);
     if let Err(error) = shared.probe.release().await {
-        tracing::warn!(%error, "failed to release the GPU driver; this agent may still be using it");
+        tracing::warn!(
+            %error,
+            "failed to close the agent's NVML handle, which may block a GPU reset or driver update"
+        );
     }
 }
 
@@ -255,8 +258,9 @@ async fn wait_for_gpus(shared: &Shared, command: &NodeCommand) -> Result<String,
                 return Ok(format!("no GPUs are expected ({error})"));
             }
             Ok(found) => {
-                // Ignore the provider's GPU count if the query succeeded but found no GPUs, which
-                // happens only with a simulated GPU source.
+                // A GPU query that succeeds but finds no GPUs can only come from a simulated GPU
+                // source. In that case, do not wait for the number of GPUs that the provider
+                // reports.
                 let by_group = if found.is_empty() { 0 } else { gpus(command, "expected_gpus") };
                 let expected = shared.config.expected_gpus.unwrap_or(had.max(by_group));
                 if found.len() >= expected {

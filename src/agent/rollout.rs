@@ -54,8 +54,8 @@ pub(super) async fn run(
     let limit = shared.config.diagnostic_timeout;
     let mut outcome = program.run(name, &shared.clock, limit, &command.command_id).await;
     outcome.could_not_run &= program_is_retried(&outcome.error);
-    // Unlike a repair, a rollout's program clears no faults, so no health events need to be resent
-    // afterward.
+    // Running a rollout's program is not a repair and clears no faults. Record no repair time, so
+    // that no health events are resent afterward.
     shared.check_requests.set_repaired_ms(None);
     repair::resume_driver(shared);
     // Skip the GPU check if a reboot follows, because a new driver may not work until then.

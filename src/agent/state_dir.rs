@@ -77,8 +77,8 @@ impl StateDir {
                 }
             }
         }
-        // A write error is only logged, because the agent must start even on a full disk. An
-        // incomplete file is read as having no owner.
+        // Failing to record which node owns the directory is only logged, because the agent must
+        // start even on a full disk. A partly written record is later read as "no owner".
         if let Err(error) = fs::write(file, serde_json::json!([node_id, boot_id]).to_string()) {
             tracing::warn!(%error, "cannot record the node ID in --state-dir");
         }

@@ -241,7 +241,7 @@ where
             Ok(()) => tracing::trace!("connection closed"),
             Err(error) => tracing::debug!(%error, "connection lost"),
         },
-        () = alive => tracing::debug!("connection closed: unused, or a ping timed out"),
+        () = alive => tracing::debug!("connection closed because it was idle or a ping timed out"),
     }
 }
 

@@ -41,8 +41,8 @@ macro_rules! methods {
     };
 }
 
-// The two flags are `WRITES` (the method writes to the Raft log) and `PATIENT` (it is
-// long-running).
+// The two booleans after each method are `WRITES` (the method writes to the Raft log) and `PATIENT`
+// (the method is long-running).
 methods! {
     "ControlPlaneService" {
         RegisterNode(RegisterNodeRequest) -> RegisterNodeResponse: true, false;

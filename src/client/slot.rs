@@ -51,8 +51,7 @@ impl State {
         self.early_closes = match self.connection.take() {
             Some(before) if before.was_abandoned_early() => self.early_closes.saturating_add(1),
             Some(_) => 0,
-            // The previous connection attempt failed, so the count of abandoned connections is
-            // unchanged.
+            // No connection was established last time, so none can have been closed early.
             None => self.early_closes,
         };
         Keepalive::after(period, self.early_closes)

@@ -49,7 +49,7 @@ impl Address {
 /// The network scope from which an address is reachable, ordered from narrowest to widest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
-    /// Only from the same machine.
+    /// Reachable only from the same machine.
     Loopback,
     /// Only from the same private network.
     Private,

@@ -159,7 +159,10 @@ fn write_cards(cards: &str) -> Yaml {
 
 fn list(section: &Section<'_>, key: &str, items: &[String]) -> String {
     if let Some(item) = items.iter().find(|item| item.contains(',')) {
-        section.problem(key, format!("`{item}`: write each name as a separate list item"));
+        section.problem(
+            key,
+            format!("`{item}` contains a comma; write each name as a separate list item"),
+        );
     }
     items.join(",")
 }

@@ -33,8 +33,8 @@ pub(super) fn merge(directory: &Path) -> Result<String, ConfigError> {
         bytes += text.len().max(node.as_ref().map_or(0, expanded_size)) as u64;
         if bytes > MAX_FILE {
             return Err(failed(io::Error::other(format!(
-                "its YAML files, with their aliases expanded, exceed the limit of {} MiB at {}; \
-                 remove or shorten some",
+                "the directory's YAML files, with their aliases expanded, exceed the limit of {} \
+                 MiB in total (reached at {}); remove or shorten some",
                 MAX_FILE >> 20,
                 path.display()
             ))));
@@ -75,7 +75,8 @@ fn list(root: &Path) -> io::Result<Vec<PathBuf>> {
     let within = |count: usize, limit: usize, what: &str| match count <= limit {
         true => Ok(()),
         false => Err(io::Error::other(format!(
-            "it has more than {limit} {what}; name a directory that has only the configuration"
+            "the directory has more than {limit} {what}; specify a directory that has only the \
+             configuration"
         ))),
     };
     let (mut paths, mut pending, mut entries) = (Vec::new(), vec![(root.to_owned(), 0)], 0);
@@ -147,8 +148,8 @@ pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigE
             let chain = std::iter::successors(child(&root, &problem.key), |(entry, rest)| {
                 child(&entry.node, rest)
             });
-            // Attribute an error to this file only if it matches at least two levels of the key,
-            // because a top-level key such as `pools` may be in several files.
+            // Attribute an error to this file only if the file has the first two parts of the
+            // error's key, such as `pools.training`. `pools` alone may be in several files.
             if let Some((entry, _)) = chain.skip(1).last() {
                 report.problem(&problem.key, entry.key_span.clone(), &problem.message);
             }

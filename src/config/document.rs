@@ -32,7 +32,7 @@ pub enum Value {
     Null,
     /// A string, number or boolean.
     Scalar {
-        /// The inferred type.
+        /// The scalar's type, as inferred by the YAML parser.
         kind: Kind,
         /// The value as text, without quotes.
         text: String,

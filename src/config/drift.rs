@@ -41,8 +41,8 @@ impl Amount {
     pub fn parse_unavailable(text: &str) -> Result<Option<Self>, String> {
         match Self::parse(text)? {
             Some(Self::Nodes(0) | Self::Percent(0)) => Err(format!(
-                "`{text}` would prevent any node from draining; use at least 1, and add a surge if \
-                 the pool must keep its capacity"
+                "`{text}` would prevent any node from draining; use at least 1 (to keep the pool's \
+                 capacity during a replacement rollout, also set `max_surge` or --max-surge)"
             )),
             amount => Ok(amount),
         }

@@ -57,8 +57,8 @@ fn read_issuer(section: &Section<'_>, name: &str) -> Issuer {
     if !url.is_empty()
         && (!is_protected_url(&url) || url.contains(['?', '#']) || url.contains("/.well-known/"))
     {
-        let message = "expected the provider's issuer URL, which starts with https:// and has no \
-                       query, password or /.well-known/ part";
+        let message = "expected the OIDC provider's issuer URL, which starts with https:// and has \
+                       no query, password or /.well-known/ part";
         section.problem("url", message);
     }
     let rules: Vec<_> = section.sections("rules", &RULE_KEYS).iter().map(read_rule).collect();

@@ -56,7 +56,10 @@ fn expectations(health: &Section<'_>) -> Option<MachineExpectations> {
         block.problem("mounts", format!("`{mount}` is not an absolute path; begin it with `/`"));
     }
     if mounts.len() > MAX_MOUNTS {
-        block.problem("mounts", format!("at most {MAX_MOUNTS} mounts are checked; remove some"));
+        block.problem(
+            "mounts",
+            format!("at most {MAX_MOUNTS} mount points can be listed; remove some"),
+        );
     }
     let pattern =
         |key: &str| Some((key.to_owned(), block.text(key).filter(|one| !one.is_empty())?));

@@ -56,7 +56,7 @@ enum Secret {
     Token,
     /// The variable that `api_key_env` names, or else the default variable.
     ApiKey { default_variable: &'static str, default_url: &'static str },
-    /// The cloud's standard variable.
+    /// The cloud's standard environment variable for credentials, such as `AWS_SECRET_ACCESS_KEY`.
     Fixed(&'static str),
 }
 

@@ -60,7 +60,10 @@ fn allowed(url: &str) -> Result<Origin, String> {
     let is_plain = uri.is_some_and(|uri| uri.path() == "/" && uri.query().is_none());
     let origin = origin(url).filter(|_| is_plain);
     origin.ok_or_else(|| {
-        format!("`{url}`: write only `https://HOST:PORT`; the rule applies to all paths")
+        format!(
+            "`{url}`: write only `https://HOST:PORT`, without a path or query; an allowed \
+             destination includes all of its paths"
+        )
     })
 }
 
@@ -113,8 +116,8 @@ impl SecretRules {
     /// of the notifier's URLs.
     pub fn check_notifier(&self, spec: &NotifierSpec) -> Result<(), String> {
         if let Some(slurm) = &spec.slurm {
-            // If tokens are signed with a key file instead of read from a variable, the allowlist
-            // is checked for Slurm's variable name, `SLURM_JWT`.
+            // Slurm tokens that are signed with a key file come from no environment variable, so
+            // their allowed destinations are looked up under the name `SLURM_JWT`.
             let variable = if slurm.token_env.is_empty() { "SLURM_JWT" } else { &slurm.token_env };
             self.check(variable, &slurm.url)?;
         }
@@ -170,8 +173,8 @@ impl SecretRules {
             .chain(prometheus.map(|spec| self.check_prometheus(spec)))
             .chain(notifications.map(|spec| self.check_notifications(spec, None)))
             .filter_map(Result::err)
-            // Remove `server.secrets` from the message, because the warning is printed after that
-            // key.
+            // The printed warning already starts with the key `server.secrets`, so do not repeat
+            // it.
             .map(|what| what.trim_start_matches("server.secrets ").to_owned())
             .collect()
     }

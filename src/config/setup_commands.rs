@@ -124,8 +124,8 @@ pub(super) fn check(section: &Section<'_>, key: &str) {
     for (path, node) in section.items(key) {
         let Value::Scalar { text, .. } = &node.value else { continue };
         let Err(error) = parts(text) else { continue };
-        // YAML indentation and escapes shift byte offsets, so the error is located by counting
-        // `{{`.
+        // Offsets in the parsed string differ from those in the YAML source. If the error is at the
+        // string's nth `{{`, report the position of the source's nth `{{`.
         let number = text[..error.at].matches("{{").count();
         let written = section.report.slice(&node.span);
         let at = written.match_indices("{{").nth(number).map_or(0, |(at, _)| at);

@@ -8,8 +8,8 @@ pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
         let Some(section) =
             file.free_section("pools").and_then(|block| block.free_section(&pool.name))
         else {
-            // This pool is not in the file, as can happen with `apply --pool`. The file may still
-            // change the pool whose spare nodes this pool uses.
+            // With `apply --pool`, a pool may be absent from the file. Validate its `spares_from`
+            // anyway, because the file may change the pool that provides the spare nodes.
             if !pool.spares_from.is_empty() && check_sharing(fleet, pool).is_err() {
                 file.problem(
                     "pools",

@@ -263,8 +263,8 @@ fn field_or_value(operand: &Expr, field: Option<&str>, whole: Size) -> Size {
         Some("metrics") if is_event(operand) => metrics(),
         Some(_) if is_event(operand) => Size::text(MAX_MESSAGE),
         _ if is_metrics => Size::text(super::bounds::MAX_METRIC_VALUE),
-        // Assume the worst case for any other field or element: it is as large as the value that
-        // contains it, with all nested items.
+        // If a field or list element has no known size limit, assume that it is as large as the
+        // whole value that contains it.
         _ => Size { items: whole.nested, ..whole },
     }
 }

@@ -179,7 +179,7 @@ pub(super) fn code(event: &HealthEvent) -> u32 {
         return 0;
     }
     let text = event.metrics.get("xid_code").map(String::as_str).unwrap_or_default();
-    // The code is parsed as a float because rules also treat `79.0` as a number.
+    // Parse the XID code as a float, because health rules also accept `79.0` for XID 79.
     let number = text.parse::<f64>().unwrap_or_default();
     if number.fract() == 0.0 && (1.0..=65_535.0).contains(&number) {
         #[allow(

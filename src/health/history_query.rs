@@ -164,7 +164,10 @@ fn read_kind(argument: &IdedExpr) -> Result<(HealthEventType, Option<u32>), Quer
     };
     let Some(code) = code else { return Ok((*kind, None)) };
     if *kind != HealthEventType::Xid {
-        let message = format!("only XIDs have numbers: write \"{word}\" without `:{code}`");
+        let message = format!(
+            "only the event kind `xid` takes a `:NUMBER` suffix: write \"{word}\" without \
+             `:{code}`"
+        );
         return Err((argument.id, message));
     }
     match code.parse::<u32>() {

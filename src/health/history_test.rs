@@ -67,7 +67,7 @@ fn health_rule_that_counts_past_events_matches_on_fifth_event_within_its_time_wi
         assert!(!node.fires(xid(13, 0)), "a different XID code must not count");
     }
     assert!(node.minutes_later(60).fires(xid(63, 0)));
-    // After 24 hours, only the fifth event and the new event are within the window.
+    // A day later, the first four XID 63 events have left the window, so the rule does not match.
     assert!(!node.minutes_later(24 * 60).fires(xid(63, 0)));
 }
 
@@ -191,7 +191,11 @@ const INVALID_CONDITIONS: [(&str, &str, &str); 17] = [
         "valid kinds are xid, thermal, power, memory, nvlink,",
     ),
     ("history.count('xid:sixty', '10m') > 3", "5:21", "`sixty` is not an XID number"),
-    ("history.count('ecc_sbe:3', '10m') > 3", "5:21", "only XIDs have numbers: write \"ecc_sbe\""),
+    (
+        "history.count('ecc_sbe:3', '10m') > 3",
+        "5:21",
+        "only the event kind `xid` takes a `:NUMBER` suffix: write \"ecc_sbe\"",
+    ),
     ("history.count('xid', '10 minutes') > 3", "5:28", "`10 minutes` is not a duration"),
     ("history.count('xid', '10') > 3", "5:28", "`10` has no unit"),
     ("history.count('xid', '8d') > 3", "5:28", "`8d` uses days"),

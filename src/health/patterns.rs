@@ -74,7 +74,7 @@ impl Patterns {
         let compiled = self
             .compiled
             .get(pattern)
-            .ok_or_else(|| wrong("the regular expression was not compiled with the policy"))?;
+            .ok_or_else(|| wrong("internal error: the regular expression was not precompiled"))?;
         let found = compiled.try_search_fwd(&Input::new(text).earliest(true));
         found.map(|found| found.is_some()).map_err(|error| wrong(&error.to_string()))
     }

@@ -66,8 +66,8 @@ impl Policy {
         let compile = || Self::compile_here(file_name, text, revision);
         let mut policy = with_deep_stack("policy-compiler", COMPILER_STACK, compile)??;
         if yaml.is_empty() {
-            // Replicas of 0.1.0 use their own built-in policy, so they always accept an empty
-            // policy.
+            // An empty policy selects each replica's own built-in policy, so it is always
+            // compatible with replicas of release 0.1.0.
             policy.for_first_release = Ok(());
         }
         Ok(policy)

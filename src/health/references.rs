@@ -130,7 +130,8 @@ impl<'a> Checker<'a> {
             self.refuse(
                 part.id,
                 format!(
-                    "the condition has more than {MAX_NODES} parts; split it into several rules"
+                    "the condition has more than {MAX_NODES} subexpressions; split it into several \
+                     rules"
                 ),
             );
         }
@@ -164,7 +165,9 @@ impl<'a> Checker<'a> {
             Expr::Struct(_) => {
                 self.refuse(
                     part.id,
-                    "message literals are not supported; compare fields of `event`".to_owned(),
+                    "message literals are not supported; instead of building a CEL `Type{...}` \
+                     value, compare fields of `event`"
+                        .to_owned(),
                 );
             }
             Expr::Comprehension(comprehension) => {

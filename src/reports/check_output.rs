@@ -101,7 +101,7 @@ fn measured(busbw: f64, size_bytes: u64) -> CheckOutput {
         0 => {
             incomplete("the bus bandwidth is 0, which happens with one GPU or very small messages")
         }
-        u64::MAX => incomplete("the bus bandwidth is too large to be a number of GB/s"),
+        u64::MAX => incomplete("the bus bandwidth is too large; the check must report it in GB/s"),
         bytes_per_second => CheckOutput::Measured { bytes_per_second, size_bytes },
     }
 }

@@ -17,7 +17,7 @@ pub enum SimError {
         reason: String,
     },
     /// A proposal to the simulated control plane failed.
-    #[error("a proposal to the simulated control plane failed: {0}")]
+    #[error("a write to the simulated control plane failed: {0}")]
     Propose(#[from] ProposeError),
     /// A simulated health report was rejected.
     #[error("a simulated health report was rejected: {0}")]

@@ -75,8 +75,8 @@ impl SpareInvariants {
             if active > pool.target as usize {
                 self.violations.entry(EARLY).or_insert_with(|| {
                     format!(
-                        "{active} nodes accept jobs, including spare {id}, which exceeds the \
-                         pool's target"
+                        "with spare node {id} activated, {active} nodes accept jobs, which exceeds \
+                         the pool's target size"
                     )
                 });
             }

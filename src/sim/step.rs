@@ -155,7 +155,7 @@ impl fmt::Display for Step {
             Self::Revive(choice) => write!(formatter, "revive {choice}"),
             Self::CapacityOutage(outage) => write!(formatter, "capacity outage at {outage}"),
             Self::CapacityOutageEnds(outage) => {
-                write!(formatter, "the cloud's capacity outage ends at {outage}")
+                write!(formatter, "end the capacity outage at provider {outage}")
             }
             Self::CloudFault { provider, fault: Some(fault) } => {
                 write!(formatter, "inject a fault into provider {provider}: {}", fault.name())

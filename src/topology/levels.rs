@@ -127,8 +127,8 @@ fn level_above(listing: &Listing, level: &[Group], reached: &mut Switches) -> Ve
     reached.extend(sets.iter().flatten());
     let mut groups = group(sets.iter().zip(level).map(|(set, one)| (set, one.nodes)));
     for Group { switches, children, .. } in &mut groups {
-        // Prefer switches that link several child groups. A leaf switch whose machines are powered
-        // off looks like a parent of its spines, but links to only one group.
+        // Prefer switches that connect several groups of the level below. This excludes a leaf
+        // switch whose machines are powered off, which would appear to be above its spine switches.
         let links = counts(children.iter().flat_map(|child| &sets[*child]));
         let joins = |guid: &&Guid| links.get(guid).is_some_and(|count| *count > 1);
         let joining: Switches = switches.iter().filter(joins).copied().collect();

@@ -57,11 +57,12 @@ pub enum Unmatched {
 impl fmt::Display for Unmatched {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
-            Self::NotListed => "no adapter matches the node's GUIDs or host name",
+            Self::NotListed => "no InfiniBand adapter matches the node's GUIDs or host name",
             Self::AmbiguousHostName => {
-                "no adapter has the node's GUIDs, and its host name is not unique"
+                "no InfiniBand adapter has the node's GUIDs, and the node's host name is not \
+                 unique"
             }
-            Self::NotConnected => "the node's adapters have no link to a switch",
+            Self::NotConnected => "the node's InfiniBand adapters have no link to a switch",
         })
     }
 }

@@ -151,8 +151,8 @@ fn check_block_sizes(sizes: &[usize]) -> Result<(), String> {
         let (before, size) = (pair[0], pair[1]);
         if size <= before || size % before != 0 || !(size / before).is_power_of_two() {
             return Err(format!(
-                "the block size {size} cannot follow {before}; multiply each size by 2, 4, 8 or \
-                 another power of two, as in 16,32,128"
+                "the block size {size} cannot follow {before}; each size must be the previous size \
+                 times 2, 4, 8 or another power of two, as in 16,32,128"
             ));
         }
         if (size / sizes[0]).ilog2() >= MAX_BLOCK_LEVELS {

@@ -60,8 +60,8 @@ pub(super) async fn run(shared: &Shared) {
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
     let mut monitor = Monitor::resume(shared.outbox.dcgm_state(), boot);
     let (mut failures, mut is_watching) = (0, false);
-    // The sequence number of a repair after which DCGM has not been polled yet. Health check
-    // results are delayed until that poll.
+    // After a repair, health check results are withheld until DCGM has been polled again. Until
+    // then, this variable holds the repair's sequence number.
     let mut repair = None;
     loop {
         // Skip the poll during a GPU reset, because DCGM is stopped then.

@@ -113,7 +113,8 @@ impl KernelLog {
 impl Follower {
     fn run(mut self, stopped: &Receiver<()>) {
         if self.follow(stopped).is_err() {
-            // No lines are lost, because the next agent process resumes from the saved position.
+            // Following the kernel log stops here. No lines are lost, because the next agent
+            // process resumes from the saved log position.
             self.set_status(LogWatch::Blind(
                 "the thread that writes health events has exited".to_owned(),
             ));
@@ -350,7 +351,7 @@ mod tests {
         until("the watch", || log.watch() == LogWatch::Watching { lost: 0 }).await;
         // A line written from user space must be ignored, even if it imitates the driver.
         node.write("11,78,12,-;NVRM: Xid (PCI:0000:65:00): 79, pretended\n");
-        // The second line about one fault must not become an event, before or after a restart.
+        // Log one fault twice. The duplicate must not become an event, even after an agent restart.
         node.write(&fallen("65").repeat(2));
         until("the XID", || outbox.counts().0 == 1).await;
         let event = outbox.batch(10).unwrap().events.remove(0);

@@ -99,7 +99,7 @@ impl Files {
         let job = move || {
             for path in own.0.iter() {
                 let text = reading(read_text(path));
-                // Stop prefetching if the caller has timed out and taken the result buffer.
+                // Stop reading files if the caller has timed out, which sets the results to `None`.
                 match &mut *own.1.lock().unwrap_or_else(PoisonError::into_inner) {
                     Some(texts) => texts.push(text),
                     None => break,

@@ -149,7 +149,10 @@ impl Monitor {
                 true
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot get the settings of the machine checks");
+                tracing::warn!(
+                    %error,
+                    "cannot fetch the machine check settings from the control plane"
+                );
                 false
             }
         }

@@ -52,7 +52,10 @@ pub(super) fn check(
         let id = before.remove(&name).filter(|_| !refreshes && state == Ok("live"));
         let Some(id) = id.or_else(|| identify(scan.files, &path, &name)) else { continue };
         if !scan.memory.drives.contains_key(&id) && may_be_volume(scan.files, &path, &state) {
-            let message = format!("drive {name} reports no model, so it may be a network volume");
+            let message = format!(
+                "drive {name} is not checked: it reports no model name, so it may be a network \
+                 volume"
+            );
             scan.note("nvme-down", (&id, &name), State::Unknown, message);
             continue;
         }
@@ -67,7 +70,7 @@ pub(super) fn check(
     for (id, name) in scan.memory.drives.clone().iter().filter(|(id, _)| !present.contains(id)) {
         count += 1;
         let (state, what) = match is_passed_through(scan.files, sys, id, "nvme") {
-            true => (State::Good, "is in use by a virtual machine or a program"),
+            true => (State::Good, "is passed through to a virtual machine or a user-space driver"),
             false => (State::Bad, "has disappeared"),
         };
         scan.note("nvme-missing", (id, name), state, format!("drive {name} {what}"));
@@ -86,7 +89,8 @@ fn note_shortfall(scan: &mut Scan<'_>, sys: &Path, count: u32, expected: &Expect
         match wanted - count <= count_passed_through(scan.files, sys, "nvme", &known) {
             true => (
                 State::Warning,
-                "; the missing drives may be passed through to a virtual machine or a program",
+                "; the missing drives may be passed through to a virtual machine or a user-space \
+                 driver",
             ),
             false => (scan.absent(), ""),
         };

@@ -158,20 +158,20 @@ fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, meas
     let (state, remark) = match measure {
         _ if current >= wanted => (State::Good, ""),
         Measure::Speed => (State::Bad, ""),
-        // A narrow link that made the node unschedulable stays a fault after the drain leaves the
-        // GPU idle.
+        // An idle GPU may use fewer PCIe lanes without a fault. But if lost lanes already made the
+        // node unschedulable, they still count as a fault once the GPU is idle.
         Measure::Width(link, all)
             if current < earlier && (is_held || link.is_in_use == Some(true))
                 || link.is_outlier(scan, current, all) =>
         {
             (State::Bad, "")
         }
-        // An idle GPU may narrow its link. Source: "GPU Link information" in nvidia-smi(1).
+        // An idle GPU may use fewer PCIe lanes. Source: "GPU Link information" in nvidia-smi(1).
         Measure::Width(Link { is_in_use: Some(false), .. }, _) => {
             (State::Good, " while the GPU is idle")
         }
-        // Other narrow links only get a warning, because some machines connect fewer PCIe lanes by
-        // design (aws/aws-parallelcluster-cookbook 2803).
+        // Without further evidence of a fault, missing PCIe lanes are only a warning: some machines
+        // connect fewer lanes by design (aws/aws-parallelcluster-cookbook 2803).
         Measure::Width(..) => (State::Warning, ""),
     };
     scan.note(check, part, state, message + remark);

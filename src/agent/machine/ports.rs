@@ -75,7 +75,9 @@ fn check_port(
             let was_set_down = scan.memory.turned_off.contains(&id);
             working.turned_off +=
                 u32::from(was_set_down && card.is_turned_off(scan.files, sys, number));
-            let message = format!("port {name} is {state}, and is not known to be in use");
+            let message = format!(
+                "port {name} is {state}, but is ignored because it is not known to be in use"
+            );
             return scan.note("port-down", part, State::Good, message);
         };
         working.others += 1;

@@ -135,8 +135,8 @@ fn cleared(
         if now_ms < held.cleared_ms.get_or_insert(now_ms).saturating_add(release_ms) {
             let (after, earlier) = (span(release_ms), &held.message);
             let message = format!(
-                "the problem is no longer detected, and stops blocking new work after {after} \
-                 without a recurrence: {earlier}"
+                "the problem is no longer detected, but blocks new work on the node until it has \
+                 been absent for {after}: {earlier}"
             );
             return problem((&finding.check, &held.component), &message, Action::Hold, false);
         }

@@ -133,8 +133,8 @@ impl Outbox {
         match &self.backend {
             OutboxBackend::Memory(writer) => ingest(writer, collected),
             OutboxBackend::Disk(sender) => {
-                // Increment the count of sent batches before sending, because `written` reads the
-                // count on another thread and must not miss this batch.
+                // Count the batch before passing it to the writer thread, so that a concurrent
+                // `written()` call also waits for this batch.
                 self.sent.fetch_add(1, Ordering::AcqRel);
                 sender.send(collected).map_err(|_| NotAdded::Ended)?;
             }

@@ -79,16 +79,16 @@ impl Occurrences {
             return Some(event.clone());
         }
         if let Some(earlier) = event.metrics.get(REPEAT_OF) {
-            // This event repeats an earlier event. If that event was dropped as a duplicate of
-            // another source's event, refer to the event that was kept.
+            // `REPEAT_OF` holds the ID of an earlier XID event. If deduplication dropped that
+            // event, point `REPEAT_OF` at the event that was kept in its place.
             let merged =
                 self.0.iter().find(|known| known.others.iter().any(|(_, id)| id == earlier));
             return Some(merged.map_or_else(|| event.clone(), |known| known.repeat(event)));
         }
         let id = &event.event_id;
         if !id.is_empty() && self.0.iter().any(|known| known.first.event_id == *id) {
-            // A known event ID is not a duplicate XID: the outbox writer is retrying the event
-            // after a panic.
+            // The same event ID appears again when the writer retries after a panic. Keep the
+            // event, so that it is not dropped as a duplicate of itself.
             return Some(event.clone());
         }
         let report = Report::of(event, source, now_ms);

@@ -85,7 +85,7 @@ fn xid_without_a_gpu_id_is_deduplicated_only_if_exactly_one_gpu_matches() {
         (Driver, "94", 1, 20_000, false),
         (Driver, "94", 2, 20_000, false),
         (KernelLog, "94", -1, 20_100, false),
-        // Two earlier reports have an unknown GPU, so the third report is merged with neither.
+        // The driver's XID could match either kernel log line (GPU unknown), so it is not merged.
         (KernelLog, "63", -1, 40_000, false),
         (KernelLog, "63", -1, 40_000, false),
         (Driver, "63", 7, 40_000, false),
@@ -149,7 +149,7 @@ fn same_xid_from_nvml_kernel_log_and_dcgm_is_reported_as_one_event() {
         (KernelLog, "95", 2, 31_100, true),
         (Driver, "95", 2, 31_200, true),
         (KernelLog, "95", 2, 40_000, false),
-        // DCGM was restarted and is the only source of this XID.
+        // After a DCGM restart, an XID that no other source reported counts as a new event.
         (Dcgm, "94", 2, 900_000, false),
     ]);
 }

@@ -206,7 +206,7 @@ fn panic_while_queuing_agent_events_drops_only_the_batch_that_caused_the_panic()
     let mut writer = writer(directory.path());
     let mut passing = true;
     writer.trap = Some(Box::new(move |event| {
-        // Event `b` panics once, and event `poison` always panics.
+        // Make the writer panic once on event `b`, and every time on event `poison`.
         let first = event.event_id == "b" && std::mem::take(&mut passing);
         assert!(!first && event.event_id != "poison", "a test");
     }));

@@ -90,8 +90,8 @@ impl ExistingResources {
         match (foreign, all.iter().find(|config| fits(config))) {
             (None, Some(config)) => Ok(config),
             (Some(found), _) => Err(SimError::LeftOfAnother { found }),
-            // The scenario names every leftover pool, but none of its configurations has all of
-            // them, so another scenario must have created them.
+            // Each leftover pool appears in this scenario, but never all of them in the same
+            // configuration, so a different scenario must have created them.
             (None, None) => {
                 let found = listed("pool", full().map(with_machines).collect());
                 Err(SimError::LeftOfAnother { found: found.unwrap_or_default() })

@@ -105,7 +105,7 @@ fn without_start_time(section: &Section<'_>, duration_ms: u64) -> Option<When> {
 fn claim(section: &Section<'_>, names: &Names) -> Option<Condition> {
     let claims: Vec<&str> = CONDITIONS.into_iter().filter(|key| section.has(key)).collect();
     let &[key] = claims.as_slice() else {
-        // An unknown key has already been reported, so a second error is not needed.
+        // Skip this error if the assertion has an unknown key, which already has its own error.
         if section.entries().all(|entry| KEYS.contains(&entry.key.as_str())) {
             let expected = CONDITIONS.join(", ");
             let message = format!(

@@ -81,7 +81,7 @@ fn step(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
     let steps = KEYS[1..].iter().copied().filter(|key| mark.has(key));
     let steps: Vec<&str> = steps.collect();
     let &[key] = steps.as_slice() else {
-        // An unknown key has already been reported, so a second error is not needed.
+        // Skip this error if the entry has an unknown key, which already has its own error.
         if mark.entries().all(|entry| KEYS.contains(&entry.key.as_str())) {
             let expected = KEYS[1..].join(", ");
             let message = format!(
@@ -150,7 +150,8 @@ fn queue(mark: &Section<'_>, names: &Names) -> Option<Step> {
     if ttl_ms > MAX_TTL_MS {
         queue.problem(
             "ttl",
-            "the maximum TTL is one hour; add another `queue` step to report again later",
+            "the maximum TTL is one hour; add another `queue` step to keep the queue metrics valid \
+             for longer",
         );
         return None;
     }

@@ -144,14 +144,14 @@ impl Workload {
             .keys()
             .filter_map(|id| fleet.node(id))
             .any(|node| !node.health.latched && !node.is_lost());
-        // Do not skip time while a failure is undetected. Limit this wait, because the health
-        // policy may never react to the failure.
+        // Do not fast-forward the simulation until the control plane detects an injected failure.
+        // Wait at most two heartbeat timeouts, because the health policy may never react to it.
         let awaits_notice =
             unnoticed && now_ms < self.failed_ms + 2 * fleet.settings().heartbeat_timeout_ms;
         let settles =
             self.event_index != fleet.last_event_index() || now_ms < self.changed_ms + SETTLE_MS;
-        // Do not skip time while a repair is being verified. Verification needs health reports, and
-        // agents send none during skipped time.
+        // Do not fast-forward the simulation while a repair is being verified. Verification needs
+        // health reports, and agents send none during a fast-forward.
         let verifies = fleet.operations().any(|(_, one)| one.step() == Some(Step::Verify));
         if !self.plan.skips_idle_time || settles || awaits_notice || verifies {
             return 0;

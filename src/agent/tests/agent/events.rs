@@ -268,8 +268,8 @@ async fn ecc_errors_while_agent_was_stopped_are_reported_once() {
         let (gpus, state_dir) = (Arc::clone(&gpus) as Arc<dyn GpuSource>, Some(state_dir.clone()));
         AgentConfig { gpus, state_dir, ..AgentConfig::new("n1") }
     };
-    // Events arrive within about a second of the first reports, so unexpected events would also
-    // have arrived by then.
+    // The agent sends any ECC events within about a second of its first health reports, so a short
+    // wait is enough to detect unexpected events.
     for (errors, expected) in [
         ((700, 2), &[][..]),
         ((712, 3), &[("ecc_dbe_count", "1"), ("ecc_sbe_count", "12")][..]),

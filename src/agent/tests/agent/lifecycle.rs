@@ -330,7 +330,7 @@ async fn agent_applies_a_new_health_check_interval_without_registering_again() {
     let agent = start(&[&mock], AgentConfig::new("n1"), Clock::fake(Arc::clone(&fake)));
     script.until("the first report", |state| !state.reports.is_empty()).await;
     script.lock().check_interval = 1;
-    // At the old interval, the agent would send at most six reports during this loop.
+    // An agent that kept the one-hour check interval would send at most six reports in this loop.
     for _ in 0..300 {
         if script.lock().reports.len() < 8 {
             fake.advance(Duration::from_secs(50)).await;

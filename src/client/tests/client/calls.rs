@@ -43,7 +43,8 @@ async fn request_and_response_metadata_are_propagated() {
 async fn large_multi_frame_response_is_received_completely() {
     let script = Script::new();
     let mock = MockReplica::start(&script);
-    // The mock answers no pings while it encodes the response, so the client must not send any.
+    // Use a long keepalive period: the mock cannot answer pings while it encodes the large
+    // response.
     let keepalive = CallOptions::default().timeout;
     let client = client(&[&mock], ClientOptions { keepalive, ..options() });
     let request = ListNodesRequest { page_size: 100_000, ..ListNodesRequest::default() };
