@@ -336,7 +336,7 @@ impl EnvelopeCheck<'_> {
                  store id {}; a replica that lost its data must be removed and added again",
                 from.replica_id, from.store_id
             ))),
-            // An unknown sender may be a leader that joined after this replica's last update.
+            // An unknown sender may be a leader that joined while this replica was behind.
             None if self.membership_index.is_none_or(|own| envelope.membership_index > own) => {
                 Ok(from.replica_id)
             }

@@ -115,7 +115,7 @@ pub enum StoreError {
         index: u64,
         /// The entry's size in bytes.
         bytes: usize,
-        /// The largest size allowed.
+        /// The maximum size of a log entry, in bytes.
         limit: usize,
     },
     /// An appended entry does not directly follow the last entry. This is a bug in the caller.
@@ -123,7 +123,7 @@ pub enum StoreError {
     Gap {
         /// The index of the rejected entry.
         found: u64,
-        /// The next index of the log.
+        /// The log index that the appended entry should have had.
         expected: u64,
     },
     /// The storage thread has exited, because it reported a fault or the store was closed.

@@ -296,9 +296,9 @@ impl Membership {
             // A removed voter leaves the group instead of becoming a learner.
             let keep_removed = false;
             let result = async {
-                // A new leader may change the membership only after it has committed an entry,
-                // which this read waits for. The read's error is ignored, because the membership
-                // change then fails too and reports why.
+                // A new leader must commit an entry before it changes the membership, and a
+                // linearizable read waits for that commit. If the read fails, the membership change
+                // also fails and reports why.
                 let _ = running.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
                 running.raft.change_membership_if(change, keep_removed, [unchanged]).await
             };

@@ -69,8 +69,8 @@ pub(crate) async fn require_moved(
         name: new.name.clone(),
         address: new.address.clone(),
         reason: format!(
-            "the replica is still running at {}, so this is a copy of its data directory; stop \
-             both, and move the original directory to the new address",
+            "the replica is still running at {}, so the new process uses a copy of its data \
+             directory; stop both, and move the original directory to the new address",
             old.address
         ),
     })

@@ -144,7 +144,7 @@ async fn next_batch(
     loop {
         let mut batch = vec![proposals.recv().await?];
         if slots.available_permits() < limits.proposal_batches {
-            // The batch proceeds whether the earlier batches finished or the wait timed out.
+            // Wait briefly for in-flight proposals to finish. A timeout is not an error.
             let _ = context.clock.timeout(limits.proposal_linger, slots.acquire_many(all)).await;
         } else if last > 1 {
             let until = context.clock.now() + BATCH_WAIT;
@@ -232,7 +232,7 @@ fn to_propose_error(error: &ClientWriteError<TypeConfig>) -> ProposeError {
         ClientWriteError::LogEntryDiscarded(_) => {
             unknown("another leader took over before the proposal was committed")
         }
-        // These errors apply only to membership changes, which do not use the proposer.
+        // Raft returns these errors only for membership changes, which are submitted elsewhere.
         ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_) => {
             unknown(error.to_string())
         }

@@ -61,8 +61,9 @@ async fn removed_by_others(context: &Context, running: &Running) -> bool {
     let Some(known) = context.membership() else {
         return false;
     };
-    // A newly added replica has not received the log entry that adds it. A peer whose membership
-    // omits this replica may not have that entry either, so the omission does not prove a removal.
+    // This replica is new and has not received the log entry that adds it to the group. Its peers
+    // may lack that entry too, so its absence from their member lists does not prove that it was
+    // removed.
     if known.get_node(&running.identity.replica_id).is_none() {
         return false;
     }

@@ -82,7 +82,8 @@ pub fn restore(
         public_address: config.public_address.clone(),
         store_id: identity.get().store_id,
     };
-    // The identity is written first, so that a partly restored directory never forms another group.
+    // Write the identity file before the snapshot, so that a replica that starts after an
+    // interrupted restore cannot bootstrap an empty group.
     identity.claim(&group_id, FIRST_ID)?;
     let snapshots = SnapshotStore::open(directory, identity)?;
     snapshots.build(meta(last_index, info)?, image)?;

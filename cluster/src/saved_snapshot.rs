@@ -58,7 +58,7 @@ pub enum SavedSnapshotError {
     /// The file is missing or unreadable.
     #[error("cannot read {}: {source}", path.display())]
     Read {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
         /// The underlying error.
         source: io::Error,
@@ -66,13 +66,13 @@ pub enum SavedSnapshotError {
     /// The file is not a Navarch snapshot.
     #[error("{} is not a Navarch snapshot: it has no snapshot header", path.display())]
     Foreign {
-        /// The file.
+        /// The path of the file that is not a snapshot.
         path: PathBuf,
     },
     /// The file is truncated or corrupt.
     #[error("snapshot {} is damaged: {what}; use another copy", path.display())]
     Damaged {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
         /// A description of the damage.
         what: String,
@@ -81,7 +81,7 @@ pub enum SavedSnapshotError {
     #[error("snapshot {} needs {needed}, but this binary supports up to {supported}: use the version \
          that wrote it", path.display())]
     Newer {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
         /// The version that the file requires.
         needed: String,

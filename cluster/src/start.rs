@@ -74,7 +74,7 @@ impl Started {
         }
         context.channels.clear();
         if let Err(error) = self.storage.log.close().await {
-            tracing::warn!(%error, "the log did not close cleanly");
+            tracing::warn!(%error, "the Raft log did not close cleanly");
         }
     }
 }

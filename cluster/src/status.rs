@@ -128,8 +128,9 @@ fn leader_contact(context: &Context, leadership: Leadership) -> Option<Duration>
     match leadership.leader {
         Some(_) if leadership.local => None,
         Some(_) => context.leader_contact(),
-        // The time of the last leader message is not used here, because it would wrongly include
-        // any period in which this replica was itself the leader.
+        // Without a leader, report how long ago a leader was last known. The time since the last
+        // message from a leader would wrongly include any period in which this replica was the
+        // leader.
         None => context.leader_known.borrow().map(|known| context.clock.now().since(known)),
     }
 }

@@ -97,10 +97,13 @@ fn check_coverage(
     let begins = log.first_index();
     let what = match covered {
         Some(covered) => format!(
-            "the log begins at entry {begins}, but the newest snapshot ends at {}",
+            "Raft entries are missing: the log begins at entry {begins}, but the newest snapshot \
+             ends at {}",
             covered.index
         ),
-        None => format!("the log begins at entry {begins}, but there is no snapshot"),
+        None => format!(
+            "the log begins at entry {begins}, but there is no snapshot of the earlier entries"
+        ),
     };
     Err(StoreError::damaged(directory, what))
 }

@@ -42,7 +42,7 @@ pub enum TlsError {
     /// A file cannot be read.
     #[error("cannot read {path}: {source}")]
     Read {
-        /// The file.
+        /// The path of the unreadable file.
         path: PathBuf,
         /// The underlying error.
         source: io::Error,

@@ -53,7 +53,7 @@ pub(crate) async fn majority_wall_clock(
                     clocks.extend(answer.ok().map(|hello| hello.wall_clock_ms));
                 }
             };
-            // Voters that do not respond in time are left out of the median.
+            // Voters that do not respond in time are left out of the median wall-clock time.
             let _ = context.clock.timeout(TIE_BREAK_WAIT, further).await;
         }
         Ok(true) => {}

@@ -121,7 +121,8 @@ async fn bootstrap_forms_a_single_replica_raft_group_but_never_a_second_raft_gro
     let refused = other.start_with(beside.clone()).await;
     assert!(matches!(refused, Err(StartError::Bootstrap(_))));
 
-    // An unreachable peer also blocks bootstrap, but restarting the original replica succeeds.
+    // Bootstrapping a second group is also refused while the first group's replica is down. That
+    // replica itself can still restart.
     solo.kill();
     let refused = other.start_with(beside).await;
     assert!(

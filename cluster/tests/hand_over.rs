@@ -86,9 +86,9 @@ async fn new_leader_skips_log_probing_for_voters_whose_logs_match_its_own() {
         all_have(&replicas, ENTRIES + turn).await;
         least = least.min((sent.load(Ordering::Relaxed) - before) / ENTRY_BYTES as u64);
     }
-    // The new leader sends a follower up to eight entries, plus eight more if the follower's vote
-    // arrived late. The follower whose vote arrives last may still need a binary search for the
-    // last shared entry, which costs five steps of eight entries.
+    // A new leader must not resend the whole log. It sends a follower up to eight entries, plus
+    // eight if the follower's vote arrived late. The limit also allows for a binary search for the
+    // last voter's last matching entry: five steps of eight entries.
     assert!(least <= 40, "at least {least} entries were sent per leadership transfer");
 }
 

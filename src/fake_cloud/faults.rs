@@ -120,7 +120,7 @@ pub enum InvalidFaultPlan {
     /// A rate is outside `0..=1`.
     #[error("a fault's rate is {0}; it must be between 0 and 1")]
     Rate(f64),
-    /// A delay exceeds the limit.
+    /// A fault's `delay_ms` exceeds the maximum.
     #[error("delay_ms is {0}; the limit is {DELAY_LIMIT_MS}")]
     Delay(u64),
     /// The plan has too many faults.
@@ -211,7 +211,7 @@ impl Faults {
         self.requests = 0;
     }
 
-    /// Returns the active plan.
+    /// Returns the active fault injection plan.
     pub fn plan(&self) -> &FaultPlan {
         &self.plan
     }

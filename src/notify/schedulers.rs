@@ -31,7 +31,8 @@ pub fn scheduler(
             Ok(Arc::new(Kubernetes::new(kubernetes_options(kubernetes, clock, environment))?))
         }
         (None, None) => {
-            let message = format!("a notifier of type {} is not a scheduler", spec.r#type);
+            let message =
+                format!("notifier type {} has no Slurm or Kubernetes settings", spec.r#type);
             Err(SchedulerError::Refused(message))
         }
     }

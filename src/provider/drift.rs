@@ -113,7 +113,8 @@ impl<'a> Drift<'a> {
         let allows = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
         };
-        // If the launch request named no region or zone, the machine's actual one is compared.
+        // Compare the configuration with the region and zone requested at launch, or with the
+        // machine's actual location if none was requested.
         let requested_or = |requested: &Arc<str>, actual: &Arc<str>| {
             Arc::clone(if requested.is_empty() { actual } else { requested })
         };

@@ -64,7 +64,8 @@ fn agent_upgrade_restarts_the_agent_only_if_the_running_binary_differs_from_the_
         let environment =
             format!("NAVARCH_SERVER={servers} NAVARCH_AGENT_TOKEN=t NAVARCH_AGENT_PACKAGE=");
         fs::write(path("agent.env"), environment).unwrap();
-        // The stub of `systemctl` prints `show` in place of the process ID.
+        // The script reads `/proc/PID/exe`, and the `systemctl` stub prints "show" as the agent's
+        // PID.
         fs::create_dir(path("show")).unwrap();
         for name in ["navarch", "show/exe"] {
             fs::write(path(name), running).unwrap();

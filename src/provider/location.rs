@@ -29,8 +29,7 @@ impl MachineLocation {
         nvlink_domain: &str,
     ) -> Self {
         let switches: Vec<_> = switches.into_iter().filter(|name| !name.is_empty()).collect();
-        // If the switch path exceeds the maximum depth, its top levels are merged into one switch
-        // name.
+        // If the network has more switch tiers than Navarch supports, the top tiers are merged.
         let (top, rest) = switches.split_at(switches.len().saturating_sub(MAX_PATH_DEPTH - 1));
         let top = (!top.is_empty()).then(|| valid_name(&top.join("/")));
         let path: Vec<_> = top.into_iter().chain(rest.iter().copied().map(valid_name)).collect();

@@ -34,7 +34,7 @@ impl FromStr for Strategy {
 
 /// Error returned for an unknown pool `strategy`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no strategy {0:?}; use priority, cost, availability or round-robin")]
+#[error("unknown pool strategy {0:?}; use priority, cost, availability or round-robin")]
 pub struct UnknownStrategy(String);
 
 /// A provider location where a pool's next machine could be launched.

@@ -46,8 +46,8 @@ pub fn count_results<'a>(
             let (jobs, shares) = counts.entry(id).or_default();
             *jobs = jobs.saturating_add(1);
             if share > 0 {
-                // A user's failed jobs count only once per node and day, so only the failure with
-                // the largest share of the blame is kept.
+                // Each user counts against a node only once per day. Of the user's failed jobs,
+                // keep the one that is most strongly attributed to this node.
                 let largest = shares.entry(user_hash(&work.user)).or_default();
                 *largest = share.max(*largest);
             }

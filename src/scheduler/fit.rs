@@ -112,8 +112,8 @@ impl PoolWork<'_> {
                 answer => answer,
             }
         };
-        // The best result among the node selector's alternative terms is used. `None` means that a
-        // term is satisfied.
+        // Node selector terms are ORed, so the closest match decides. The result is `None` if the
+        // pool satisfies any term.
         let labels = work
             .node_selector
             .iter()
@@ -205,7 +205,8 @@ impl PoolWork<'_> {
             let count = GPUS.iter().filter_map(|name| resources.get(*name)).max();
             Resources::from([("GPUs".to_owned(), count.copied().unwrap_or(0).max(least))])
         };
-        // A job without GPUs counts as one GPU, because it can share a node.
+        // A job that requests no GPUs is sized as one GPU instead of a whole node, because it can
+        // share a node with other jobs.
         let (per_node, total) = (gpus(&work.per_node, 1), gpus(&work.total, 0));
         let capacity = Resources::from([("GPUs".to_owned(), self.gpus_per_node.into())]);
         let shape = NodeShape { resources: capacity, ..NodeShape::default() };

@@ -78,9 +78,9 @@ impl IdleCheck {
         self.track(&candidates, now_ms);
         let counted: Vec<_> =
             candidates.iter().filter(|(id, _)| self.jobs[**id].pause.is_none()).collect();
-        // A node that became idle after a pending job appeared may have been launched for that job.
-        // It counts as usable even if the job does not fit, so that the pool does not keep
-        // launching more such nodes.
+        // An idle node counts as available to a pending job if it became idle after the job
+        // appeared, even if the job does not fit. The node may have been launched for that job, and
+        // launching more like it would not help.
         let is_usable = |node: &SchedulerNode, (id, job): &(&&str, &Candidate<'_>)| {
             !job.is_certain
                 || self.idle_since_ms[&node.name] > self.jobs[**id].first_seen_ms
@@ -93,8 +93,8 @@ impl IdleCheck {
             .collect();
         let count = u32::try_from(usable.len()).unwrap_or(u32::MAX);
         let obstructed = u32::try_from(idle.len() - usable.len()).unwrap_or(u32::MAX);
-        // No job is excluded from demand while any job needs more nodes than are idle, because the
-        // scheduler may be reserving the idle nodes for that job.
+        // Pending jobs are considered unschedulable only if enough nodes are idle for the largest
+        // one. Until then, the scheduler may be reserving the idle nodes for that job.
         let is_conclusive = count > 0 && counted.iter().all(|(_, job)| job.nodes <= count);
         let last_idle_ms = usable.into_iter().max().filter(|_| is_conclusive);
         let placement_ms = u64::try_from(placement_time.as_millis()).unwrap_or(u64::MAX);
@@ -168,9 +168,8 @@ fn candidates<'a>(
             (Some(one), Some(Gang { size })) => {
                 let members = work.count.min(size.unwrap_or(u32::MAX));
                 let nodes = job.nodes.saturating_add(members.div_ceil(one.per_node()));
-                // For a gang-scheduled job of known size, the needed node count is not capped at
-                // `max_nodes`, because a job that exceeds this pool is also waiting for nodes in
-                // another pool.
+                // A gang-scheduled job of known size may need more than this pool's `max_nodes`,
+                // because it can also be waiting for nodes in another pool.
                 if size.is_some() { nodes } else { nodes.min(pool.max_nodes) }
             }
         };

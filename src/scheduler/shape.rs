@@ -40,9 +40,9 @@ pub fn learn<'a>(
         shape.taints.retain(|taint| node.taints.contains(taint));
         add_labels(&mut shape, node);
     }
-    // Resource amounts are taken from the current nodes, because their daemons' requests may have
-    // changed. A previously seen resource that they lack is kept, because its device plugin may
-    // only be restarting.
+    // Keep resources that the pool's nodes used to advertise, because a device plugin may only be
+    // restarting. Where the nodes still advertise a resource, the current amount applies, because
+    // their daemons' requests may have changed.
     for (name, amount) in complete.iter().flat_map(|known| &known.resources) {
         shape.resources.entry(name.clone()).or_insert(*amount);
     }

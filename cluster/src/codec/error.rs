@@ -7,7 +7,7 @@ pub(crate) enum CodecError {
     /// A required field is missing.
     #[error("{message} is missing the field {field}")]
     Missing {
-        /// The message's name.
+        /// The name of the protobuf message.
         message: &'static str,
         /// The field's name.
         field: &'static str,

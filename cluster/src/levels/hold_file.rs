@@ -65,9 +65,10 @@ fn decode(bytes: &[u8]) -> Result<LevelHold, String> {
     let (content, crc) =
         bytes.split_last_chunk::<4>().ok_or("the file that pins the feature level is truncated")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
-        return Err("the file's checksum does not match its contents".to_owned());
+        return Err("the file that pins the feature level has an invalid checksum".to_owned());
     }
-    LevelHold::decode(content).map_err(|error| format!("the file cannot be decoded: {error}"))
+    LevelHold::decode(content)
+        .map_err(|error| format!("the file that pins the feature level cannot be decoded: {error}"))
 }
 
 #[cfg(test)]

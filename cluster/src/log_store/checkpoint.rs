@@ -111,8 +111,8 @@ impl CheckpointFile {
             .filter_map(|(slot, bytes)| Some((slot, read_slot(bytes)?)))
             .max_by_key(|(_, mark)| (mark.sequence, mark.closed));
         if newest.is_none() && slots[..length].iter().any(|&byte| byte != 0) {
-            // A torn write can corrupt only one slot. With both slots invalid, the file is damaged
-            // and the last acknowledged state is unknown.
+            // The file holds two copies of the checkpoint, and a torn write can corrupt only one.
+            // If both are invalid, the file is damaged and the last acknowledged state is unknown.
             return Err(StoreError::damaged(
                 path,
                 "both copies of the checkpoint have an invalid checksum",

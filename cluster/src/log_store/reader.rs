@@ -48,8 +48,8 @@ impl LogStore {
                         all.extend(entries);
                         return Ok(all);
                     }
-                    // A partial result is kept, so that the read makes progress however fast the
-                    // cache evicts entries.
+                    // Keep the entries read so far and continue after them. Starting over might
+                    // never finish if the cache evicts entries quickly.
                     ReadAttempt::Part(entries) => {
                         let Some(last) = entries.last() else { break };
                         next = last.log_id.index + 1;
@@ -89,7 +89,8 @@ impl LogStore {
         let view = self.shared.view();
         let first = entries.first().map_or(gap_end, |entry| entry.log_id.index);
         let next = first + entries.len() as u64;
-        // A log that was never purged may legitimately start after `from`.
+        // If the first requested entry is absent, it counts as missing only in a log that has been
+        // purged. A log that was never purged may simply start at a later index.
         let missing = first != from && view.state.purged.is_some();
         if view.truncations != truncations || view.state.first_index() > from || missing {
             return Ok(ReadAttempt::Invalidated);

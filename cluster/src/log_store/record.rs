@@ -196,8 +196,8 @@ pub(super) fn decode_group(first_index: u64, encoded: Bytes) -> Result<Group, St
     for (offset, entry) in (0..).zip(message.entries) {
         if first_index.checked_add(offset) != Some(entry.index) {
             return Err(format!(
-                "entry {} is at position {offset} of a log record that begins with entry \
-                 {first_index}",
+                "Raft log entry {} is out of sequence: it is at position {offset} of a log record \
+                 that begins with entry {first_index}",
                 entry.index
             ));
         }

@@ -98,7 +98,8 @@ fn record_body_is_compressed_only_if_large_and_compressible() {
     let value = value_of(&compressible, origin(None), size(&compressible));
     assert!(is_compressed(&value) && value.len() < size(&compressible) / 4, "{}", value.len());
     assert!(!is_compressed(&value_of(&compressible, origin(None), size(&compressible) + 1)));
-    // With random payloads only the entry IDs compress, which saves less than an eighth.
+    // A record with random payloads stays uncompressed, because compression would save less than an
+    // eighth of its size.
     assert!(!is_compressed(&value_of(&noise(3, 5..15, 100), origin(None), 64)));
 }
 
@@ -132,7 +133,7 @@ fn compressed_value(frame: &[u8]) -> Vec<u8> {
 #[test]
 fn zstd_frame_with_wrong_or_excessive_size_is_rejected() {
     const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-    // Each block repeats one byte 131,072 times. `LAST` is flagged as the final block.
+    // These are zstd blocks that each expand to 128 KiB. `LAST` also ends the zstd frame.
     const LAST: [u8; 4] = [0x03, 0x00, 0x10, b'x'];
     const ANOTHER: [u8; 4] = [0x02, 0x00, 0x10, b'x'];
     // A frame header declares either a four-byte content size, or a 128 KiB window and no size.
@@ -160,7 +161,7 @@ fn zstd_frame_with_wrong_or_excessive_size_is_rejected() {
 fn log_record_size_limit_is_at_least_the_largest_sled_database_segment() {
     let largest = SledOptions { segment_bytes: 16 * 1024 * 1024, ..SledOptions::default() };
     assert!(largest.record_bytes_max() <= BODY_BYTES_MAX);
-    // A body above the limit is stored uncompressed.
+    // A record body above the decompression size limit is stored uncompressed.
     let above = vec![0; BODY_BYTES_MAX + 1];
     let values = split(&above, usize::MAX, &mut RecordCompressor::new(0).unwrap()).unwrap();
     assert_eq!(open_one(&values[0]).unwrap().body, above);

@@ -125,8 +125,8 @@ impl SledLog {
         let Some(span) = self.groups.back().copied().filter(|span| span.last > last) else {
             return Ok(());
         };
-        // Reading the first record is enough: only a group of several entries can be shortened, and
-        // such a group always fits in one record.
+        // The entries to truncate are all in one database record, because only a single large entry
+        // is ever split across several records.
         let value = self
             .records
             .get(record::key(span.first, 0))
@@ -163,8 +163,8 @@ impl LogStorage for SledLog {
                     limit: ENTRY_BYTES_MAX,
                 });
             }
-            // A membership entry is written as a separate entry group, because the size estimate
-            // ignores memberships and a group of several entries must fit in one record.
+            // A Raft membership entry is never batched with other entries, because its size is not
+            // estimated and a batch must fit in one database record.
             let alone = matches!(entry.payload, LogEntryPayload::Membership(_));
             if alone || self.builder.len() + cost > self.record_bytes_max {
                 self.write_group()?;
@@ -185,8 +185,8 @@ impl LogStorage for SledLog {
         if last >= self.checkpoint.state.last {
             return Ok(());
         }
-        // The checkpoint is written first, so that it never covers entries that a crash left partly
-        // deleted.
+        // Record the log's new end in the checkpoint before deleting entries, so that a crash
+        // cannot leave a checkpoint that refers to deleted entries.
         self.checkpoint.state.last = last;
         self.checkpoint.durable = self.checkpoint.durable.min(last);
         self.checkpoint.state.committed = self.checkpoint.state.committed.min(last);

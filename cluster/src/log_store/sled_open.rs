@@ -89,14 +89,15 @@ impl UnverifiedLog {
             Some(found) => {
                 let found = String::from_utf8_lossy(&found);
                 let what = format!(
-                    "the log belongs to another store, {found}, but the data directory belongs \
-                     to store {store_id}"
+                    "the Raft log comes from another store (data directory): its store id is \
+                     {found}, but this directory's is {store_id}"
                 );
                 Err(StoreError::damaged(&self.directory, what))
             }
-            None if self.checkpoint.sequence > 0 => {
-                Err(StoreError::damaged(&self.directory, "the log has no data directory ID"))
-            }
+            None if self.checkpoint.sequence > 0 => Err(StoreError::damaged(
+                &self.directory,
+                "the Raft log's data directory ID is missing",
+            )),
             None => {
                 let inserted = self.marks.insert(STORE_KEY, store_id);
                 inserted.map(drop).map_err(engine_error("write to", &self.directory))
@@ -133,8 +134,8 @@ fn reconcile(
         return Err(StoreError::damaged(
             directory,
             format!(
-                "the log ends at write {stored_sequence}, but write {file_sequence} was synced \
-                 and acknowledged"
+                "the Raft log has lost data: it ends at write {stored_sequence}, but write \
+                 {file_sequence} was synced and acknowledged"
             ),
         ));
     }
@@ -142,8 +143,8 @@ fn reconcile(
     if let Some(from_file) = from_file
         && from_file.sequence == checkpoint.sequence
     {
-        // The checkpoint in sled was written before its batch was synced, so the checkpoint file
-        // has the newer index of the last durable entry.
+        // Take the last synced entry from the checkpoint file. The database's copy of the
+        // checkpoint is older, because it is written before the sync.
         checkpoint.durable = from_file.durable;
     }
     Ok(checkpoint)
@@ -258,8 +259,7 @@ impl RecoveryScan {
             return Err(format!("log entry {expected} is missing before entry {first}"));
         } else if group.origin.previous != self.last.map(|last| last.leader_id) {
             return Err(format!(
-                "log entry {first} was written after a different entry than the one that now \
-                 precedes it"
+                "the entry before Raft log entry {first} has an unexpected term or leader"
             ));
         }
         let durable = self.unverified.checkpoint.durable;

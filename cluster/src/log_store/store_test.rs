@@ -82,7 +82,7 @@ async fn appends_are_not_acknowledged_before_sync() {
         answer.await.unwrap();
     }
     let used = syncs.load(Ordering::SeqCst) - before;
-    // The first batch takes some of the appends, and the rest share the next sync.
+    // Appends that queue up during a sync are batched, so 100 appends need very few syncs.
     assert!((1..=3).contains(&used), "{used} syncs for 100 appends");
 }
 
@@ -95,7 +95,8 @@ async fn failed_sync_is_fatal_and_later_writes_fail() {
     let counted = Arc::clone(&calls);
     let sync: SyncCall = Box::new(move || {
         counted.fetch_add(1, Ordering::SeqCst);
-        // Only one sync fails, so a retry would succeed.
+        // The injected sync failure happens only once, so a store that wrongly retried would
+        // succeed.
         if breaks.swap(false, Ordering::SeqCst) {
             Err(io::Error::other("the disk is gone"))
         } else {

@@ -91,7 +91,8 @@ fn serve(
             commands.blocking_recv()
         };
         let Some(first) = first else {
-            // openraft has dropped the queue, and every command has been answered.
+            // The write queue is empty and openraft has dropped its sender, so the writer thread
+            // exits.
             executor.close();
             return None;
         };

@@ -102,7 +102,7 @@ impl RelayClient {
         let known = leadership.wait_for(|leadership| leadership.leader.is_some());
         match known.await {
             Ok(leadership) => leadership.local,
-            // The channel cannot close, because `self` keeps the context alive.
+            // The leadership watch channel cannot close, because `self` keeps its sender alive.
             Err(_) => false,
         }
     }
@@ -211,8 +211,8 @@ impl LeaderStream {
                     let Ok(permit) = permit else {
                         break BROKEN;
                     };
-                    // Calls are dequeued only once the batch can be sent, to include recent
-                    // arrivals.
+                    // Fill the batch just before sending it to the leader, so that it includes the
+                    // most recently queued calls.
                     while waiting.len() < CALLS_PER_BATCH && let Ok(call) = calls.try_recv() {
                         waiting.push(call);
                     }

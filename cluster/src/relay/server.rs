@@ -81,7 +81,8 @@ impl Follower {
             if self.permits.available_permits() == 0 {
                 self.spawn(std::mem::take(&mut running));
             }
-            // Waiting for a permit applies backpressure to a follower that exceeds the limit.
+            // A follower that forwards too many concurrent calls is slowed down by this wait for a
+            // permit.
             let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
             running.push((call, permit));
         }

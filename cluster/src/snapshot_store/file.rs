@@ -149,7 +149,7 @@ impl SnapshotFile {
         let damaged = |what: &str| StoreError::damaged(path, what);
         let length = self.0.file.metadata().map_err(StoreError::io("read", path))?.len();
         if self.0.body_offset.checked_add(self.0.header.body_bytes) != Some(length) {
-            return Err(damaged("the file's size does not match its header"));
+            return Err(damaged("the snapshot file's size does not match its header"));
         }
         let mut hasher = blake3::Hasher::new();
         let mut section = Section { snapshot: self.clone(), offset: self.0.body_offset };

@@ -91,7 +91,7 @@ async fn receive(
         match arrivals.recv().await {
             Some(Arrival::Chunk(chunk)) => incoming.take(&chunk)?,
             Some(Arrival::End) => break,
-            None => return Err(refused("the sender aborted the transfer")),
+            None => return Err(refused("the sender aborted the snapshot transfer")),
         }
     }
     incoming.file.sync_all().map_err(StoreError::io("sync", path))?;

@@ -39,9 +39,8 @@ pub(crate) async fn open<'s, S>(
 where
     S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
 {
-    // Dropping the response stream must also end the request stream. Otherwise the connection would
-    // keep openraft's input stream, and openraft starts no new replication stream until that input
-    // is released.
+    // This channel ends the request stream when the response stream is dropped. openraft does not
+    // restart replication while the old connection still holds the request stream.
     let (alive, ended) = oneshot::channel::<()>();
     let opening = peer::AppendCall { envelope: Some(envelope), ..peer::AppendCall::default() };
     let sent = Arc::new(AtomicU64::new(0));

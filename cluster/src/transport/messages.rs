@@ -43,8 +43,8 @@ pub(crate) fn encode_append_result(result: AppendResult) -> peer::AppendReply {
         Ok(matched) => append_reply::Result::Matched(peer::AppendMatch {
             log_id: matched.as_ref().map(encode_log_id),
         }),
-        // openraft's conflict hint is not sent. It would only shorten the search for the last
-        // shared entry, and the released `AppendReply` type must stay `Copy`.
+        // openraft's hint about where the two logs diverge is not sent to the leader. It is only an
+        // optimization, and the public `AppendReply` type must stay `Copy`.
         Err(AppendError::Conflict { log_id, hint: _ }) => {
             append_reply::Result::Conflict(encode_log_id(&log_id))
         }

@@ -88,8 +88,8 @@ impl PeerNetwork {
     pub(crate) async fn append(&self, request: &AppendRequest) -> Result<AppendResult, RpcError> {
         let mut client = self.client(self.lane)?;
         let call = encode_append(request, Some(self.envelope()));
-        // The timeout is a whole lease instead of the heartbeat interval that openraft suggests,
-        // because a slower response still renews the lease.
+        // AppendEntries times out after the duration of the leader's lease, because even a slow
+        // response renews the lease. openraft's suggested timeout is only one heartbeat interval.
         let reply = self.call(self.context.lease(), client.append(call)).await?;
         decode_append_result(&reply).map_err(|error| codec_error(&error))
     }
@@ -145,9 +145,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft applies its retry backoff when it yields a request, so the first request is
-            // read before connecting. Otherwise a peer that refuses connections would be retried in
-            // a tight loop.
+            // Wait for openraft's first AppendEntries request before connecting, because openraft
+            // backs off by delaying that request. Connecting first would retry a peer that refuses
+            // connections in a tight loop.
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };
@@ -232,8 +232,8 @@ pub(crate) fn rpc_error(peer: &Peer, status: &Status) -> RpcError {
     let message =
         format!("replica {} at {}: {}", peer.id, peer.info.address, crate::tls::describe(status));
     match status.code() {
-        // A failed precondition (an identity mismatch) persists until a replica's identity changes,
-        // so it is also retried with backoff.
+        // `FailedPrecondition` means that the peer rejected the sender's or recipient's identity.
+        // An immediate retry would fail again, so the peer is treated as unreachable.
         Code::Unavailable | Code::FailedPrecondition | Code::Unknown => {
             Unreachable::from_string(message).into()
         }

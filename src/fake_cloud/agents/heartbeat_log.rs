@@ -64,8 +64,8 @@ impl HeartbeatLog {
             }
         }
         let Some(stretches) = stretches.get_mut(node) else { return };
-        // The deadline counts from the send time, which is the earliest that the control plane can
-        // have received the heartbeat.
+        // The next heartbeat's deadline counts from when this one was sent, which is the earliest
+        // that the control plane can have received it.
         let until_ms = sent_ms.saturating_add(millis(interval * LONGEST_GAP));
         match stretches.back_mut() {
             Some(last) if acked_ms <= last.until_ms => last.until_ms = until_ms,

@@ -166,7 +166,8 @@ async fn report(
     let mut checks = config.enabled_health_checks.clone();
     for number in 0_u64.. {
         let mut fault = ailments.of(&machine.id);
-        // A check that has failed keeps being reported, so that its recovery is seen.
+        // A health check with an injected failure stays in all later reports, so that the control
+        // plane sees it recover.
         if fault.failing_check.as_deref() == Some(DEAD_PORT)
             && !checks.iter().any(|name| name == DEAD_PORT)
         {

@@ -19,8 +19,8 @@ pub(super) fn registration(
         node_labels.insert("pool".to_owned(), pool.clone());
     }
     node_labels.insert(AGENT_LABEL.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
-    // A configuration cannot set Navarch's reserved labels, so the repairs that simulated agents
-    // support are listed in the pool's custom label `repairs`.
+    // The pool label `repairs` lists the repair actions that a simulated agent supports. It is
+    // copied to Navarch's reserved label, which a configuration cannot set directly.
     let repairs = machine.labels.get("repairs");
     if let Some(repairs) = repairs {
         node_labels.insert(REPAIR_LABEL.to_owned(), repairs.clone());
@@ -52,8 +52,8 @@ pub(super) fn registration(
             external_ip: ip,
             kernel_version: "simulated".to_owned(),
             labels: node_labels.into_iter().collect(),
-            // A boot ID makes a node eligible for restarts by the cloud, so only nodes that support
-            // repairs send a boot ID.
+            // Only simulated nodes with repairs enabled report a boot ID, because a boot ID lets
+            // Navarch restart the node through the provider's API.
             boot_id: repairs.map(|_| boot.to_string()).unwrap_or_default(),
         }),
         ..api::RegisterNodeRequest::default()

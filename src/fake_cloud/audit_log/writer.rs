@@ -122,7 +122,7 @@ impl Slot {
     /// Queues `line` for writing.
     pub fn send(self, line: Line) -> Written {
         let (written, receiver) = oneshot::channel();
-        // `send` returns a clone of the queue's sender, which is not needed.
+        // Sending through a channel permit returns the channel's sender, which is not needed.
         drop(self.0.send(Job { line, written }));
         Written(receiver)
     }

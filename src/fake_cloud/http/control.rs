@@ -107,7 +107,7 @@ pub(super) async fn restart(
         Ok(Some(machine)) if machine.state.is_live() => Json(machine).into_response(),
         Ok(Some(machine)) => {
             let message =
-                format!("machine {id:?} is {}; only a live machine can be revived", machine.state);
+                format!("cannot restart the agent, because machine {id:?} is {}", machine.state);
             reply::error(StatusCode::CONFLICT, "not_live", message)
         }
         Ok(None) => reply::no_such_machine(&id),

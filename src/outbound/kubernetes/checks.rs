@@ -17,7 +17,7 @@ pub fn unsupported_key(section: &str, key: &str) -> String {
         "auth-provider" | "username" | "password" => {
             "use a token, a client certificate or an `exec` plugin instead"
         }
-        "interactiveMode" => "a replica has no terminal, so set it to Never or IfAvailable",
+        "interactiveMode" => "Navarch cannot prompt for input, so set it to Never or IfAvailable",
         _ => "remove it",
     };
     format!("{key} is not supported in the kubeconfig's {section}; {remedy}")

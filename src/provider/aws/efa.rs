@@ -28,7 +28,7 @@ pub(super) fn cards(instance_type: &str, network: &Network) -> Result<Vec<Card>,
                 "EC2 reports no EFA support for {instance_type}; remove `efa`, or choose another type"
             )));
         }
-        // With a single interface, the instance can still have a public address.
+        // Use only one network interface, so that EC2 can still assign a public IP address.
         1 => return Ok(vec![card(0, 0, "efa")]),
         // On p6e-gb200, each GPU is connected to four network cards but needs only one for full
         // bandwidth, so every fourth card gets an EFA interface.

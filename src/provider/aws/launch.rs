@@ -99,8 +99,8 @@ impl LaunchOptions {
         let fixed = template.placement.availability_zone.as_str();
         let is_placed = template.sets_subnet() || !fixed.is_empty();
         let mut zone = terms.spec.zone.as_str();
-        // A zone that Navarch chose is omitted if the launch template sets a subnet or zone. A
-        // configured zone is always sent, so that EC2 rejects a template's subnet in another zone.
+        // The launch template's subnet or zone overrides a zone that Navarch chose. A zone that the
+        // operator configured is always sent, so that EC2 rejects a conflicting template.
         if is_placed && !terms.option(OPTIONAL_ZONE).is_empty() {
             zone = "";
         }
@@ -237,7 +237,8 @@ impl Form {
             "capacity-block" => self.put(MARKET, "capacity-block"),
             other => {
                 let message = format!(
-                    "EC2 has no market {other:?}; use on-demand, spot, reserved or capacity-block"
+                    "`market` {other:?} is not supported on EC2; use on-demand, spot, reserved or \
+                     capacity-block"
                 );
                 return Err(ProviderError::Invalid(message));
             }

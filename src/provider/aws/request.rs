@@ -138,9 +138,10 @@ impl AwsProvider {
         let warnings = warnings.map(|(_, text)| text.to_owned()).collect();
         let shown = match has_several_cards {
             true => {
-                "allowed in a dry run; with several network cards, a machine has no public address"
+                "EC2 accepted a dry run of the launch; with several network cards, a machine has \
+                 no public address"
             }
-            false => "allowed in a dry run",
+            false => "EC2 accepted a dry run of the launch",
         };
         sent.push(("DryRun".to_owned(), "true".to_owned()));
         let change = Purpose::Change { session: 0 };

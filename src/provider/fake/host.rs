@@ -54,8 +54,8 @@ impl MachineHost {
         let boot = slots.boots;
         let id = machine.id.clone();
         let slot = Slot { boot, booting: None, agent: None };
-        // The machine's previous entry can be dropped while the lock is held, because its
-        // destructor does not take that lock.
+        // Dropping the state of the machine's previous boot cannot deadlock, because its destructor
+        // does not lock the machine table.
         drop(slots.machines.insert(id.clone(), slot));
         let host = self.clone();
         let task = self.spawner.spawn("machine-boot", async move {
@@ -68,7 +68,7 @@ impl MachineHost {
     }
 
     fn boot(&self, boot: u64, machine: &Machine) {
-        // Call the launcher without holding the lock, because it is external code.
+        // Start the agent before locking the machine table, because this runs the caller's code.
         let agent = self.booter.boot(machine);
         let mut slots = self.lock();
         if let Some(slot) = slots.machines.get_mut(&machine.id)

@@ -26,7 +26,7 @@ pub struct CloudOptions {
 /// The format of a simulated cloud's machine IDs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MachineIds {
-    /// `m-` followed by 16 hex digits.
+    /// Machine IDs are `m-` followed by 16 hex digits.
     #[default]
     Native,
     /// `i-` followed by 17 hex digits, as on EC2.

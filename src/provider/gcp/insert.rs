@@ -212,7 +212,8 @@ fn scheduling(terms: &OrderTerms) -> Result<Value, ProviderError> {
         }
         other => {
             let message = format!(
-                "Google has no market {other:?}; use on-demand, spot, reserved, reservation-bound or flex"
+                "`market` {other:?} is not supported on Google Cloud; use on-demand, spot, \
+                 reserved, reservation-bound or flex"
             );
             return Err(ProviderError::Invalid(message));
         }

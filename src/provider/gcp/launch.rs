@@ -104,9 +104,9 @@ impl GcpProvider {
                 const WHY: &str = "the Compute Engine insert operation is still running";
                 self.remember(name, unfinished);
                 let machine = self.find_launched(zone, name, WHY).await?;
-                // The operation can still fail for lack of capacity, so the launch stays
-                // unconfirmed. A flex-start request can wait for hours, so it is treated as a
-                // booting machine instead.
+                // An unfinished insert can still fail for lack of capacity, so the launch's outcome
+                // is reported as unknown. Flex-start launches are the exception: they can be queued
+                // for hours, so they count as booting machines.
                 let is_settled = machine.state == MachineState::Running || terms.market == "flex";
                 if is_settled { Ok(machine) } else { Err(ProviderError::Ambiguous(WHY.to_owned())) }
             }
@@ -121,7 +121,8 @@ impl GcpProvider {
     fn remember(&self, machine: &str, operation: (String, String)) {
         let mut unfinished = self.unfinished.lock().unwrap_or_else(PoisonError::into_inner);
         unfinished.insert(machine.to_owned(), operation);
-        // Machine names sort by creation time, so the oldest entry is evicted.
+        // If too many unfinished launches are tracked, drop the oldest. Its machine name sorts
+        // first.
         if unfinished.len() > MAX_UNFINISHED {
             unfinished.pop_first();
         }

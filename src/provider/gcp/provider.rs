@@ -327,8 +327,8 @@ impl Provider for GcpProvider {
             self.request(Method::POST, &path).await?.query(&[("requestId", id)]).json(&body);
         let reply = self.send(self.api.with_session(request, session), Kind::Change).await?;
         match reply.status {
-            // Reporting a faulty host takes minutes. A short wait is enough to see a rejection,
-            // which appears as an early operation error.
+            // Google's `reportHostAsFaulty` operation takes minutes. Wait only briefly, because a
+            // rejected report fails early.
             StatusCode::OK => {
                 self.follow(&zone, Kind::Change.decode_proto(&reply)?).await.map(|_| Restart::Begun)
             }

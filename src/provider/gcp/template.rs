@@ -18,7 +18,7 @@ pub(super) enum Template {
     Absent,
     /// The named template does not exist. Google reports that error when it receives the launch.
     Missing,
-    /// The template's `properties`.
+    /// The instance template was fetched. The value is its `properties` object.
     Read(Value),
 }
 

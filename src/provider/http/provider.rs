@@ -130,8 +130,8 @@ impl HttpProvider {
                 };
                 let machine = &entry.machine;
                 check_id(machine, Kind::Read)?;
-                // Filter again locally, so that a provider that ignores the filter cannot make
-                // Navarch modify foreign machines.
+                // Filter the listed machines again, so that a provider that ignores the filter
+                // cannot make Navarch modify machines that it does not own.
                 if machine.labels.get(name).is_some_and(|label| label == value) {
                     self.note_topology(&entry);
                     machines.insert(machine.id.clone(), entry);

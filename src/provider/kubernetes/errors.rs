@@ -20,7 +20,7 @@ pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {
         status.map_or_else(|| quote(&reply.body), |status| quote(status.message.as_bytes()));
     let message = format!("{}: {message}", reply.status);
     match reply.status {
-        // This text comes from the `ResourceQuota` admission plugin.
+        // "exceeded quota" is the wording of Kubernetes' `ResourceQuota` admission plugin.
         StatusCode::FORBIDDEN if message.contains("exceeded quota") => {
             ProviderError::Quota(message)
         }

@@ -74,8 +74,9 @@ impl LambdaProvider {
         let name = |one: &Instance| {
             one.launch_name().or(one.name.as_deref()).unwrap_or_default().to_owned()
         };
-        // If several machines share a name, only the first can use the name as its ID. The machine
-        // already cached under that name sorts first, followed by machines that Navarch tagged.
+        // Navarch uses a Lambda machine's name as its ID, but names need not be unique. Among
+        // duplicates, the machine that already had the ID keeps it. Machines that Navarch tagged
+        // come next.
         listed.sort_by_cached_key(|one| {
             (ids.get(&name(one)) != Some(&one.id), one.launch_name().is_none(), one.id.clone())
         });

@@ -171,8 +171,8 @@ impl PlacementState {
             zones.iter().map(|(region, zone, _)| if zone.is_empty() { &**region } else { zone });
         let others = others.collect::<Vec<_>>().join(", ");
         Err(format!(
-            "the pool stays in {name} while it has machines there (`single_zone`), but its entry \
-             for provider {} launches {}",
+            "the pool stays in {name} while it has machines there (`single_zone`), but is \
+             configured so that provider {} launches {}",
             provider.name,
             if others.is_empty() { "elsewhere".to_owned() } else { format!("in {others}") }
         ))

@@ -23,7 +23,7 @@ const MIN_USEFUL_LIFE_MS: u64 = 1_800_000;
 /// The result of querying a provider for the reservations with one ID.
 #[derive(Debug)]
 pub struct Reading {
-    /// When the query began.
+    /// When the provider was queried for the capacity reservations.
     pub at: LogTime,
     /// One reservation for each zone.
     pub found: Vec<Reservation>,

@@ -50,8 +50,8 @@ impl HostReport {
                 "failed" => report.failed = Some(rest.to_owned()),
                 "ended" => report.ended.extend(serde_json::from_str::<Claim>(rest)),
                 "end" => {
-                    // The host may have been released while it printed its status, so the same
-                    // allocation can appear as both current and ended.
+                    // If a host is released while it prints its status, the output can list the
+                    // same launch as both running on the host and terminated.
                     let ended = report.ended.iter().map(|one| &one.order);
                     let has_ended = ended
                         .into_iter()

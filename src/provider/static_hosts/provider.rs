@@ -123,7 +123,7 @@ impl StaticProvider {
             }
             Err(TransportError::NotSent(why) | TransportError::Lost(why)) => {
                 Err(ProviderError::Ambiguous(format!(
-                    "host {} does not respond, and may already be claimed for this launch: \
+                    "host {} does not respond, and may already be allocated to this launch: \
                      {why}; repair the host, or set out_of_service: true for it",
                     host.name()
                 )))
@@ -218,7 +218,10 @@ impl StaticProvider {
         let Some(controller) = &host.controller else { return Ok(()) };
         if controller.is_off().await? {
             controller.switch_on(session).await?;
-            let message = format!("host {} was powered on so that it can be released", host.name());
+            let message = format!(
+                "host {} was powered on, because it must be running to be released for reuse",
+                host.name()
+            );
             return Err(ProviderError::Unreachable(message));
         }
         Ok(())
@@ -250,7 +253,7 @@ impl Provider for StaticProvider {
                 return Err(ProviderError::Invalid(message.to_owned()));
             }
             let Some(reservation) = self.rack.choose(&fitting, id) else {
-                // A host may have been released since the last poll.
+                // No host is known to be free. Poll again, in case one was released recently.
                 if !is_fresh {
                     is_fresh = true;
                     self.rack.poll_all(Duration::ZERO).await;
@@ -287,8 +290,8 @@ impl Provider for StaticProvider {
         if machine.state == MachineState::Terminated {
             return Ok(Termination::Gone);
         }
-        // The allocation to release is identified by the machine's name, which is always the
-        // instance ID. The machine ID may differ if one launch was allocated two hosts.
+        // Release the host by machine name, which always equals the instance ID stored on the host.
+        // The machine ID can differ if a retried launch took two hosts.
         let order = machine.name.as_str();
         let action = Action::Release { order, wipe_command: &self.wipe_command };
         let report =
@@ -296,8 +299,8 @@ impl Provider for StaticProvider {
         match (report.claim, report.failed) {
             (Some(claim), Some(why)) if claim.order == order => {
                 Err(ProviderError::Unauthorized(format!(
-                    "host {} stays claimed, because {why}; the release is retried every 10 \
-                     minutes",
+                    "host {} cannot be released for reuse, because {why}; the release is retried \
+                     every 10 minutes",
                     host.name()
                 )))
             }
@@ -314,8 +317,8 @@ impl Provider for StaticProvider {
         if !self.may_restart() {
             return Ok(Restart::NotOffered);
         }
-        // Use the cached status if possible, because the host of an unresponsive agent may be
-        // unreachable too.
+        // Look for the machine's host in the cache before polling over SSH, because a host that
+        // needs a restart may be unreachable.
         if self.rack.find(provider_ref).is_none() {
             self.rack.poll_all(RECENT).await;
         }

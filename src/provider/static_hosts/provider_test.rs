@@ -71,7 +71,7 @@ async fn concurrent_launches_get_distinct_hosts_and_run_user_data_once() {
     let Some(racks) = Racks::start(3).await else { return };
     let leaders = [provider(&racks.spec("")), provider(&racks.spec(""))];
     let orders = ["i-1", "i-2", "i-3"].map(order);
-    // Both leaders send all three launch requests.
+    // Two replicas that both act as leader send the same three launch requests concurrently.
     let requests =
         leaders.iter().flat_map(|leader| orders.iter().map(|order| leader.order(order, 1)));
     let machines = futures::future::try_join_all(requests).await.unwrap();
@@ -152,7 +152,7 @@ async fn launch_that_reserved_two_static_hosts_keeps_the_host_reserved_last() {
     let first = provider(&spec).order(&order("i-1"), 1).await.unwrap();
     let at = racks.hosts.iter().position(|host| Some(host.port) == first.ssh_port).unwrap();
     racks.hosts[at].stop();
-    // A new leader cannot know that this launch was already allocated a host.
+    // The host that took this launch is down, so a new leader's retry takes a second host.
     let second = provider(&spec).order(&order("i-1"), 2).await.unwrap();
     assert_ne!(second.ssh_port, first.ssh_port);
     racks.hosts[at].start().await;

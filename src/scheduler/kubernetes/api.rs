@@ -222,7 +222,7 @@ fn target(path: &[&str], query: &[(&str, &str)]) -> Result<String, SchedulerErro
         );
         return Err(SchedulerError::Refused(message));
     }
-    // Only the path and the query are used. `kube` prepends the server's URL.
+    // `localhost` is a placeholder: `kube` appends the path and query to the API server's URL.
     let mut url = Url::parse("http://localhost").map_err(|error| invalid_request(&error))?;
     // Getting the path segments cannot fail, because every HTTP URL has a path.
     if let Ok(mut segments) = url.path_segments_mut() {

@@ -48,8 +48,8 @@ pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(
         match outcome {
             Outcome::Gone => {}
             Outcome::Refused(why) => refusals.push(format!("{}: {why}", pod.id())),
-            // The drain already waits for this Pod, because every scheduler snapshot lists the Pod
-            // as a running workload.
+            // There is no need to wait for this Pod here: it counts as a running workload until it
+            // exits, which keeps the drain from completing.
             Outcome::Terminating if pod.is_always_work() => {}
             // A Pod that is stuck terminating must not block a drain whose deadline has passed.
             Outcome::Terminating if was_terminating && eviction == Eviction::Everything => {}

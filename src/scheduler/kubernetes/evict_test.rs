@@ -42,8 +42,8 @@ async fn eviction_waits_for_terminating_non_gpu_pods_until_the_deadline() {
         (Graceful, vec![pods(0, true)], terminating),
         (Everything, vec![pods(0, false), done()], terminating),
         (Everything, vec![pods(0, true)], ""),
-        // The eviction does not wait for a GPU Pod to exit, because the drain already waits for
-        // every GPU Pod in the scheduler snapshot.
+        // Eviction succeeds without waiting for a GPU Pod to exit, because the drain separately
+        // waits until the node has no GPU Pods.
         (Graceful, vec![pods(8, false), done()], ""),
         (Graceful, vec![(200, json!({ "items": [] }))], ""),
     ] {

@@ -197,7 +197,7 @@ impl Node {
             hosts: unique(hosts),
             is_there: true,
             is_responding: status.kubelet_responds(),
-            // The kubelet registers the node, so it can be deleted with its machine.
+            // Kubelets create their Node objects, so a Node can be deleted with its machine.
             is_dynamic: true,
             was_never_cordoned: !has(TAINT) && annotations.reason.is_none(),
             protection: annotations.protection(),
@@ -256,8 +256,8 @@ fn whole_gpus(resources: &Resources) -> Option<u32> {
 /// if there is no unique ID.
 fn machine_of(provider_id: &str) -> &str {
     let Some((parent, last)) = provider_id.rsplit_once('/') else { return "" };
-    // Azure numbers each scale set's machines from 0, so a numeric ID is unique only if it directly
-    // follows the scheme.
+    // A numeric instance ID is accepted only in the form `scheme://123`. At the end of a longer
+    // path it may not be unique: Azure numbers each scale set's machines from 0.
     let is_number = last.bytes().all(|byte| byte.is_ascii_digit());
     if is_number && !parent.ends_with(":/") { "" } else { last }
 }

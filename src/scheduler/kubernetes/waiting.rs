@@ -80,7 +80,7 @@ fn node_selector(pod: &Pod) -> Vec<Vec<Requirement>> {
     }
     let combined = terms.iter().map(|term| {
         let mut all = [&term.match_expressions[..], &term.match_fields].concat();
-        // An empty term matches no node.
+        // In Kubernetes, an empty node affinity term matches no node.
         if all.is_empty() {
             all.push(one_of("metadata.name", Vec::new()));
         }

@@ -94,7 +94,7 @@ impl<T> Resource for Object<T> {
     type DynamicType = Collection;
     type Scope = DynamicResourceScope;
 
-    // The plural name serves as the kind, because requests never contain the kind.
+    // `kube` requires a resource kind but never sends it, so the plural name (`pods`) will do.
     fn kind(collection: &Collection) -> Cow<'_, str> {
         collection.plural.into()
     }
@@ -185,7 +185,8 @@ fn frames(
     body: Body,
     started: Instant,
 ) -> impl Stream<Item = Result<Frame<Bytes>, Failure>> + Send {
-    // `unfinished` is the size of the incomplete event, or `None` before the first frame.
+    // `unfinished` counts the bytes received of the current watch event. It is `None` until the
+    // first data arrives.
     let next = move |(transport, mut body, unfinished): (Arc<Transport>, Body, Option<usize>)| async move {
         let clock = &transport.clock;
         let why = match clock.timeout_at(started + WATCH_LIMIT, body.frame()).await {

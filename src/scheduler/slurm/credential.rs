@@ -40,7 +40,7 @@ impl SlurmCredential {
             }
             Self::TokenVariable(name) => {
                 let text = environment(name).unwrap_or_default();
-                // The variable may hold the whole output line of `scontrol token`.
+                // Accept the `SLURM_JWT=` prefix that `scontrol token` prints before the token.
                 let token = text.trim().trim_start_matches("SLURM_JWT=");
                 if token.is_empty() {
                     return Err(format!(

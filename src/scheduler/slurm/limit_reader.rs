@@ -107,7 +107,7 @@ impl LimitReader {
             errors.into_iter().filter_map(|(kind, error)| Some((kind, error?))).unzip();
         let warning = errors.first().map(|error| {
             format!(
-                "the demand may be inaccurate, because Slurm's {} cannot be read: {error}",
+                "autoscaling demand may be inaccurate, because Slurm's {} cannot be read: {error}",
                 kinds.join(" and ")
             )
         });

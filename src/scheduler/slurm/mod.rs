@@ -180,8 +180,8 @@ impl Scheduler for Slurm {
         let mut snapshot = Snapshot { nodes, waiting: Vec::new(), warning };
         self.finished().update(&jobs);
         self.add_jobs(jobs, &limits, &mut snapshot)?;
-        // Slurm may be configured without GPU resources, so a missing GPU count means 0 only if
-        // some node or pending job has one.
+        // Slurm may not be configured to track GPUs. A node without a GPU count is taken to have no
+        // GPUs only if another node or a pending job has a GPU count.
         let counts_gpus = snapshot.nodes.iter().any(|node| node.gpus.is_some())
             || snapshot
                 .waiting

@@ -191,8 +191,8 @@ impl Node {
             cordoned_by_others,
             is_cordoned_automatically: self.is_held_automatically(),
             maintenance: self.is(&["MAINTENANCE"]).then(|| "a maintenance reservation".to_owned()),
-            // An empty reason does not prove that the node was never cordoned, because the reason
-            // may also be empty after a resume.
+            // Slurm does not show whether a node was ever cordoned, because resuming a node may
+            // clear its drain reason.
             was_never_cordoned: false,
             protection: self.is_reserved().then(|| "it is in a Slurm reservation".to_owned()),
             labels,

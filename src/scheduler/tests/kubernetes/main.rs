@@ -269,7 +269,7 @@ async fn eviction_waits_for_small_pods(cluster: &Cluster, scheduler: &Kubernetes
         assert_eq!(why, "these Pods are still terminating: Pod default/small");
         assert_eq!(work(scheduler, "busy").await, ["Pod default/small"]);
     }
-    // The terminating Pod also keeps the node busy if only an operator has cordoned the node.
+    // A terminating Pod also keeps a node busy when an operator cordoned it instead of Navarch.
     scheduler.release("busy").await.unwrap();
     let cordon = |is: bool| json!({ "spec": { "unschedulable": is } });
     cluster.admin_request("PATCH", "/api/v1/nodes/busy", cordon(true)).await;

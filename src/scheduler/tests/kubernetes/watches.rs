@@ -214,8 +214,8 @@ async fn frozen_server_fails_the_snapshot(cluster: &Cluster) {
 async fn watches_end_when_the_client_is_idle_or_dropped(cluster: &Cluster) {
     let fixture = Fixture::watching(cluster).await;
     fixture.skip(120).await;
-    // The extra time shows that the watch tasks have stopped: a task that was only backing off
-    // after a failure would reconnect.
+    // Advance the clock further, so that a watch that was only backing off instead of stopped would
+    // reconnect and fail the test.
     fixture.skip(10).await;
     fixture.wait_for_watches(0).await;
     let requests = fixture.requests_of_snapshot().await;
@@ -258,7 +258,8 @@ async fn role_without_watch_falls_back_to_lists(cluster: &Cluster) {
     let is_listed = async || {
         pauses += 1;
         fixture.skip(4).await;
-        // Taking repeated snapshots lets the list request finish before the clock advances again.
+        // Poll repeatedly, so that the list request can finish before the test clock advances
+        // again.
         for _ in 0..50 {
             if has_node(&fixture.snapshot().await, "listed") {
                 return Some(());
