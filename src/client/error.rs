@@ -75,7 +75,7 @@ pub enum CallError {
     },
     /// No replica was reachable, or none had a leader, before the deadline.
     #[error(
-        "no replica could serve the call within {waited:.1?}: {attempts} tries among \
+        "no replica could serve the call within {waited:.1?}: {attempts} attempt(s) on \
          {endpoints}, last error: {last}{}{}",
         advice(last),
         may_have_happened(repeat_as)
@@ -96,7 +96,7 @@ pub enum CallError {
     /// A replica received the call but did not respond in time. A write may or may not have taken
     /// effect.
     #[error(
-        "no answer within {waited:.1?}: {attempts} tries among {endpoints}, last error: {last}; \
+        "no answer within {waited:.1?}: {attempts} attempt(s) on {endpoints}, last error: {last}; \
          increase --timeout to wait longer{}",
         may_have_happened(repeat_as)
     )]

@@ -123,7 +123,7 @@ fn assert_cli_tls_hints(address: &str, ca: &Path) {
     assert_eq!(code, Some(0), "{errors}");
     let (code, errors) = run(&url, &[]);
     assert!(code == Some(4) && errors.contains("with --ca-file"), "{errors}");
-    assert!(errors.contains(": 1 tries among") && !errors.contains("majority"), "{errors}");
+    assert!(errors.contains(": 1 attempt(s) on") && !errors.contains("majority"), "{errors}");
     let (code, errors) = run(address, &[]);
     assert!(code != Some(0) && errors.contains("https://"), "{errors}");
 }

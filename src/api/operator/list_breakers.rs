@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_fleet::{BreakerKey, BreakerScope, FleetState, LogTime};
+use navarch_fleet::{BreakerKey, BreakerScope, FleetState};
 use navarch_proto::{
     api::{BreakerInfo, ListBreakersRequest, ListBreakersResponse},
     fleet,
@@ -98,7 +98,7 @@ mod tests {
         let mut info =
             BreakerInfo { open: true, reason: "6 of 9".into(), ..BreakerInfo::default() };
         assert_eq!(line(&info), "the fleet is open: 6 of 9");
-        info.closes_at = Some(LogTime::from_ms(60_000).to_timestamp());
+        info.closes_at = Some(navarch_fleet::LogTime::from_ms(60_000).to_timestamp());
         assert!(
             line(&info).ends_with("failing now, so the breaker closes at 1970-01-01T00:01:00Z")
         );

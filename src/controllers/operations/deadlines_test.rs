@@ -92,7 +92,7 @@ async fn pool_pause_observe_mode_or_unsetting_drain_deadline_lifts_a_scale_downs
 #[tokio::test(flavor = "current_thread")]
 async fn nothing_suspends_the_drain_deadline_of_a_cloud_interruption() {
     let mut fleet = fleet_with_deadline().await;
-    let notice = fleet.notice(60);
+    let notice = fleet.notice(61);
     fleet.report(NODE, vec![notice]).await;
     assert_eq!(suspended_by(&mut fleet, NODE).await, [""; 0]);
 }
