@@ -248,7 +248,10 @@ async fn repair_waits_for_a_job_that_started_after_the_node_was_drained() {
     world.fleet.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
     world.run(600).await;
     assert!(world.fleet.instance("i2").is_live());
-    world.slurm.run("n2", &[]);
+
+    // The operator's earlier deadline overrides that of the repair.
+    let (node_id, deadline_ms) = ("m-i2".to_owned(), world.fleet.now_ms() + 5_000);
+    world.fleet.accept(Kind::DrainNode(DrainNode { node_id, deadline_ms, ..Default::default() }));
     world.run(20).await;
     assert!(!world.fleet.instance("i2").is_live());
 }

@@ -78,6 +78,7 @@ impl SchedulerView {
         fleet: &FleetState,
         instance: &Instance,
     ) -> Option<&SchedulerNode> {
+        instance.provider_ref.as_ref()?;
         let is_other = |id: &String| {
             fleet.find_instance(id).is_some_and(|one| one.id != instance.id && one.is_live())
         };

@@ -222,7 +222,10 @@ impl Request<'_> {
                 "the scheduler reports work on the node",
             ),
             Cause::Planned | Cause::Fault | Cause::Operator => {
-                let deadline = self.operation.drain.and_then(|drain| drain.deadline);
+                let deadline = match self.node.administrative {
+                    SchedulingState::Draining(drain) => drain.deadline,
+                    _ => None,
+                };
                 let is_protected = deadline.is_none_or(|at| self.now < at);
                 objection(
                     self.witness == Witness::Busy
