@@ -23,6 +23,9 @@ async fn only_lowering_the_target_lets_a_scale_down_remove_a_node_in_maintenance
     fleet.scale(1);
     fleet.run(1).await;
     assert_eq!(fleet.progress(NODE), "scale-down drain running");
+    fleet.cordon(NODE, 0);
+    fleet.run(1).await;
+    assert_eq!(fleet.progress(NODE), "none", "a second cordon protects the node again");
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -95,7 +95,9 @@ fn place(
     hold: OperatorHold,
     kind: EventKind,
 ) {
-    let earlier = node.operator_hold().filter(|_| node.broken_since().is_none());
+    // Repeating a cordon renews its protection against a repair or a scale-down.
+    let is_safe = state.is_protected_from_scale_down(node, context.now);
+    let earlier = node.operator_hold().filter(|_| is_safe && node.broken_since().is_none());
     let hold = OperatorHold { since: earlier.map_or(hold.since, |one| one.since), ..hold };
     // A cordon does not stop an operation's drain, so no cordon event is emitted in that case.
     let keeps_draining = hold.drain.is_none()
