@@ -24,7 +24,7 @@ pub(crate) struct CommandRequest {
 }
 
 impl CommandRequest {
-    /// Creates a request with an optional `reason` parameter.
+    /// Creates a request for a node command, with an optional `reason` parameter.
     pub(crate) fn new(node_id: &str, kind: CommandTypeChoice, reason: Option<String>) -> Self {
         let parameters = reason.map(|reason| ("reason".to_owned(), reason));
         Self { node_id: node_id.to_owned(), kind, parameters: parameters.into_iter().collect() }

@@ -57,6 +57,9 @@ impl TerminateArguments {
         }
         let what = match (self.force, counted(instances.len(), "instance")) {
             (true, count) => format!("terminates {count} at once, and kills their jobs"),
+            (false, count) if !instances.iter().any(has_node) => {
+                format!("terminates {count} at once, without a drain")
+            }
             (false, count) => format!(
                 "drains and terminates {count} at once, {} ({})",
                 drain::jobs_text(self.deadline),

@@ -86,7 +86,7 @@ fn parse_json(line: &str) -> Option<CheckOutput> {
         (Value::Bool(true), _) => return Some(wrong_values("the check found wrong values")),
         (_, Some(count)) if count > 0.0 => return Some(counted_wrong_values(count)),
         (Value::Null | Value::Bool(false), _) | (_, Some(_)) => {}
-        _ => return Some(incomplete("`wrong` in the check's JSON result is not a count")),
+        _ => return Some(incomplete("the JSON result's field `wrong` must be a whole number")),
     }
     let size = if fields["size"].is_null() { Some(0.0) } else { amount("size") };
     Some(match (amount("busbw"), size) {

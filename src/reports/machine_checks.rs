@@ -43,7 +43,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// All actions.
+    /// Every action that can be configured for a failed check.
     pub const ALL: [Self; 6] =
         [Self::Off, Self::Warn, Self::Hold, Self::ResetGpu, Self::Reboot, Self::Replace];
 

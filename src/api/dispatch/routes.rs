@@ -166,7 +166,7 @@ impl Route {
             ScopeRule::Subject(subject) => match subject(frame)? {
                 subject if pool_of(fleet, &subject).is_some_and(|pool| scope.has(pool)) => Ok(()),
                 subject => Err(Status::not_found(format!(
-                    "there is no {subject} in pool {}, to which {} is limited",
+                    "there is no {subject} in pool {}, and {} has no access to other pools",
                     pools(),
                     principal.name()
                 ))),

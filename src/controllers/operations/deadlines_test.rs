@@ -45,7 +45,9 @@ async fn suspended_by(fleet: &mut Fixture, node: &str) -> Vec<&'static str> {
     for stop in ["pause", "observe", "breaker"] {
         set_stop(fleet, stop, true);
         fleet.run(0).await;
-        stops.extend(fleet.deadline(node).is_none().then_some(stop));
+        let is_suspended = fleet.deadline(node).is_none();
+        assert_eq!(fleet.info(node).message.contains("deadline is suspended"), is_suspended);
+        stops.extend(is_suspended.then_some(stop));
         set_stop(fleet, stop, false);
         fleet.run(0).await;
         assert_eq!(fleet.deadline(node), Some(60), "after {stop}");

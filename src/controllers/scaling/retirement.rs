@@ -13,7 +13,7 @@ const NAME: &str = "retirement";
 /// their last machine is gone. `scale_down` drains and terminates the machines.
 #[derive(Default)]
 pub(crate) struct Retirement {
-    /// For each retiring provider, the time on the replicated clock since which it has had no
+    /// For each provider that was removed from the configuration, the time since which it has had no
     /// machines. Not kept across leader sessions.
     unused_ms: BTreeMap<String, u64>,
 }

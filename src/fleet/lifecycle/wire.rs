@@ -174,7 +174,12 @@ impl FleetState {
             }
             (Step::Drain, SchedulingState::Draining(drain)) => {
                 let work = if work.is_empty() { "the node's work" } else { work };
-                return (format!("waiting for {work} to end"), drain.deadline);
+                let own = operation.drain.and_then(|one| one.deadline);
+                let stop = own.filter(|_| drain.deadline.is_none());
+                let stop = stop.and_then(|_| self.stop_reason(node, self.log_time()));
+                let note = stop.map(|why| format!("; the drain's deadline is suspended: {why}"));
+                let text = format!("waiting for {work} to end{}", note.unwrap_or_default());
+                return (text, drain.deadline);
             }
             (Step::LaunchReplacement, _) => {
                 let id = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());

@@ -218,7 +218,7 @@ impl Run<'_> {
         let mut idle = Vec::new();
         for (point, armed_at) in std::mem::take(&mut self.armed) {
             // Each injected crash that has not happened yet is canceled by deleting the file that
-            // requests it. If the file is gone, a leader has consumed it and is about to crash.
+            // requests it. If it is already gone, a leader has consumed it and is about to crash.
             if self.points.disarm(&point)? {
                 idle.push(CrashPointResult { point, after_ms: None });
             } else {

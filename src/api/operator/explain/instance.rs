@@ -114,14 +114,19 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
 
 fn registration(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
     let timeout_ms = fleet.settings().registration_timeout_ms;
-    if let Some(booted) = instance.booted_at {
-        let deadline = when(booted.plus_ms(timeout_ms), now);
-        return format!("its agent to register; registration_timeout expires {deadline}");
+    if let Err(denial) = fleet.gate(now).check_instance(instance, false) {
+        return format!("its agent to register; no timeout applies while {}", denial.reason);
     }
-    let deadline = when(instance.state_since.plus_ms(fleet.boot_timeout_ms(instance)), now);
+    let expiry =
+        |at: LogTime| format!("{} {}", if at > now { "expires" } else { "expired" }, when(at, now));
+    if let Some(booted) = instance.booted_at {
+        let deadline = expiry(booted.plus_ms(timeout_ms));
+        return format!("its agent to register; registration_timeout {deadline}");
+    }
+    let deadline = expiry(instance.state_since.plus_ms(fleet.boot_timeout_ms(instance)));
     format!(
         "its agent to register, within {} s of the provider reporting the machine as running; \
-         boot_timeout expires {deadline}",
+         boot_timeout {deadline}",
         timeout_ms / 1_000
     )
 }

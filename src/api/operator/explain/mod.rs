@@ -89,7 +89,7 @@ fn breakers(
             (false, false) => return None,
         };
         let since = breaker.open_since(now).map(|at| format!(", {}", when(at, now)));
-        let until = forced.map(|forced| format!(", until {}", when(forced.until, now)));
+        let until = forced.map(|forced| format!(", ending {}", when(forced.until, now)));
         let calm = breaker.opening.as_ref().and_then(|opening| opening.calm_since);
         let calm = calm.map(|at| format!("; failure rate low since {}", when(at, now)));
         let text = format!(

@@ -101,7 +101,7 @@ pub(in crate::proposal) fn cancel(
         Cause::ScaleDown
             if node.pool.as_ref().is_some_and(|pool| state.is_retiring(pool.as_str())) =>
         {
-            Some("its pool is being removed; pause the pool, or add it back".to_owned())
+            Some("its pool is being removed; pause or re-add it to stop that".to_owned())
                 .filter(|_| proposal.by_operator)
         }
         Cause::Interruption => Some(format!(
