@@ -17,7 +17,7 @@ use super::mistakes_test::{BASE, in_pool, refusal};
 #[case::none("providers: []\ninstance_type: t\nmax_nodes: 8", "pools.p.provider: missing")]
 #[case::twice(
     "providers: [{name: f}, {name: f}]\ninstance_type: t\nmax_nodes: 8",
-    "pools.p.providers[1].name: `f` is listed twice"
+    "pools.p.providers[1].name: provider `f` is listed twice"
 )]
 #[case::entry_name(
     "providers: [{priority: 1}]\ninstance_type: t\nmax_nodes: 8",

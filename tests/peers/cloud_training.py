@@ -184,7 +184,7 @@ def training_pools_launch_on_moto(programs: Programs) -> None:
     replica.scale("template", 0)
     checks = replica.query("provider check aws")
     texts = "\n".join(one["text"] for one in checks)
-    for expected in ("account 123456789012", f"{BLOCK}: in {REGION}b, 2 free", 'pool cards, p4d.24xlarge in "us-east-1c": allowed'):
+    for expected in ("account 123456789012", f"{BLOCK}: in {REGION}b, 2 free", 'pool cards, p4d.24xlarge in "us-east-1c": EC2 accepted'):
         assert expected in texts, texts
     assert not cloud.describe_instances()["Reservations"], "the check launched a machine"
     for pool, count in (("template", 1), ("cards", 6), ("block", 3), ("late", 1)):

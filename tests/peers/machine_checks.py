@@ -308,7 +308,7 @@ def check_reports(group: Group) -> None:
     wait_for("the breaker of the pool", lambda: any(one["name"] == "common" and one["open"] for one in replica.query("breaker list")))
     print("ok       a port that fails on every node opens the pool's breaker")
     findings = replica.query("explain node five-flaps")["findings"]
-    assert [one["text"] for one in findings if one["topic"] == "hold"] == ["because of 2 conditions (port-flaps, port-flaps-daily), until they clear"], findings
+    assert [one["text"] for one in findings if one["topic"] == "hold"] == ["unschedulable because of 2 conditions (port-flaps, port-flaps-daily), until they clear"], findings
     assert sum("it clears when the machine reboots" in one["text"] for one in findings) == 2, findings
     print("ok       navarch explain describes the faults of a counter")
     line = "command send fewer-than-peers run-diagnostic name=check-gpus --wait"
