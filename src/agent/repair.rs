@@ -157,9 +157,9 @@ pub(super) fn report_state(shared: &Shared) {
 }
 
 /// Waits until no process uses the GPUs or the command's idle timeout expires. Fails with the reason
-/// if the command is canceled or stopped. GPUs whose processes are unknown count as in use. Time
-/// spent waiting by an earlier agent process counts toward the timeout, because the command would
-/// otherwise expire and fail.
+/// if the command is canceled or stopped. GPUs whose processes are unknown count as in use, unless
+/// the node is known to be drained. Time spent waiting by an earlier agent process counts toward
+/// the timeout, because the command would otherwise expire and fail.
 pub(super) async fn until_idle(
     shared: &Shared,
     command: &NodeCommand,
@@ -183,7 +183,7 @@ async fn poll_until_idle(
             return Err(reason);
         }
         let processes = match shared.probe.processes().await {
-            Err(_) if has_no_gpus(shared, command) => Ok(0),
+            Err(_) if is_drained(command) || has_no_gpus(shared, command) => Ok(0),
             processes => processes,
         };
         if processes == Ok(0) || shared.clock.now() >= until {
@@ -208,6 +208,11 @@ async fn poll_until_idle(
         shared.clock.sleep(POLL_INTERVAL).await;
     }
     Err("the command was canceled".to_owned())
+}
+
+/// Returns whether the control plane allows GPUs whose processes are unknown to count as idle.
+pub(super) fn is_drained(command: &NodeCommand) -> bool {
+    command.parameters.get("drained").is_some_and(|value| value == "true")
 }
 
 /// Returns whether the driver is not running and nothing indicates that the machine has GPUs.

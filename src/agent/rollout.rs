@@ -30,7 +30,7 @@ pub(super) async fn await_idle(
     command: &NodeCommand,
     elapsed: Duration,
 ) -> Outcome {
-    if has(command, "drained", "true") && shared.probe.processes().await.is_err() {
+    if repair::is_drained(command) && shared.probe.processes().await.is_err() {
         return Outcome::succeeded("the node is drained; its GPU processes cannot be listed");
     }
     match repair::until_idle(shared, command, elapsed).await {

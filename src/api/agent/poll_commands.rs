@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch_fleet::{CommandState, FleetState, LogTime, NodeCommand};
+use navarch_fleet::{CommandState, FleetState, LogTime, NodeCommand, Step};
 use navarch_proto::api::{self, PollCommandsRequest, PollCommandsResponse};
 use navarch_reports::STOP_REASON;
 use tonic::Status;
@@ -95,14 +95,15 @@ async fn confirmed_commands(
     Ok(Answer { message: PollCommandsResponse { commands }, index: view.index })
 }
 
-/// Converts a command to its API message. If it is a repair that must not start now, the reason is
-/// added as a parameter. The command is still delivered, because the agent may have run it and
+/// Converts a command to its API message. If it would end jobs and must not start now, the reason
+/// is added as a parameter. The command is still delivered, because the agent may have run it and
 /// still has to report the result.
 fn to_message(fleet: &FleetState, command: &NodeCommand, now: LogTime) -> api::NodeCommand {
     let mut message = command.to_message();
-    if command.repair().is_some()
-        && let Some(node) = fleet.node(command.node_id.as_str())
-        && node.operation().is_some_and(|one| one.command.as_ref() == Some(&command.id))
+    if let Some(node) = fleet.node(command.node_id.as_str())
+        && let Some(operation) = node.operation()
+        && operation.command.as_ref() == Some(&command.id)
+        && operation.step().is_some_and(Step::ends_work)
         && let Some(reason) = fleet.stop_reason(node, now)
     {
         message.parameters.insert(STOP_REASON.to_owned(), reason);

@@ -179,7 +179,7 @@ async fn failed_canary_node_stays_out_of_service_and_is_retried_first_when_the_r
         ("running ipppp", "planned drain running")
     );
     fleet.reach_program(NODE).await;
-    assert_eq!(fleet.command(NODE).unwrap().parameters["idle_seconds"], "0");
+    assert_eq!(fleet.command(NODE).unwrap().parameters["drained"], "true");
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -297,4 +297,15 @@ async fn resumed_rollout_checks_again_that_the_gpus_are_idle() {
     fleet.run(1).await;
     fleet.answer(NODE, "await-idle", "").await;
     assert_eq!(fleet.progress(NODE), "planned run running");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn retried_program_waits_for_idle_gpus_as_its_first_attempt_did() {
+    let mut fleet = upgrading(1).await;
+    fleet.reach_program(NODE).await;
+    let first = fleet.command(NODE).unwrap().parameters["idle_seconds"].clone();
+    fleet.answer(NODE, "driver", "not run: pool a is paused").await;
+    fleet.run(60).await;
+    assert_ne!(first, "0");
+    assert_eq!(fleet.command(NODE).unwrap().parameters["idle_seconds"], first);
 }

@@ -79,24 +79,27 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
     let is_drained = state.has_workload_system(node)
         || node.operation().is_some_and(Operation::explains_outage)
         || member.is_some_and(|member| member.is_retry);
+    let awaits_idle_gpus =
+        step == Step::AwaitIdle || (step == Step::Run && !state.has_workload_system(node));
     // Without a workload scheduler or webhook, the agent waits for idle GPUs, which extends the
     // command's timeout. Rollouts need no extension, because they wait in a separate step.
     let (idle_ms, extra_ms) = match (rollout, step) {
         (None, _) => (left_ms.unwrap_or(0), left_ms.unwrap_or(0)),
-        (Some(_), step) if step != Step::AwaitIdle && is_drained => (0, 0),
+        _ if is_drained && !awaits_idle_gpus => (0, 0),
         (Some(_), _) => (left_ms.unwrap_or(NO_DEADLINE_MS), 0),
     };
     let text = |key, value: &str| (key, value.to_owned());
     let idle = ("idle_seconds", (idle_ms / 1_000).to_string());
     let (by_provider, for_rollout) = (text(BY_PROVIDER.0, BY_PROVIDER.1), text("for", "rollout"));
+    let drained = ("drained", is_drained.to_string());
     match (step, rollout) {
         (Step::AwaitIdle, _) => {
-            let drained = ("drained", is_drained.to_string());
             (vec![text("name", AWAIT_IDLE), for_rollout, idle, drained], idle_ms + SHORT_STEP_MS)
         }
         (Step::Run, Some(rollout)) => {
             let reboots = ("then_reboot", rollout.spec.then_reboot.to_string());
-            (vec![text("name", &rollout.spec.program), for_rollout, idle, reboots], PROGRAM_MS)
+            let name = text("name", &rollout.spec.program);
+            (vec![name, for_rollout, idle, drained, reboots], PROGRAM_MS)
         }
         (Step::ResetGpu, _) => (vec![idle], extra_ms + SHORT_STEP_MS),
         (Step::Reboot, _) => (vec![idle], extra_ms + LONG_STEP_MS),
