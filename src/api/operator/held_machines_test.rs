@@ -229,8 +229,8 @@ async fn scaling_decision_based_on_old_metrics_is_shown_with_its_age() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn instance_with_jobs_in_its_scheduler_cannot_be_terminated_before_the_drain_deadline() {
-    use navarch_proto::fleet::{DrainNode, FinishDrain};
+async fn instance_that_may_have_jobs_cannot_be_terminated_before_the_drain_deadline() {
+    use navarch_proto::fleet::{DrainNode, FinishDrain, NotifierSpec, SlurmSpec};
 
     let (store, liveness, node_id) = (fleet(), Liveness::default(), "m1".to_owned());
     let deadline_ms = store.log_time_ms() + HOUR_MS;
@@ -239,12 +239,19 @@ async fn instance_with_jobs_in_its_scheduler_cannot_be_terminated_before_the_dra
         Kind::DrainNode(DrainNode { node_id: node_id.clone(), deadline_ms, ..Default::default() }),
     );
     accept(&store, Kind::FinishDrain(FinishDrain { node_id, ..Default::default() }));
-    let fleet = store.view().fleet;
     let is_allowed = |ms| {
+        let fleet = store.view().fleet;
         let (instance, now) = (fleet.instance("i1").unwrap(), LogTime::from_ms(ms));
         super::terminate_instance::require_no_work(&fleet, &liveness, instance, now).is_ok()
     };
     assert!(is_allowed(deadline_ms - 1));
-    liveness.scheduler_work().set(std::sync::Arc::new(|_, _, _| Some(true)));
-    assert_eq!([deadline_ms - 1, deadline_ms].map(is_allowed), [false, true]);
+    let mut with_slurm = spec("");
+    let slurm = Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
+    with_slurm.pools[0].notifier =
+        Some(NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() });
+    apply(&store, with_slurm);
+    for (is_busy, expected) in [(Some(true), false), (None, false), (Some(false), true)] {
+        liveness.scheduler_work().set(std::sync::Arc::new(move |_, _, _| is_busy));
+        assert_eq!([deadline_ms - 1, deadline_ms].map(is_allowed), [expected, true]);
+    }
 }

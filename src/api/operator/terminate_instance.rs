@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use navarch_fleet::{Drain, FleetState, Instance, LogTime, SchedulingState};
+use navarch_fleet::{FleetState, Instance, LogTime, SchedulingState};
 use navarch_proto::{
     api::{
         TerminateInstanceRequest, TerminateInstanceResponse, TerminateOrphansRequest,
@@ -70,19 +70,21 @@ pub(super) fn require_no_work(
     now: LogTime,
 ) -> Result<(), Status> {
     let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return Ok(()) };
-    let is_busy = liveness.scheduler_work().is_busy(fleet, node, now.as_ms()) == Some(true);
     match node.administrative {
-        SchedulingState::Draining(Drain { drained: true, deadline, .. })
-            if is_busy && deadline.is_none_or(|at| now < at) =>
-        {
+        SchedulingState::Terminated => Ok(()),
+        SchedulingState::Draining(drain) if drain.drained => {
+            let problem = match liveness.scheduler_work().is_busy(fleet, node, now.as_ms()) {
+                _ if drain.is_overdue(now) => return Ok(()),
+                Some(true) => "reports work on it; wait for the work to end",
+                None if fleet.has_scheduler(node) => {
+                    "has not confirmed that it is still idle; try again when the scheduler responds"
+                }
+                Some(false) | None => return Ok(()),
+            };
             Err(Status::failed_precondition(format!(
-                "node {} was drained, but its scheduler reports work on it; wait for the work to \
-                 end, or force the termination",
+                "node {} was drained, but its scheduler {problem}, or force the termination",
                 node.id
             )))
-        }
-        SchedulingState::Draining(Drain { drained: true, .. }) | SchedulingState::Terminated => {
-            Ok(())
         }
         SchedulingState::Active | SchedulingState::Cordoned | SchedulingState::Draining(_) => {
             Err(Status::failed_precondition(format!(

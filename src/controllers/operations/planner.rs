@@ -242,7 +242,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     fn job_status(&self, node: &Node, cause: Cause) -> Result<Witness, Wait> {
         let (fleet, now_ms) = (self.fleet, self.now.as_ms());
         let step = node.operation().and_then(Operation::step);
-        let ends_machine = match cause {
+        let needs_answer = match cause {
             Cause::Unreachable => {
                 return match self.schedulers.protection(fleet, node, now_ms) {
                     None => Ok(Witness::Idle),
@@ -252,8 +252,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                     Some(protection) => Err(Wait::Held(protection.describe(node))),
                 };
             }
-            Cause::Planned => true,
-            Cause::Operator | Cause::Fault => false,
+            Cause::Planned | Cause::Operator | Cause::Fault => true,
             _ if fleet.instance_of(node).is_none() => return Ok(Witness::Unspecified),
             Cause::ScaleDown | Cause::NotJoined => true,
             Cause::Preflight => step == Some(Step::Terminate),
@@ -265,10 +264,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         match self.schedulers.of_any(fleet, node.pool.as_ref(), now_ms) {
             SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Ok(Witness::Busy),
             SchedulerAnswer::Fresh(_) => Ok(Witness::Idle),
-            SchedulerAnswer::NotYet if ends_machine => {
+            SchedulerAnswer::NotYet if needs_answer => {
                 Err(Wait::Brief("the workload scheduler has not been polled yet".to_owned()))
             }
-            SchedulerAnswer::Silent(error) if ends_machine => {
+            SchedulerAnswer::Silent(error) if needs_answer => {
                 Err(Wait::Held(format!("the node's jobs are unknown ({error})")))
             }
             _ => Ok(Witness::Unspecified),

@@ -7,8 +7,8 @@ use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{NodeMetadata, RegisterNodeRequest},
     fleet::{
-        ClearLost, DeclareLost, NotifierSpec, PoolSpec, RecordBoot, RegisterNode, SlurmSpec,
-        proposal::Kind,
+        ClearLost, CreateOperation, DeclareLost, DrainNode, NotifierSpec, PoolSpec, RecordBoot,
+        RegisterNode, SlurmSpec, proposal::Kind,
     },
 };
 use navarch_provider::{Machine, MachineState, labels};
@@ -229,10 +229,8 @@ async fn machine_without_registered_agent_is_kept_while_it_runs_a_job() {
     assert_eq!(ended(&world), [1, 1]);
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn repair_waits_for_a_job_that_started_after_the_node_was_drained() {
-    use navarch_proto::fleet::{CreateOperation, DrainNode};
-
+/// Drains `m-i2`, starts a job on it, and requests its replacement, which must wait for the job.
+async fn replacing_a_drained_node_with_a_job() -> Fixture {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     let [node_id, cause, action, reason] =
         ["m-i2", "operator", "replace", "fan"].map(str::to_owned);
@@ -248,8 +246,27 @@ async fn repair_waits_for_a_job_that_started_after_the_node_was_drained() {
     world.fleet.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
     world.run(600).await;
     assert!(world.fleet.instance("i2").is_live());
+    world
+}
 
-    // The operator's earlier deadline overrides that of the repair.
+#[tokio::test(flavor = "current_thread")]
+async fn repair_of_a_drained_node_waits_for_its_job_across_leaders_and_scheduler_outages() {
+    let mut world = replacing_a_drained_node_with_a_job().await;
+    world.start_controllers();
+    world.run(20).await;
+    assert!(world.fleet.instance("i2").is_live());
+    world.slurm.silence(true);
+    world.run(120).await;
+    assert!(world.fleet.instance("i2").is_live());
+    world.slurm.silence(false);
+    world.slurm.run("n2", &[]);
+    world.run(120).await;
+    assert!(!world.fleet.instance("i2").is_live());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn earlier_deadline_of_an_operator_ends_a_repairs_wait_for_a_job() {
+    let mut world = replacing_a_drained_node_with_a_job().await;
     let (node_id, deadline_ms) = ("m-i2".to_owned(), world.fleet.now_ms() + 5_000);
     world.fleet.accept(Kind::DrainNode(DrainNode { node_id, deadline_ms, ..Default::default() }));
     world.run(20).await;

@@ -245,7 +245,7 @@ impl FleetState {
     }
 
     /// Returns whether Slurm or Kubernetes runs the node's work.
-    pub(crate) fn has_scheduler(&self, node: &Node) -> bool {
+    pub fn has_scheduler(&self, node: &Node) -> bool {
         self.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.is_scheduler())
     }
 

@@ -31,6 +31,13 @@ pub struct Drain {
     pub for_verdict: bool,
 }
 
+impl Drain {
+    /// Returns whether the deadline has passed, so that the node's jobs may be ended.
+    pub fn is_overdue(&self, now: LogTime) -> bool {
+        self.deadline.is_some_and(|at| at <= now)
+    }
+}
+
 /// An input to the [`SchedulingState`] state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SchedulingStep {

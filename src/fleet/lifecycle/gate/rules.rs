@@ -222,15 +222,12 @@ impl Request<'_> {
                 "the scheduler reports work on the node",
             ),
             Cause::Planned | Cause::Fault | Cause::Operator => {
-                let deadline = match self.node.administrative {
-                    SchedulingState::Draining(drain) => drain.deadline,
-                    _ => None,
-                };
-                let is_protected = deadline.is_none_or(|at| self.now < at);
+                let is_overdue = matches!(self.node.administrative,
+                    SchedulingState::Draining(drain) if drain.is_overdue(self.now));
                 objection(
                     self.witness == Witness::Busy
                         && self.step.ends_work()
-                        && is_protected
+                        && !is_overdue
                         && !self.operation.has_acted(),
                     "the scheduler reports work on the node",
                 )
