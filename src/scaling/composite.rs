@@ -2,12 +2,14 @@ use navarch_proto::fleet::Composite;
 
 use super::{
     decision::{Cause, Decision},
+    demand::why_unknown,
     view::PoolView,
 };
 
 /// Returns the maximum, minimum or average (rounded down) of the member strategies' targets.
 /// Members without data are ignored, and if none has data the target is kept. A scheduled member's
-/// limits apply only to that member.
+/// limits apply only to that member. While the scheduler's demand is unknown, only the minimum can
+/// lower the target, because no demand could raise that result.
 pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
     let members = composite.autoscalers.iter().map(|member| super::decide(member, view));
     let (votes, without_data): (Vec<Decision>, Vec<Decision>) =
@@ -32,6 +34,12 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         mode @ ("min" | "avg") => mode,
         _ => "max",
     };
+    if mode != "min"
+        && wanted < view.target
+        && let Some(why) = composite.autoscalers.iter().find_map(why_unknown)
+    {
+        return Decision::no_data(view, why);
+    }
     let abstained = match member_count - votes.len() {
         0 => String::new(),
         count => format!(", {count} without data"),
@@ -65,7 +73,7 @@ mod tests {
     use super::*;
     use crate::Limits;
     use navarch_proto::fleet::{
-        Autoscaling, Queue, Reactive, Scheduled, Window, autoscaling::Strategy,
+        Autoscaling, Demand, Queue, Reactive, Scheduled, Window, autoscaling::Strategy,
     };
 
     fn queue(jobs_per_node: u32) -> Autoscaling {
@@ -125,6 +133,24 @@ mod tests {
         let composite = Composite { mode: "max".to_owned(), autoscalers: vec![member] };
         let decision = decide(&composite, &view(None, None));
         assert_eq!((decision.target, decision.limits.max), (20, 20));
+    }
+
+    #[test]
+    fn composite_autoscaler_does_not_treat_unknown_scheduler_demand_as_zero() {
+        for (mode, nodes, depth, expected) in [
+            ("max", None, 1, (4, Cause::NoData)),
+            ("avg", None, 1, (4, Cause::NoData)),
+            ("min", None, 1, (1, Cause::Demand)),
+            ("max", None, 6, (6, Cause::Demand)),
+            ("max", Some(2), 1, (2, Cause::Demand)),
+        ] {
+            let demand = Demand { nodes, figures: "Slurm".to_owned() };
+            let member = Autoscaling { strategy: Some(Strategy::Demand(demand)) };
+            let autoscalers = vec![member, queue(1)];
+            let composite = Composite { mode: mode.to_owned(), autoscalers };
+            let decision = decide(&composite, &view(Some(depth), None));
+            assert_eq!((decision.target, decision.cause), expected, "{mode}: {}", decision.reason);
+        }
     }
 
     /// The reported cause matters, because a scale-up for unhealthy nodes bypasses the cooldown.
