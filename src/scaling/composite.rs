@@ -29,7 +29,7 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         "avg" => average(&votes),
         _ => targets.max(),
     };
-    let wanted = wanted.unwrap_or(view.target);
+    let mut wanted = wanted.unwrap_or(view.target);
     let mode = match composite.mode.as_str() {
         mode @ ("min" | "avg") => mode,
         _ => "max",
@@ -45,7 +45,13 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         count => format!(", {count} without data"),
     };
     let reasons: Vec<&str> = votes.iter().map(|vote| vote.reason.as_str()).collect();
-    let metrics = format!("{mode} of [{}]{abstained}", reasons.join("; "));
+    let mut metrics = format!("{mode} of [{}]{abstained}", reasons.join("; "));
+    // A schedule window's minimum is known even if its fallback strategy has no data.
+    let floor = without_data.iter().map(|member| member.limits.min).max().unwrap_or(0);
+    if mode == "max" && floor > wanted.max(view.limits.min) {
+        wanted = floor;
+        metrics += &format!(", but a schedule window has the minimum {floor}");
+    }
     let mut decision = Decision::demand(view, wanted, &metrics);
     if decision.cause == Cause::Demand && !votes.iter().any(Decision::starts_cooldown) {
         decision.cause = strongest(&votes);
@@ -150,6 +156,20 @@ mod tests {
             let composite = Composite { mode: mode.to_owned(), autoscalers };
             let decision = decide(&composite, &view(Some(depth), None));
             assert_eq!((decision.target, decision.cause), expected, "{mode}: {}", decision.reason);
+        }
+    }
+
+    #[test]
+    fn composite_maximum_keeps_the_minimum_of_a_schedule_window_whose_fallback_has_no_data() {
+        for (min_nodes, expected) in [(4, (4, Cause::Steady)), (2, (3, Cause::Demand))] {
+            let window = Window { end_hour: 24, min_nodes, max_nodes: 8, ..Window::default() };
+            let fallback = Some(Box::new(queue(1)));
+            let scheduled = Scheduled { schedule: vec![window], fallback, ..Scheduled::default() };
+            let member = Autoscaling { strategy: Some(Strategy::Scheduled(Box::new(scheduled))) };
+            let autoscalers = vec![member, reactive()];
+            let composite = Composite { mode: "max".to_owned(), autoscalers };
+            let decision = decide(&composite, &view(None, Some(5.0)));
+            assert_eq!((decision.target, decision.cause), expected, "{}", decision.reason);
         }
     }
 
