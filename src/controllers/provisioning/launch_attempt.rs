@@ -5,7 +5,10 @@ use navarch_fleet::{Instance, LogTime};
 use navarch_provider::{Machine, Order, ProviderError, RetryAdvice, labels, timestamp::millis};
 use navarch_store::leader::LeaderSession;
 
-use super::{sent_launches::SentLaunches, withdrawal::is_needed};
+use super::{
+    provisioner::had_no_effect, sent_launches::SentLaunches,
+    unresolved_launches::UnresolvedLaunches, withdrawal::is_needed,
+};
 use crate::cloud::rate_limited_provider::RateLimitedProvider;
 
 /// One attempt to send a launch request to its provider.
@@ -13,9 +16,7 @@ pub(super) struct LaunchAttempt {
     pub(super) leader: LeaderSession,
     pub(super) sent: SentLaunches,
     pub(super) instance: Arc<Instance>,
-    /// The time since which an earlier attempt by any leader may have launched a machine. `None` if
-    /// it is certain that no attempt launched a machine.
-    pub(super) in_doubt_since: Option<LogTime>,
+    pub(super) unresolved: UnresolvedLaunches,
 }
 
 /// The result of one attempt to send a launch request.
@@ -51,18 +52,21 @@ impl LaunchAttempt {
             return Attempted::NotNeeded;
         }
         let order = Order { instance_id: self.instance.id.as_str().to_owned(), request_body };
+        let in_doubt_since =
+            self.unresolved.last_attempt(&self.leader.view().fleet, &self.instance);
         self.leader.crash_point("order", "before");
         let answer = permitted.order(&order, self.leader.session()).await;
         self.leader.crash_point("order", "after");
-        Attempted::Answered(Box::new(
-            match (provider.record_retry_after(answer), self.in_doubt_since) {
-                (Err(refusal), Some(since)) if refusal.conclusion() == RetryAdvice::Final => {
-                    let listed_from = since.plus_ms(millis(permitted.listing_lag()));
-                    self.verify_refusal(&provider, refusal, listed_from).await
-                }
-                (answer, _) => answer,
-            },
-        ))
+        if !had_no_effect(&answer) {
+            self.unresolved.note_attempt(&self.instance.id, LogTime::from_ms(self.leader.now_ms()));
+        }
+        Attempted::Answered(Box::new(match (provider.record_retry_after(answer), in_doubt_since) {
+            (Err(refusal), Some(since)) if refusal.conclusion() == RetryAdvice::Final => {
+                let listed_from = since.plus_ms(millis(permitted.listing_lag()));
+                self.verify_refusal(&provider, refusal, listed_from).await
+            }
+            (answer, _) => answer,
+        }))
     }
 
     fn is_needed(&self) -> bool {

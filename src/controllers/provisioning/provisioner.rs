@@ -118,9 +118,9 @@ impl Provisioner {
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 let body = self.providers.complete(instance.id.as_str(), &instance.request_body);
-                let in_doubt_since = self.unresolved_launches.since(&fleet, &instance);
+                let unresolved = self.unresolved_launches.clone();
                 let (leader, sent) = (leader.clone(), self.sent.clone());
-                LaunchAttempt { leader, sent, instance, in_doubt_since }.run(provider, body)
+                LaunchAttempt { leader, sent, instance, unresolved }.run(provider, body)
             });
             let Some((instance, attempted)) = self.calls.next(&clock, until).await else { break };
             match attempted {
@@ -263,7 +263,7 @@ fn refuses(error: &ProviderError) -> bool {
 }
 
 /// Returns whether the response proves that no machine was launched.
-fn had_no_effect(answer: &Result<Machine, ProviderError>) -> bool {
+pub(super) fn had_no_effect(answer: &Result<Machine, ProviderError>) -> bool {
     match answer {
         Ok(_) | Err(ProviderError::Unanswered(_) | ProviderError::Ambiguous(_)) => false,
         Err(

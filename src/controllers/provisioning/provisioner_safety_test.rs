@@ -168,3 +168,20 @@ async fn unconfirmed_launch_is_not_marked_failed_while_the_providers_machine_lis
         );
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn listing_lag_counts_from_the_last_attempt_that_may_have_launched_a_machine() {
+    let world = TestFleet::new(vec![pool("a", 1, 1)]);
+    world.advance(1).await;
+    world.order("i1", "a");
+    world.cloud().set_listing_lag(Duration::from_secs(60));
+    world.cloud().list_from_now(Vec::new());
+    world.cloud().script_launches((0..2).map(|_| refused(ProviderError::Ambiguous)));
+    world.cloud().script_launches((0..2).map(|_| refused(ProviderError::Quota)));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    for (seconds, is_live) in [(0, true), (100, true), (30, true), (35, false)] {
+        world.advance(seconds).await;
+        world.reconcile(&mut provisioner);
+        assert_eq!((launches(&world), world.instance("i1").is_live()), (1, is_live), "{seconds}");
+    }
+}

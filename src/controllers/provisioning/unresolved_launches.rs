@@ -14,6 +14,7 @@ pub(crate) struct UnresolvedLaunches(Arc<Mutex<LaunchSets>>);
 #[derive(Default)]
 struct LaunchSets {
     since: BTreeMap<InstanceId, LogTime>,
+    last_attempt: BTreeMap<InstanceId, LogTime>,
     /// Requests that the provider currently rejects, although an earlier attempt may have launched
     /// a machine.
     refused: BTreeSet<InstanceId>,
@@ -36,6 +37,17 @@ impl UnresolvedLaunches {
             return Some(opened_at);
         }
         self.lock().since.get(&instance.id).copied()
+    }
+
+    /// Records that an attempt that may have launched a machine ended at `now`.
+    pub(crate) fn note_attempt(&self, id: &InstanceId, now: LogTime) {
+        self.lock().last_attempt.insert(id.clone(), now);
+    }
+
+    /// Like [`since`](Self::since), but for the last attempt that may have launched a machine.
+    pub(crate) fn last_attempt(&self, fleet: &FleetState, instance: &Instance) -> Option<LogTime> {
+        let last = self.lock().last_attempt.get(&instance.id).copied();
+        last.or_else(|| self.since(fleet, instance))
     }
 
     /// Records whether the last attempt of a launch request was rejected as unauthorized or could
@@ -69,6 +81,7 @@ impl UnresolvedLaunches {
     pub(crate) fn retain(&self, is_open: impl Fn(&InstanceId) -> bool) {
         let mut sets = self.lock();
         sets.since.retain(|id, _| is_open(id));
+        sets.last_attempt.retain(|id, _| is_open(id));
         sets.refused.retain(is_open);
     }
 
