@@ -3,8 +3,8 @@ use std::sync::Arc;
 use navarch_proto::{
     api::{GpuInfo, GpuMetrics, HealthStatus, NodeMetrics, RegisterNodeRequest},
     fleet::{
-        Autoscaling, PoolSpec, Reactive, RegisterNode, ScalePool, autoscaling::Strategy,
-        proposal::Kind,
+        Autoscaling, DeclareLost, PoolSpec, Reactive, RegisterNode, ScalePool,
+        autoscaling::Strategy, proposal::Kind,
     },
 };
 use navarch_scaling::{Autoscalers, removal_order};
@@ -96,4 +96,17 @@ async fn scale_down_decision_counts_a_busy_unhealthy_node_as_fully_utilized(
     let fleet = world.fleet();
     let pool = fleet.pool("a").unwrap();
     assert_eq!(pool.target, target, "{}", pool.reason);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_decision_counts_a_lost_node_as_fully_utilized() {
+    let world = fleet(&[0.0, 100.0]);
+    world.advance(31).await;
+    world.heartbeat("m-i0", 0.0);
+    let (node_id, node_revision) = ("m-i1".to_owned(), world.node("m-i1").revision.0);
+    world.accept(Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
+    world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
+    let fleet = world.fleet();
+    let pool = fleet.pool("a").unwrap();
+    assert_eq!(pool.target, 2, "{}", pool.reason);
 }

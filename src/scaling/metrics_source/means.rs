@@ -32,15 +32,18 @@ struct Mean {
 
 /// Returns whether a node is in service: active or cordoned, and not a spare, lost or unhealthy.
 pub fn in_service(node: &Node) -> bool {
-    may_run_work(node) && !node.health.latched && node.health_status() != HealthStatus::Unhealthy
+    may_run_work(node)
+        && !node.is_lost()
+        && !node.health.latched
+        && node.health_status() != HealthStatus::Unhealthy
 }
 
+/// Returns whether a node may run work. A lost node may, because jobs can outlive its agent.
 fn may_run_work(node: &Node) -> bool {
-    let is_wanted = match node.administrative {
+    match node.administrative {
         SchedulingState::Active | SchedulingState::Cordoned => node.spare_since.is_none(),
         SchedulingState::Draining(_) | SchedulingState::Terminated => false,
-    };
-    is_wanted && !node.is_lost()
+    }
 }
 
 impl UtilizationMeans {
