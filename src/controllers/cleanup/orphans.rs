@@ -12,7 +12,7 @@ use navarch_breaker::MissingInstances;
 use navarch_fleet::{EventKind, FleetState, Instance, LogTime, NodeId};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, StandDown, proposal::Kind};
-use navarch_provider::{Machine, ProviderError, labels};
+use navarch_provider::{LISTING_LAG, Machine, ProviderError, labels, timestamp::millis};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
@@ -194,6 +194,11 @@ impl Orphans {
         // the same idempotency key until the provider responds.
         abandoned.retain(|order| {
             forgets || unresolved.is_refused(&order.id) || unresolved.is_unneeded(&order.id)
+        });
+        // A recent retry may have launched a machine that is not listed yet.
+        abandoned.retain(|order| {
+            let last = unresolved.last_attempt(&fleet, order);
+            last.is_none_or(|at| at.plus_ms(millis(LISTING_LAG)) <= log_now)
         });
         known.next = Some(
             now + if known.listing_history.suspects() { RELIST_DELAY } else { interval(&fleet) },

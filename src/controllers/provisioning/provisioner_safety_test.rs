@@ -185,3 +185,30 @@ async fn listing_lag_counts_from_the_last_attempt_that_may_have_launched_a_machi
         assert_eq!((launches(&world), world.instance("i1").is_live()), (1, is_live), "{seconds}");
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn launch_is_not_abandoned_until_the_machine_of_its_last_retry_would_be_listed() {
+    let world = TestFleet::new(vec![pool("a", 1, 1)]);
+    world.advance(1).await;
+    world.order("i1", "a");
+    world.cloud().list_from_now(Vec::new());
+    world.cloud().script_launches((0..2).map(|_| refused(ProviderError::Ambiguous)));
+    let unresolved = UnresolvedLaunches::default();
+    let mut provisioner =
+        Provisioner::new(Arc::clone(&world.providers)).with_unresolved_launches(unresolved.clone());
+    let mut orphans = Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
+        .with_unresolved_launches(unresolved);
+    world.reconcile(&mut provisioner);
+    world.advance(400).await;
+    world.reconcile(&mut orphans);
+    world.advance(60).await;
+    world.reconcile(&mut provisioner);
+    let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
+    world.accept(Kind::PausePool(pause));
+    for (seconds, expected) in [(10, InstanceState::Provisioning), (70, InstanceState::Failed)] {
+        world.advance(seconds).await;
+        world.reconcile(&mut provisioner);
+        world.reconcile(&mut orphans);
+        assert_eq!(world.instance("i1").state, expected);
+    }
+}
