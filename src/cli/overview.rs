@@ -89,7 +89,7 @@ impl Overview {
             ("Leader", self.leader_line()),
             ("Voters", self.voters_line()),
             ("Redundancy", redundancy_line(&self.group)),
-            ("Nodes", counts(&fleet.nodes_by_status, "NODE_STATUS").into()),
+            ("Nodes", node_counts(fleet).into()),
             ("Instances", counts(&fleet.instances_by_state, "INSTANCE_STATE").into()),
             ("Breakers", breakers(&fleet.breakers)),
             ("Level", self.level_line()),
@@ -192,6 +192,17 @@ fn style(redundancy: Redundancy<'_>) -> CellStyle {
         (false, true) => CellStyle::Bad,
         (false, false) => CellStyle::Warning,
     }
+}
+
+/// Formats the node counts. Drained nodes are shown separately, although their API status is still
+/// `draining`.
+pub(crate) fn node_counts(fleet: &api::GetFleetStatusResponse) -> String {
+    let mut nodes = fleet.nodes_by_status.clone();
+    if let Some(draining) = nodes.get_mut(api::NodeStatus::Draining.as_str_name()) {
+        *draining = draining.saturating_sub(fleet.drained_nodes);
+    }
+    nodes.insert("NODE_STATUS_DRAINED".to_owned(), fleet.drained_nodes);
+    counts(&nodes, "NODE_STATUS")
 }
 
 /// Formats counts by status, such as `16 (15 active, 1 unhealthy)`. Zero counts are omitted.

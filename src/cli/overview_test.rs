@@ -123,3 +123,16 @@ fn status_shows_leader_voters_nodes_and_pools() {
     }
     assert!(Overview::default().render(0, false, Screen::default()).contains("Leader:     none"));
 }
+
+#[test]
+fn status_counts_drained_nodes_separately_from_draining_nodes() {
+    let mut overview = overview();
+    overview.fleet.nodes_by_status = [("NODE_STATUS_DRAINING".to_owned(), 3)].into();
+    for (drained, expected) in
+        [(0, "3 (3 draining)"), (1, "3 (2 draining, 1 drained)"), (3, "3 (3 drained)")]
+    {
+        overview.fleet.drained_nodes = drained;
+        let text = overview.render(0, false, Screen::default());
+        assert!(text.contains(expected), "{text}");
+    }
+}

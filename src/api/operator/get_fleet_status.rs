@@ -1,6 +1,6 @@
 use std::collections::HashMap;
 
-use navarch_fleet::{FleetState, LogTime, Node, OperationState};
+use navarch_fleet::{Drain, FleetState, LogTime, Node, OperationState, SchedulingState};
 use navarch_proto::{
     api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
     fleet::RuleRemarkKind,
@@ -47,6 +47,7 @@ pub(crate) async fn get_fleet_status(
         applied_index: view.index,
         state_hash,
         nodes_by_status: nodes_by_status(&view),
+        drained_nodes: drained_nodes(fleet),
         instances_by_state: instances_by_state(&view),
         pools: pools.collect(),
         // Controller reports can mention any pool, so scoped tokens do not get them.
@@ -162,6 +163,13 @@ fn nodes_by_status(view: &View) -> HashMap<String, u32> {
         *counts.entry(node.status().as_str_name().to_owned()).or_default() += 1;
     }
     counts
+}
+
+fn drained_nodes(fleet: &FleetState) -> u32 {
+    let drained = fleet.nodes().filter(|node| {
+        matches!(node.administrative, SchedulingState::Draining(Drain { drained: true, .. }))
+    });
+    u32::try_from(drained.count()).unwrap_or(u32::MAX)
 }
 
 fn instances_by_state(view: &View) -> HashMap<String, u32> {

@@ -6,7 +6,7 @@ use super::child::ProcessEvent;
 use crate::{
     duration::millis,
     output::Screen,
-    overview::{Overview, counts, redundancy_line},
+    overview::{Overview, node_counts, redundancy_line},
 };
 
 /// Number of recent messages shown below the live screen.
@@ -106,7 +106,7 @@ impl StatusSnapshot {
                 .leader()
                 .map(|leader| format!("{} (term {})", leader.name, leader.term)),
             redundancy: redundancy_line(&overview.group).text().to_owned(),
-            nodes: counts(&overview.fleet.nodes_by_status, "NODE_STATUS"),
+            nodes: node_counts(&overview.fleet),
             pools: overview.fleet.pools.iter().map(pool).collect(),
             breakers: overview.fleet.breakers.clone(),
         }
