@@ -102,7 +102,12 @@ impl Record for NodeInfo {
 fn status(node: &NodeInfo) -> Cell {
     let name = match node.drained {
         true => "drained".to_owned(),
-        false if node.spare && node.status() == NodeStatus::Cordoned => return "spare".into(),
+        false if node.spare && node.status() == NodeStatus::Cordoned => {
+            if !node.silent {
+                return "spare".into();
+            }
+            "spare".to_owned()
+        }
         false => short(node.status().as_str_name(), "NODE_STATUS"),
     };
     let style = match node.status() {
@@ -114,8 +119,9 @@ fn status(node: &NodeInfo) -> Cell {
     if node.lost {
         return Cell::styled(format!("{name} (lost)"), style);
     }
-    if node.silent && node.status() == NodeStatus::Active {
-        return Cell::styled(format!("{name} (silent)"), CellStyle::Warning);
+    if node.silent {
+        let style = if node.status() == NodeStatus::Active { CellStyle::Warning } else { style };
+        return Cell::styled(format!("{name} (silent)"), style);
     }
     if node.status() == NodeStatus::Active && !node.cordoned_in_scheduler.is_empty() {
         return Cell::styled(format!("{name} (cordoned in scheduler)"), CellStyle::Warning);
@@ -197,5 +203,23 @@ mod tests {
         assert_eq!(health(&node).text(), "healthy");
         node.unhealthy_reasons.push("XID 79".to_owned());
         assert_eq!(health(&node).text(), "unhealthy");
+    }
+
+    #[test]
+    fn node_with_an_overdue_heartbeat_is_shown_as_silent_until_it_is_lost() {
+        let silent = |status: NodeStatus| NodeInfo {
+            status: status.into(),
+            silent: true,
+            ..NodeInfo::default()
+        };
+        for (node, expected) in [
+            (silent(NodeStatus::Active), "active (silent)"),
+            (silent(NodeStatus::Cordoned), "cordoned (silent)"),
+            (silent(NodeStatus::Draining), "draining (silent)"),
+            (NodeInfo { spare: true, ..silent(NodeStatus::Cordoned) }, "spare (silent)"),
+            (NodeInfo { lost: true, ..silent(NodeStatus::Unhealthy) }, "unhealthy (lost)"),
+        ] {
+            assert_eq!(status(&node).text(), expected);
+        }
     }
 }
