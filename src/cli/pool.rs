@@ -184,7 +184,8 @@ fn scaled(
         text += &format!("\n{} {machines} {would} drained and terminated:", surplus.len());
         for one in surplus {
             let node = if one.node_id.is_empty() { "no node yet" } else { one.node_id.as_str() };
-            text += &format!("\n  {node} (instance {})", one.instance_id);
+            let note = if one.in_maintenance { ", which is in maintenance" } else { "" };
+            text += &format!("\n  {node} (instance {}){note}", one.instance_id);
         }
     }
     text
@@ -284,5 +285,17 @@ mod tests {
         let pool = api::PoolInfo { target: 3, size: 3, spares, ..Default::default() };
         assert!(retried(&pool).ends_with("it needs 2 more machines"));
         assert!(retried(&api::PoolInfo { paused: true, ..pool }).contains("it is paused"));
+    }
+
+    #[test]
+    fn pool_scale_output_marks_the_nodes_that_are_in_maintenance() {
+        let surplus = [1, 2].map(|number| api::SurplusInstance {
+            instance_id: format!("i{number}"),
+            node_id: format!("m{number}"),
+            in_maintenance: number == 1,
+        });
+        let text = scaled(&api::PoolInfo::default(), &surplus, None, true);
+        let expected = "m1 (instance i1), which is in maintenance\n  m2 (instance i2)";
+        assert!(text.ends_with(expected), "{text}");
     }
 }

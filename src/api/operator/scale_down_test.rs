@@ -172,3 +172,13 @@ async fn pool_removal_cannot_be_canceled_per_node_and_includes_nodes_in_maintena
     let refusal = propose(&store, Kind::CancelOperation(cancel), &Author::caller("ada"));
     assert!(refusal.unwrap_err().to_string().contains("its pool is being removed"));
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_preview_reports_which_nodes_are_in_maintenance() {
+    let store = fleet();
+    accept(&store, Kind::CordonNode(CordonNode { node_id: "m2".to_owned(), ..Default::default() }));
+    let request = ScalePoolRequest { name: "a".to_owned(), nodes: 0, ..Default::default() };
+    let response = outlook(&store.view().fleet, &Liveness::default(), &request, now(&store));
+    let marked = response.surplus.into_iter().filter(|one| one.in_maintenance);
+    assert_eq!(marked.map(|one| one.node_id).collect::<Vec<_>>(), ["m2"]);
+}

@@ -61,6 +61,7 @@ pub(super) fn outlook(
         SurplusInstance {
             instance_id: instance.id.to_string(),
             node_id: node.map(|node| node.id.to_string()).unwrap_or_default(),
+            in_maintenance: node.is_some_and(|node| node.maintenance_since().is_some()),
         }
     };
     let growth = growth_obstacle(fleet, request, now);
