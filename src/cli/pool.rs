@@ -200,6 +200,9 @@ async fn pause(request: api::PausePoolRequest, invocation: &mut Invocation) -> R
     let answer = suggest_pool(answer, &name, invocation).await?;
     let pool = require_pool(answer.pool, &what)?;
     let value = message_value(api::PoolInfo::MESSAGE, &pool)?;
+    for warning in &answer.warnings {
+        invocation.printer.note(&crate::output::one_line_of(&format!("warning: {warning}")));
+    }
     let until = pool.paused_until.map(|until| format!(" until {until}")).unwrap_or_default();
     invocation.printer.result(&format!("pool {} {done}{until}", pool.name), &pool.name, &value)
 }

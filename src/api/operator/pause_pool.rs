@@ -1,4 +1,5 @@
 use bytes::Bytes;
+use navarch_fleet::{Drain, FleetState, LogTime, Node, SchedulingState};
 use navarch_proto::{
     api::{PausePoolRequest, PausePoolResponse},
     fleet::{PausePool, proposal::Kind},
@@ -7,7 +8,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::get_pool::pool_info;
-use crate::call::{Answer, Call};
+use crate::{
+    call::{Answer, Call},
+    durations::relative,
+};
 
 /// Pauses or resumes a pool.
 pub(crate) async fn pause_pool(
@@ -27,8 +31,27 @@ pub(crate) async fn pause_pool(
         pool_revision: 0,
     };
     let committed = call.propose(Kind::PausePool(pause), &author).await?;
-    let pool = Some(pool_info(&call, &call.api.store.view().fleet, &request.name)?);
-    Ok(Answer { message: PausePoolResponse { pool }, index: committed.index })
+    let fleet = call.api.store.view().fleet;
+    let pool = Some(pool_info(&call, &fleet, &request.name)?);
+    let warnings =
+        if request.paused { Vec::new() } else { overdue_drains(&fleet, &request.name, call.now()) };
+    Ok(Answer { message: PausePoolResponse { pool, warnings }, index: committed.index })
+}
+
+/// Returns a warning for each unfinished drain in the pool whose deadline has passed. This reads
+/// the operation's deadline, because the node's is only restored by a later log entry.
+pub(super) fn overdue_drains(fleet: &FleetState, pool: &str, now: LogTime) -> Vec<String> {
+    fleet.nodes_in_pool(pool).filter_map(|node| overdue_drain(fleet, node, now)).collect()
+}
+
+fn overdue_drain(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+    let deadline = node.operation()?.drain?.deadline.filter(|at| *at <= now)?;
+    let is_draining =
+        matches!(node.administrative, SchedulingState::Draining(Drain { drained: false, .. }));
+    (is_draining && fleet.stop_reason(node, now).is_none()).then(|| {
+        let when = relative(deadline, now);
+        format!("the drain deadline of node {} was {when}, so its jobs may be ended now", node.id)
+    })
 }
 
 /// Returns the feature level that a pause request needs. A leader at level 0 would ignore the

@@ -17,6 +17,7 @@ use super::{
     end_adoption::disruption,
     explain::explain_pool,
     held_machines_test::{accept, apply, fleet, spec},
+    pause_pool::overdue_drains,
     scale_pool::outlook,
 };
 
@@ -181,4 +182,25 @@ async fn scale_down_preview_reports_which_nodes_are_in_maintenance() {
     let response = outlook(&store.view().fleet, &Liveness::default(), &request, now(&store));
     let marked = response.surplus.into_iter().filter(|one| one.in_maintenance);
     assert_eq!(marked.map(|one| one.node_id).collect::<Vec<_>>(), ["m2"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn resuming_a_pool_warns_about_drain_deadlines_that_passed_during_the_pause() {
+    let store = above_target("");
+    let operation_id = request(&store, "m2", "operator", "replace");
+    for (step, change) in [("launch-replacement", Change::Skip), ("drain", Change::Start)] {
+        let (node_id, step, change) = ("m2".to_owned(), step.to_owned(), change.into());
+        let advance =
+            AdvanceOperation { operation_id, node_id, step, change, ..Default::default() };
+        accept(&store, Kind::AdvanceOperation(advance));
+    }
+    let warnings = |paused: bool, minutes: u64| {
+        let pause = PausePool { pool: "a".to_owned(), paused, ..Default::default() };
+        accept(&store, Kind::PausePool(pause));
+        overdue_drains(&store.view().fleet, "a", now(&store).plus_ms(minutes * 60_000))
+    };
+    assert_eq!(warnings(false, 50), [""; 0]);
+    assert_eq!(warnings(true, 70), [""; 0]);
+    let expected = "the drain deadline of node m2 was 10 min ago, so its jobs may be ended now";
+    assert_eq!(warnings(false, 70), [expected]);
 }
