@@ -66,3 +66,19 @@ pub(super) fn tokens() -> Tokens {
 fn old_tokens() -> Tokens {
     Tokens { operator: secret("NAVARCH_AUTH_TOKEN_OLD"), agent: secret("NAVARCH_AGENT_TOKEN_OLD") }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::NAVARCH_TOKENS;
+
+    /// The names come from this file's source, so that a new variable cannot be overlooked.
+    #[test]
+    fn every_token_variable_is_withheld_from_child_processes_and_outbound_calls() {
+        let calls = include_str!("auth.rs").split("secret(\"").skip(1);
+        let read: BTreeSet<_> = calls.map(|rest| rest.split_once('"').unwrap().0).collect();
+        assert_eq!(read, BTreeSet::from(navarch_host::TOKEN_VARIABLES));
+        assert_eq!(read, BTreeSet::from(NAVARCH_TOKENS));
+    }
+}
