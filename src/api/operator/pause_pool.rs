@@ -45,10 +45,10 @@ pub(super) fn overdue_drains(fleet: &FleetState, pool: &str, now: LogTime) -> Ve
 }
 
 fn overdue_drain(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
-    let deadline = node.operation()?.drain?.deadline.filter(|at| *at <= now)?;
+    let deadline = fleet.drain_deadline(node, node.operation()?, now).filter(|at| *at <= now)?;
     let is_draining =
         matches!(node.administrative, SchedulingState::Draining(Drain { drained: false, .. }));
-    (is_draining && fleet.stop_reason(node, now).is_none()).then(|| {
+    is_draining.then(|| {
         let when = relative(deadline, now);
         format!("the drain deadline of node {} was {when}, so its jobs may be ended now", node.id)
     })

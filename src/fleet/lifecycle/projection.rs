@@ -87,7 +87,7 @@ impl FleetState {
 
     /// Returns the deadline of an operation's drain. Jobs are killed at the deadline, so it applies
     /// only while the reason for it, such as a fault, still exists and the operation may continue.
-    pub(crate) fn drain_deadline(
+    pub fn drain_deadline(
         &self,
         node: &Node,
         operation: &Operation,
