@@ -150,10 +150,15 @@ impl SetUp {
                 machine.as_ref().is_some_and(|one| one.state == MachineState::Provisioning);
         }
         if self.is_booting && now >= self.boot_limit.ends {
-            return Outcome::Failed(still_booting(
-                &self.instance,
-                self.boot_limit.length.as_secs(),
-            ));
+            let limit_s = self.boot_limit.length.as_secs();
+            return Outcome::Failed(match answer {
+                Ok(_) => still_booting(&self.instance, limit_s),
+                Err(error) => format!(
+                    "{} did not report the machine as running within {limit_s} s (boot_timeout): \
+                     {error}",
+                    self.instance.provider
+                ),
+            });
         }
         let why = match answer {
             Ok(Some(Machine { ip: Some(ip), ssh_port, state, .. })) if !ip.is_empty() => {
