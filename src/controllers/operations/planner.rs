@@ -15,6 +15,7 @@ use navarch_store::liveness::Liveness;
 
 use crate::{
     provisioning::shortage::{LaunchPlanner, PlacementState, truncate_reason},
+    scaling::spares::lender,
     scheduling::schedulers::{SchedulerAnswer, Schedulers},
 };
 
@@ -208,7 +209,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     fn is_being_exchanged(&self, node: &Node, operation: &Operation) -> bool {
         let pool = node.pool.as_ref().and_then(|pool| self.fleet.pool(pool.as_str()));
         matches!(operation.cause, Cause::Fault | Cause::Unreachable)
-            && pool.is_some_and(|pool| self.fleet.shared_spare(pool).is_some())
+            && pool.is_some_and(|pool| lender(self.fleet, pool, self.now.as_ms()).is_some())
     }
 
     /// Checks whether the safety rules and the leader's own observations allow `step`. Returns

@@ -19,6 +19,7 @@ use crate::{
         planner::ReplacementPlanner,
         preflight, repairs,
     },
+    scaling::spares::lender,
     scheduling::schedulers::Schedulers,
 };
 
@@ -95,7 +96,7 @@ impl Replacer {
         for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
             // A pool that uses another pool's spare first transfers its failed machine to that
             // pool, which then repairs or replaces the machine.
-            if fleet.pool(&spec.name).is_some_and(|pool| fleet.shared_spare(pool).is_some()) {
+            if fleet.pool(&spec.name).is_some_and(|pool| lender(fleet, pool, now_ms).is_some()) {
                 continue;
             }
             round.pool(spec, cases.remove(spec.name.as_str()).unwrap_or_default());

@@ -1,7 +1,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, Node, Pool, PoolName};
+use navarch_fleet::{BreakerKey, EventKind, FleetState, LogTime, Node, Pool, PoolName};
 use navarch_proto::fleet::{ActivateSpare, ReserveSpare, proposal::Kind};
 use navarch_scaling::{nearest_spares, removal_order, spread_spares};
 use navarch_store::{
@@ -16,7 +16,7 @@ use crate::{
 
 /// The controller that keeps a pool's in-service node count at its target, by activating spares and
 /// turning surplus nodes into spares. It launches and terminates nothing, so neither disruption
-/// budgets nor breakers block it.
+/// budgets nor breakers block it, except as described at [`lender`].
 pub(crate) struct Spares {
     liveness: Arc<Liveness>,
     schedulers: Schedulers,
@@ -32,7 +32,7 @@ impl Spares {
     fn next_step(&self, fleet: &FleetState, name: &str, now_ms: u64) -> Option<Kind> {
         let pool = fleet.pool(name).filter(|pool| !pool.paused)?;
         if fleet.vacancies(pool) > 0 {
-            let shared = || self.best_spare(fleet, fleet.shared_spare(pool)?.0, pool, now_ms);
+            let shared = || self.best_spare(fleet, lender(fleet, pool, now_ms)?, pool, now_ms);
             let node_id = self.best_spare(fleet, pool, pool, now_ms).or_else(shared)?;
             return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
         }
@@ -71,6 +71,15 @@ impl Spares {
         let best = spares.max_by_key(|node| seen_ms(node))?;
         Some(best.id.to_string())
     }
+}
+
+/// Returns the pool that lends `pool` a spare now. No machine is exchanged while the breaker of
+/// `pool` is open, because that breaker would not protect the machine in the other pool.
+pub(crate) fn lender<'a>(fleet: &'a FleetState, pool: &Pool, now_ms: u64) -> Option<&'a Arc<Pool>> {
+    let (lender, exchanged) = fleet.shared_spare(pool)?;
+    let breaker = fleet.breaker(&BreakerKey::pool(pool.name.as_str()));
+    let is_open = breaker.is_some_and(|one| one.is_open(LogTime::from_ms(now_ms)));
+    (exchanged.is_none() || !is_open).then_some(lender)
 }
 
 /// Returns the pools that are configured with spares, share spares, or still have some.
@@ -124,5 +133,41 @@ impl Controller for Spares {
             }
         }
         report
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::{
+        api::HealthStatus,
+        fleet::{BreakerForce, BreakerScope, OverrideBreaker, PoolSpec},
+    };
+
+    use super::*;
+    use crate::testing::{TestFleet, pool};
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn machine_is_not_exchanged_for_a_shared_spare_while_its_pool_breaker_is_open() {
+        let world = TestFleet::new(vec![
+            PoolSpec { spares: 1, ..pool("a", 1, 2) },
+            PoolSpec { spares_from: "a".to_owned(), ..pool("b", 1, 1) },
+        ]);
+        for (id, name) in [("i1", "a"), ("i2", "a"), ("i3", "b")] {
+            world.running(id, name);
+        }
+        world.report("m-i3", HealthStatus::Healthy, HealthStatus::Unhealthy);
+        let mut spares = Spares::new(Arc::clone(&world.liveness), Schedulers::default());
+        for (force, expected) in [(BreakerForce::Open, "b"), (BreakerForce::Closed, "a")] {
+            world.accept(Kind::OverrideBreaker(OverrideBreaker {
+                scope: BreakerScope::Pool.into(),
+                name: "b".to_owned(),
+                force: force.into(),
+                duration_ms: 60_000,
+                reason: "a test".to_owned(),
+                breaker_revision: 0,
+            }));
+            world.reconcile(&mut spares);
+            assert_eq!(world.instance("i3").pool.as_str(), expected);
+        }
     }
 }
