@@ -114,7 +114,7 @@ def pack(data: Path, archive: Path) -> None:
     """Archives the directory of a stopped `navarch dev`, without logs, locks, PIDs and credentials."""
     for path in data.glob("r?.yaml"):
         # Certificates expire, and keys do not belong in a repository. `navarch dev` makes new ones.
-        plain = re.sub(r"\n  tls:(\n    .*)+", "", path.read_text())
+        plain = re.sub(r"\n  tls:(\n    .*)+|\n  join_key: .*", "", path.read_text())
         path.write_text(plain.replace(str(data), "."))
 
     def kept(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
