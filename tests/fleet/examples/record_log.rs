@@ -7,9 +7,9 @@
 //! | `hashes.txt` | the state hash after every 100th entry |
 //! | `events.txt` | all event kinds |
 //!
-//! Entries come from the property tests' generator (`steps.rs`), with a fixed seed, at
-//! level 1. Only a sample of rejected entries is kept. Each kind of proposal is accepted at least
-//! once.
+//! Entries come from the property tests' generator (`steps.rs`), with a fixed seed, half at
+//! level 1 and half at level 2. Only a sample of rejected entries is kept. Each kind of proposal is
+//! accepted at least once.
 
 #![allow(
     clippy::unwrap_used,
@@ -35,15 +35,17 @@ mod verdict_steps;
 
 use std::{collections::BTreeMap, env, fs, path::PathBuf};
 
-use navarch_fleet::{Applied, EventKind, INSTANCE_LABEL};
+use navarch_fleet::{ACTIVE_CHECKS_LABEL, Applied, EventKind, INSTANCE_LABEL, PROGRAMS_LABEL};
 use navarch_proto::{
     DESCRIPTORS,
-    api::{HealthStatus, RegisterNodeRequest},
+    api::{ActiveCheck, CheckRun, HealthStatus, RegisterNodeRequest, SweepTrigger},
     fleet::{
-        ActivateSpare, ApplyFleetSpec, Envelope, FailInstance, FailureKind, ForgiveGpu,
-        PoolProvider, PoolSpec, RecordTermination, RemovePool, RemoveProvider, RequestInstance,
-        ReserveSpare, ScalePool, SetLevel, StandDown, TerminateInstance,
-        outcome::Result as OutcomeResult, proposal::Kind,
+        ActivateSpare, AdvanceSweep, ApplyFleetSpec, Envelope, FailInstance, FailureKind,
+        ForgiveGpu, PoolProvider, PoolSpec, RecordJobResults, RecordLocations, RecordTermination,
+        RefreshNodes, RemovePool, RemoveProvider, RequestInstance, ReserveSpare, RetryOperation,
+        ScalePool, SetLevel, StandDown, StartSweep, TerminateInstance,
+        outcome::Result as OutcomeResult, proposal::Kind, record_job_results, record_locations,
+        refresh_nodes,
     },
 };
 use proptest::{
@@ -59,7 +61,7 @@ use crate::harness::{
 };
 
 /// The number of entries to record.
-const ENTRIES: usize = 8_000;
+const ENTRIES: usize = 16_000;
 /// The interval between recorded state hashes, in entries.
 const HASH_INTERVAL: u64 = 100;
 /// One in this many rejected entries is kept.
@@ -71,6 +73,18 @@ fn main() {
     let (mut runner, steps) = (TestRunner::deterministic(), steps::step());
     let mut refusals = 0;
     while log.fleet.index < ENTRIES as u64 - 1 {
+        let state = &log.fleet.state;
+        // Adopt mode would reject the sweep.
+        if log.fleet.index >= ENTRIES as u64 / 2 && state.level() == 1 && state.adoption().is_none()
+        {
+            for kind in level_two() {
+                log.accept(kind);
+            }
+        }
+        if let Some(retry) = log.first_retry() {
+            log.accept(retry);
+            continue;
+        }
         let step = steps.new_tree(&mut runner).unwrap().current();
         let mut fleet = log.fleet.clone();
         let envelope = step.envelope(&mut fleet);
@@ -112,6 +126,18 @@ impl Log {
             log.accept(kind);
         }
         log
+    }
+
+    /// Returns a `RetryOperation` that would be accepted, unless the log has one. Random steps
+    /// rarely pick an operation that can be retried.
+    fn first_retry(&self) -> Option<Kind> {
+        if self.accepted["RetryOperation"] > 0 {
+            return None;
+        }
+        let newest = self.fleet.state.operations().map(|(_, operation)| operation.id.0).max()?;
+        (newest.saturating_sub(20)..=newest)
+            .map(|operation_id| Kind::RetryOperation(RetryOperation { operation_id }))
+            .find(|retry| is_accepted(&self.fleet.clone().apply(retry.clone())))
     }
 
     /// Appends an entry that must be accepted.
@@ -219,6 +245,50 @@ fn spares() -> Vec<Kind> {
         Kind::ReserveSpare(ReserveSpare { node_id: node_id() }),
         scale(2),
         Kind::ActivateSpare(ActivateSpare { node_id: node_id(), pool: pool() }),
+    ]);
+    kinds
+}
+
+/// Returns proposals that raise the level to 2, followed by the kinds that `steps.rs` lacks.
+fn level_two() -> Vec<Kind> {
+    let (pool, ring) = (|| "checked".to_owned(), || "ring".to_owned());
+    let check = ActiveCheck { name: ring(), diagnostic: ring(), nodes: 2, ..Default::default() };
+    let mut with_check = spec();
+    with_check.pools.push(PoolSpec { active_checks: vec![check], ..pool_spec("checked", 0, 2) });
+    let apply = ApplyFleetSpec { spec: Some(with_check), force: true, ..Default::default() };
+    let mut kinds = vec![Kind::SetLevel(SetLevel { level: 2 }), Kind::ApplyFleetSpec(apply)];
+    let node_id = || "checked-0".to_owned();
+    let node_ids = vec![node_id(), "checked-1".to_owned()];
+    let labels = [("pool", "checked"), (PROGRAMS_LABEL, "ring"), (ACTIVE_CHECKS_LABEL, "true")];
+    for node in &node_ids {
+        let request = RegisterNodeRequest { gpus: Vec::new(), ..node_request(node, &labels) };
+        kinds.push(register(request, ""));
+    }
+    let location = record_locations::Entry {
+        node_id: node_id(),
+        path: "s/l".to_owned(),
+        ..Default::default()
+    };
+    let failures = vec![record_job_results::Failure { user: 1, thousandths: 1_000 }];
+    let jobs = record_job_results::Entry { node_id: node_id(), jobs: 5, failures };
+    let refresh = refresh_nodes::Entry { node_id: node_id(), waits_for: String::new() };
+    let run = CheckRun { round: 1, node_ids: node_ids.clone(), ..Default::default() };
+    let trigger = SweepTrigger::Operator.into();
+    kinds.extend([
+        Kind::RecordLocations(RecordLocations {
+            source: "import".to_owned(),
+            nodes: vec![location],
+        }),
+        Kind::RecordJobResults(RecordJobResults {
+            pool: pool(),
+            after_ms: 0,
+            until_ms: 1,
+            nodes: vec![jobs],
+        }),
+        Kind::StartSweep(StartSweep { pool: pool(), trigger, node_ids, ..Default::default() }),
+        Kind::AdvanceSweep(AdvanceSweep { sweep_id: 1, prepare: vec![run], ..Default::default() }),
+        Kind::AdvanceSweep(AdvanceSweep { sweep_id: 1, start: vec![1], ..Default::default() }),
+        Kind::RefreshNodes(RefreshNodes { nodes: vec![refresh] }),
     ]);
     kinds
 }
