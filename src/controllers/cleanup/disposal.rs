@@ -76,6 +76,9 @@ impl<'a> Disposal<'a> {
         if let Some(denial) = self.gate.orphan_denial(provider, pool, node) {
             return Some(Obstacle::Kept(denial.reason));
         }
+        if let Some(why) = self.shared_node(machine) {
+            return Some(Obstacle::Kept(why));
+        }
         let Some(node) = node else {
             let instance = label(machine, labels::INSTANCE).unwrap_or_default();
             let names = [machine.id.as_str(), machine.name.as_str(), instance];
@@ -104,6 +107,20 @@ impl<'a> Disposal<'a> {
         }
         let denial = self.gate.check_orphan(provider, pool, Some(node)).err();
         denial.map(|denial| Obstacle::Kept(denial.reason))
+    }
+
+    /// Returns a message if `machine` is a duplicate that may run its instance's node. If the node
+    /// ID is the instance ID, the agents of both machines use it, and either may have registered.
+    fn shared_node(&self, machine: &Machine) -> Option<String> {
+        let id = label(machine, labels::INSTANCE)?;
+        let node = self.fleet.node_of_instance(id)?;
+        let is_open = self.fleet.instance(id)?.may_have_machine();
+        (is_open && node.id.as_str() == id && !node.is_gone()).then(|| {
+            format!(
+                "instance {id} has two machines, and its node may be running on either; drain the \
+                 node and terminate the instance to have both machines terminated"
+            )
+        })
     }
 
     /// Returns a message if an operator's cordon or maintenance blocks terminating the node's
@@ -157,8 +174,8 @@ pub(super) fn is_drained(fleet: &FleetState, node: &Node) -> bool {
     }
 }
 
-/// Returns whether `node` is live and has no instance. A node with an instance runs on that
-/// instance's machine, even if another cloud has a machine with the same ID.
+/// Returns whether `node` is live and has no instance. A node with an instance runs on a machine
+/// launched for that instance, even if another cloud has a machine with the same ID.
 fn is_standalone(node: &&Arc<Node>) -> bool {
     node.instance_id.is_none() && !node.is_gone()
 }

@@ -3,7 +3,7 @@
 use navarch_fleet::{InstanceState, SchedulingState};
 use navarch_proto::fleet::{
     ApplyFleetSpec, BreakerScope, CordonNode, DrainNode, PausePool, RecordBreaker, RecordOrphan,
-    RecordTermination, RejectionCode,
+    RecordPurchase, RecordTermination, RejectionCode, TerminateInstance,
 };
 
 use super::{
@@ -325,4 +325,29 @@ async fn orphan_machine_with_possibly_busy_gpus_is_kept_if_no_workload_scheduler
         sweep(&world, &mut controller, 1).await;
         assert!(world.node("stray").is_orphan_being_removed());
     }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn duplicate_machine_is_kept_while_it_may_run_the_node_of_its_instance() {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    let id = || "i1".to_owned();
+    world.order("i1", "a");
+    let launch = RecordPurchase { instance_id: id(), provider_ref: id(), ..Default::default() };
+    world.accept(Kind::RecordPurchase(launch));
+    world.register("i1", "z1", None);
+    let labels = [OURS, (labels::INSTANCE, "i1"), (labels::POOL, "a")];
+    let duplicate = listed(&world, "i1@host:22", &labels);
+    world.cloud().list_from_now(vec![listed(&world, "i1", &labels), duplicate.clone()]);
+    let mut controller = orphans(&world);
+    sweep(&world, &mut controller, 3).await;
+    assert_eq!((state(&world, "i1").as_str(), terminating(&world).len()), ("active", 0));
+    let summary = world.reconcile(&mut controller).summary;
+    assert!(summary.contains("instance i1 has two machines"), "{summary}");
+
+    let terminate = TerminateInstance { instance_id: id(), ..Default::default() };
+    world.accept(Kind::TerminateInstance(terminate));
+    world.accept(Kind::RecordTermination(RecordTermination { instance_id: id(), ended_ms: 0 }));
+    world.cloud().list_from_now(vec![duplicate]);
+    sweep(&world, &mut controller, 2).await;
+    assert_eq!(terminating(&world), ["i1@host:22"]);
 }
