@@ -180,3 +180,24 @@ fn instances_by_state(view: &View) -> HashMap<String, u32> {
     }
     counts
 }
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::fleet::{DrainNode, FinishDrain, proposal::Kind};
+
+    use super::drained_nodes;
+    use crate::operator::held_machines_test::{accept, fleet};
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn node_counts_as_drained_only_after_its_drain_finishes() {
+        let store = fleet();
+        for (before, node) in [(0, "m1"), (1, "m2")] {
+            let drain = DrainNode { node_id: node.to_owned(), ..Default::default() };
+            accept(&store, Kind::DrainNode(drain));
+            assert_eq!(drained_nodes(&store.view().fleet), before);
+            let finish = FinishDrain { node_id: node.to_owned(), ..Default::default() };
+            accept(&store, Kind::FinishDrain(finish));
+            assert_eq!(drained_nodes(&store.view().fleet), before + 1);
+        }
+    }
+}

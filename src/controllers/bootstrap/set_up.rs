@@ -280,3 +280,28 @@ fn is_address(text: &str) -> bool {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || ".:-_".contains(letter);
     text.chars().all(plain) && !text.starts_with('-')
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{TestFleet, machine, pool};
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn boot_timeout_reports_the_provider_error_if_the_last_query_failed() {
+        let world = TestFleet::new(vec![pool("a", 0, 9)]);
+        world.launched("i1", "a");
+        let now = world.leader("bootstrapper").store().clock().now();
+        let length = Duration::from_secs(100);
+        let limit = BootLimit { length, ends: now + length };
+        let mut set_up = SetUp::new(world.instance("i1"), Bootstrap::default(), limit, now);
+        let booting = Machine { ip: None, ..machine("m-i1", MachineState::Provisioning) };
+        let waiting = Outcome::InProgress(String::new());
+        assert_eq!(set_up.on_address(Ok(Some(booting)), now), waiting);
+
+        let error = || Err(ProviderError::Unreachable("connection refused".to_owned()));
+        assert_eq!(set_up.on_address(error(), now + Duration::from_secs(99)), waiting);
+        let reason = "cloud did not report the machine as running within 100 s (boot_timeout): \
+                      cannot reach the provider: connection refused";
+        assert_eq!(set_up.on_address(error(), limit.ends), Outcome::Failed(reason.to_owned()));
+    }
+}
