@@ -1,10 +1,18 @@
-//! Tests of repairs and preflight checks against mock replicas.
+//! Tests of repairs, rollouts and preflight checks against mock replicas.
 
-use std::{fs, io::Write as _, process::Stdio};
+use std::{
+    fs,
+    io::Write as _,
+    process::Stdio,
+    sync::{Arc, Mutex},
+};
 
-use navarch_agent::{AgentConfig, Diagnostic};
+use navarch_agent::{
+    AgentConfig, Diagnostic,
+    gpu::{GpuError, GpuEvents, GpuSource, XidWatch},
+};
 use navarch_host::Clock;
-use navarch_proto::api::{CommandResult, NodeCommand, NodeCommandType};
+use navarch_proto::api::{CommandResult, GpuInfo, GpuMetrics, NodeCommand, NodeCommandType};
 use tempfile::TempDir;
 
 use crate::{
@@ -152,4 +160,60 @@ async fn agent_with_corrupt_state_files_starts_but_skips_a_command_that_may_have
         let commands = ["c1", "c2"].map(|id| command(id, &[("name", "burn")])).to_vec();
         assert_eq!(execute(&directory, commands).await, ("burn\n".into(), vec!["c1".into()]));
     }
+}
+
+/// A GPU source whose process count the test sets. With `None`, the processes cannot be listed.
+struct Processes(Mutex<Option<u32>>);
+
+impl GpuSource for Processes {
+    fn name(&self) -> &'static str {
+        "processes"
+    }
+
+    fn may_block(&self) -> bool {
+        false
+    }
+
+    fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
+        Ok(vec![GpuInfo { uuid: "GPU-0".to_owned(), ..GpuInfo::default() }])
+    }
+
+    fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
+        Ok(vec![GpuMetrics::default()])
+    }
+
+    fn take_news(&self) -> GpuEvents {
+        GpuEvents::default()
+    }
+
+    fn xid_watch(&self) -> XidWatch {
+        XidWatch::Watching
+    }
+
+    fn processes(&self) -> Result<u32, GpuError> {
+        self.0.lock().unwrap().ok_or_else(|| GpuError("permission denied".to_owned()))
+    }
+}
+
+#[tokio::test]
+async fn rollout_program_on_a_drained_node_waits_for_gpu_processes_only_if_they_can_be_listed() {
+    let (directory, script) = (tempfile::tempdir().unwrap(), Script::new());
+    let parameters =
+        [("name", "burn"), ("for", "rollout"), ("drained", "true"), ("idle_seconds", "3600")];
+    script.lock().commands = vec![command("c1", &parameters)];
+    let mock = MockReplica::start(&script);
+    let processes = Arc::new(Processes(Mutex::new(Some(1))));
+    let gpus = Arc::clone(&processes) as Arc<dyn GpuSource>;
+    let agent = start(&[&mock], AgentConfig { gpus, ..config(&directory) }, Clock::system());
+    // The first poll delivers the command. The agent polls again before each process listing.
+    script
+        .until("a repeated check", |state| {
+            state.calls.iter().filter(|call| call.method == "PollCommands").count() >= 3
+        })
+        .await;
+    assert!(!directory.path().join("ran").exists());
+    *processes.0.lock().unwrap() = None;
+    script.until("the acknowledgment", |state| state.commands.is_empty()).await;
+    assert_eq!(fs::read_to_string(directory.path().join("ran")).unwrap(), "burn\n");
+    agent.end().await;
 }
