@@ -148,6 +148,10 @@ def populate(fleet: Fleet) -> None:
     fleet.wait("the spare is activated", lambda: fleet.events("spare-activated") == 1)
     fleet.wait("a provider is out of capacity", lambda: fleet.events("capacity-backoff") >= 1)
 
+    # Without capacity, the rollout's first operation keeps waiting for its replacement.
+    fleet.run("rollout", "start", "--pool", "batch", "--action", "replace", "--max-surge", "1", "--yes")
+    fleet.wait("a rollout is in progress", lambda: any(one["cause"] == "planned" for one in fleet.run("operation", "list")))
+
 
 def settle(fleet: Fleet) -> None:
     """Waits until no new events appear, which means that the state has settled."""

@@ -30,6 +30,9 @@ LISTS = {
     "gpus": ("OperatorService/ListGivenUpGpus", ["uuid"]),
     "tokens": ("OperatorService/ListTokens", ["id"]),
     "commands": ("OperatorService/ListCommands", ["commandId"]),
+    "operations": ("OperatorService/ListOperations", ["id"]),
+    "rollouts": ("OperatorService/ListRollouts", ["id"]),
+    "revisions": ("OperatorService/ListConfigRevisions", ["revision"]),
 }
 
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
