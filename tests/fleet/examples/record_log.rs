@@ -41,11 +41,11 @@ use navarch_proto::{
     api::{ActiveCheck, CheckRun, HealthStatus, RegisterNodeRequest, SweepTrigger},
     fleet::{
         ActivateSpare, AdvanceSweep, ApplyFleetSpec, Envelope, FailInstance, FailureKind,
-        ForgiveGpu, PoolProvider, PoolSpec, RecordJobResults, RecordLocations, RecordTermination,
-        RefreshNodes, RemovePool, RemoveProvider, RequestInstance, ReserveSpare, RetryOperation,
-        ScalePool, SetLevel, StandDown, StartSweep, TerminateInstance,
-        outcome::Result as OutcomeResult, proposal::Kind, record_job_results, record_locations,
-        refresh_nodes,
+        FleetSpec, ForgiveGpu, PoolProvider, PoolSpec, RecordBoot, RecordJobResults,
+        RecordLocations, RecordTermination, RefreshNodes, RemovePool, RemoveProvider,
+        RequestInstance, ReserveSpare, RetryOperation, ScalePool, SetLevel, StandDown, StartSweep,
+        TerminateInstance, outcome::Result as OutcomeResult, proposal::Kind, record_job_results,
+        record_locations, refresh_nodes,
     },
 };
 use proptest::{
@@ -77,7 +77,7 @@ fn main() {
         // Adopt mode would reject the sweep.
         if log.fleet.index >= ENTRIES as u64 / 2 && state.level() == 1 && state.adoption().is_none()
         {
-            for kind in level_two() {
+            for kind in level_two(state.spec().unwrap()) {
                 log.accept(kind);
             }
         }
@@ -250,10 +250,12 @@ fn spares() -> Vec<Kind> {
 }
 
 /// Returns proposals that raise the level to 2, followed by the kinds that `steps.rs` lacks.
-fn level_two() -> Vec<Kind> {
+fn level_two(current: &FleetSpec) -> Vec<Kind> {
     let (pool, ring) = (|| "checked".to_owned(), || "ring".to_owned());
     let check = ActiveCheck { name: ring(), diagnostic: ring(), nodes: 2, ..Default::default() };
-    let mut with_check = spec();
+    let mut with_check = current.clone();
+    with_check.pools.retain(|pool| !pool.retiring);
+    with_check.providers.retain(|provider| !provider.retiring);
     with_check.pools.push(PoolSpec { active_checks: vec![check], ..pool_spec("checked", 0, 2) });
     let apply = ApplyFleetSpec { spec: Some(with_check), force: true, ..Default::default() };
     let mut kinds = vec![Kind::SetLevel(SetLevel { level: 2 }), Kind::ApplyFleetSpec(apply)];
@@ -289,6 +291,9 @@ fn level_two() -> Vec<Kind> {
         Kind::AdvanceSweep(AdvanceSweep { sweep_id: 1, prepare: vec![run], ..Default::default() }),
         Kind::AdvanceSweep(AdvanceSweep { sweep_id: 1, start: vec![1], ..Default::default() }),
         Kind::RefreshNodes(RefreshNodes { nodes: vec![refresh] }),
+        launch_request("booting", "checked"),
+        launch_result("booting", "m-booting"),
+        Kind::RecordBoot(RecordBoot { instance_id: "booting".to_owned() }),
     ]);
     kinds
 }
