@@ -44,11 +44,13 @@ pub(super) fn overdue_drains(fleet: &FleetState, pool: &str, now: LogTime) -> Ve
     fleet.nodes_in_pool(pool).filter_map(|node| overdue_drain(fleet, node, now)).collect()
 }
 
-fn overdue_drain(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
-    let deadline = fleet.drain_deadline(node, node.operation()?, now).filter(|at| *at <= now)?;
+pub(super) fn overdue_drain(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+    let operation = node.operation().filter(|operation| !operation.has_acted())?;
+    let deadline = fleet.drain_deadline(node, operation, now).filter(|at| *at <= now)?;
     let is_draining =
         matches!(node.administrative, SchedulingState::Draining(Drain { drained: false, .. }));
-    is_draining.then(|| {
+    // Without a workload system, jobs can outlast the drain.
+    (is_draining || !fleet.has_workload_system(node)).then(|| {
         let when = relative(deadline, now);
         format!("the drain deadline of node {} was {when}, so its jobs may be ended now", node.id)
     })

@@ -14,6 +14,7 @@ use navarch_rollout::{Prepared, RequestError, info, nodes_info};
 use navarch_store::Author;
 use tonic::Status;
 
+use super::pause_pool::overdue_drain;
 use crate::call::{Answer, Call};
 
 /// Starts a rollout, or only returns its plan. Nodes outside the caller's scope are not selected.
@@ -105,8 +106,15 @@ pub(crate) async fn resume_rollout(
         skip_failed: request.skip_failed,
         ..ChangeRollout::default()
     };
+    let id = rollout.id;
     let (rollout, index) = change(&call, Change::Resume, resume, &author).await?;
-    Ok(Answer { message: ResumeRolloutResponse { rollout }, index })
+    let fleet = call.local_view().fleet;
+    let warnings = fleet
+        .operations()
+        .filter(|(_, operation)| fleet.rollout_of(operation).is_some_and(|one| one.id == id))
+        .filter_map(|(node, _)| overdue_drain(&fleet, node, call.now()))
+        .collect();
+    Ok(Answer { message: ResumeRolloutResponse { rollout, warnings }, index })
 }
 
 /// Cancels a rollout.

@@ -97,7 +97,13 @@ impl RolloutCommand {
                 let max_unavailable = max_unavailable.unwrap_or_default();
                 let request =
                     api::ResumeRolloutRequest { rollout_id, reason, max_unavailable, skip_failed };
-                invocation.call::<ResumeRollout>(&what, request).await?.rollout
+                let answer = invocation.call::<ResumeRollout>(&what, request).await?;
+                for warning in &answer.warnings {
+                    invocation
+                        .printer
+                        .note(&crate::output::one_line_of(&format!("warning: {warning}")));
+                }
+                answer.rollout
             }
             Self::Cancel(Target { rollout_id, reason }) => {
                 let what = format!("cancel rollout {rollout_id}");

@@ -111,6 +111,7 @@ async fn pausing_a_rollout_removes_the_deadline_of_its_drain_in_progress() {
     assert_eq!(fleet.deadline(NODE), Some(60));
     fleet.change(Change::Pause).await;
     assert_eq!(fleet.deadline(NODE), None);
+    assert!(fleet.info(NODE).message.ends_with("suspended: rollout ro-1 is paused"));
 }
 
 #[tokio::test(flavor = "current_thread")]

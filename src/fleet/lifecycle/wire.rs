@@ -7,7 +7,7 @@ use navarch_proto::{
 
 use navarch_proto::fleet::not_ready::Verdict;
 
-use super::{Cause, Condition, Gate, Operation, OperationState, Step};
+use super::{Cause, Condition, Gate, Operation, OperationState, RolloutState::Paused, Step};
 use crate::{
     model::{Liveness, Node, SchedulingState},
     readiness::SCHEDULER_RULE,
@@ -176,7 +176,9 @@ impl FleetState {
                 let work = if work.is_empty() { "the node's work" } else { work };
                 let own = operation.drain.and_then(|one| one.deadline);
                 let stop = own.filter(|_| drain.deadline.is_none());
-                let stop = stop.and_then(|_| self.stop_reason(node, self.log_time()));
+                let paused = self.rollout_of(operation).filter(|one| one.state == Paused);
+                let paused = paused.map(|one| format!("rollout {} is paused", one.id));
+                let stop = stop.and_then(|_| self.stop_reason(node, self.log_time()).or(paused));
                 let note = stop.map(|why| format!("; the drain's deadline is suspended: {why}"));
                 let text = format!("waiting for {work} to end{}", note.unwrap_or_default());
                 return (text, drain.deadline);
