@@ -22,6 +22,9 @@ async fn node_returns_to_service_after_a_gpu_reset_only_once_a_new_health_report
         (fleet.progress(NODE), fleet.status(NODE)),
         ("fault verify running".to_owned(), NodeStatus::Draining)
     );
+    let state = fleet.world.fleet();
+    let changes = state.events_since(0, usize::MAX).filter(|one| one.kind == "node-health-changed");
+    assert_eq!(changes.last().unwrap().reason, "no condition blocks new work on the node");
     fleet.report(NODE, vec![]).await;
     assert_eq!((fleet.progress(NODE), fleet.status(NODE)), ("none".to_owned(), NodeStatus::Active));
     let ends: Vec<_> = fleet.world.fleet().finished_operations().map(|one| one.state).collect();

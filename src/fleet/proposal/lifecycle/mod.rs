@@ -279,7 +279,8 @@ fn emit_changes(
             .change("rule", &old.rule, &new.rule)
             .change("also", old.also_line(), new.also_line())
     };
-    let health_reason = if new.latched { &new.reason } else { reason };
+    let cleared = if kind.is_some() { reason } else { "no condition blocks new work on the node" };
+    let health_reason = if new.latched { &new.reason } else { cleared };
     let health =
         with_health(Event::new(EventKind::NodeHealthChanged, subject).reason(health_reason));
     let moved = |kind| {
