@@ -204,8 +204,8 @@ async fn dark_rack(
     }
     Ok((
         format!(
-            "{} machines in {name} have lost power\nEnd the outage with `navarch dev inject power-on`",
-            ids.len()
+            "{} in {name} lost power\nEnd the outage with `navarch dev inject power-on`",
+            crate::output::counted(ids.len(), "machine")
         ),
         ids,
     ))

@@ -16,7 +16,10 @@ pub(super) fn explain(
     now: LogTime,
 ) -> Result<ExplainResponse, Status> {
     let node = fleet.node(id).ok_or_else(|| unknown_node(id))?;
-    let status = word(node.status().as_str_name(), "NODE_STATUS_");
+    let status = match node.administrative {
+        SchedulingState::Draining(_) => node.administrative.to_string(),
+        _ => word(node.status().as_str_name(), "NODE_STATUS_"),
+    };
     let why = why(fleet, node, now);
     let mut findings = vec![
         finding("administrative", administrative(node, now)),

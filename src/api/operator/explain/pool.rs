@@ -35,10 +35,8 @@ pub(in crate::operator) fn explain(
     );
     if !spec.spares_from.is_empty() {
         let ready = crate::pool_info::ready_spares(fleet, liveness, &spec.spares_from, now);
-        findings.push(finding(
-            "shared spares",
-            format!("{ready} spare nodes are ready in pool {}", spec.spares_from),
-        ));
+        findings
+            .push(finding("shared spares", format!("{ready} ready in pool {}", spec.spares_from)));
     }
     findings.extend(drift(fleet, spec));
     findings.extend(pool_launches::launches(fleet, pool, now));

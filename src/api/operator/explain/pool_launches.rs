@@ -17,8 +17,8 @@ pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
         "no more nodes may register: raise server.max_registered_nodes, or delete the records of \
          nodes that are gone with `navarch node forget`"
     } else {
-        "if the machine booted, check its image, the agent's log, the agent's token and the \
-         firewall"
+        "if the machine booted but did not register, check its image, the agent's log, the agent's \
+         token and the firewall"
     };
     let to_finding = |failures: &LaunchFailures| {
         let LaunchFailures { place, until, last, reason, .. } = failures;
