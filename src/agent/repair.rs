@@ -56,7 +56,7 @@ pub(super) fn of(command: &NodeCommand) -> Option<RepairAction> {
 pub(super) async fn after_restart(shared: &Shared, command: &NodeCommand) -> Option<Outcome> {
     let requested_boot_id = command.parameters.get("boot_id").filter(|boot| !boot.is_empty())?;
     let now = boot_id(&shared.config.proc_dir).ok()?;
-    let by_provider = command.parameters.get(BY_PROVIDER.0).is_some_and(|by| by == BY_PROVIDER.1);
+    let by_provider = has(command, BY_PROVIDER.0, BY_PROVIDER.1);
     if of(command) != Some(RepairAction::Reboot) || (now == *requested_boot_id && !by_provider) {
         return None;
     }
@@ -156,15 +156,17 @@ pub(super) fn report_state(shared: &Shared) {
     }
 }
 
-/// Waits until no process uses the GPUs or the command's idle timeout expires. Fails with the reason
-/// if the command is canceled or stopped. GPUs whose processes are unknown count as in use, unless
-/// the node is known to be drained. Time spent waiting by an earlier agent process counts toward
-/// the timeout, because the command would otherwise expire and fail.
+/// Waits until no process uses the GPUs or the command's idle timeout expires, and returns why the
+/// wait ended. Fails with the reason if the command is canceled or stopped.
+///
+/// GPUs whose processes are unknown count as in use, unless the node is known to be drained and
+/// this wait has seen no process. Time spent waiting by an earlier agent process counts toward the
+/// timeout, because the command would otherwise expire and fail.
 pub(super) async fn until_idle(
     shared: &Shared,
     command: &NodeCommand,
     elapsed: Duration,
-) -> Result<(), String> {
+) -> Result<&'static str, String> {
     let result = poll_until_idle(shared, command, elapsed).await;
     shared.set_repair_wait(None);
     result
@@ -174,7 +176,7 @@ async fn poll_until_idle(
     shared: &Shared,
     command: &NodeCommand,
     elapsed: Duration,
-) -> Result<(), String> {
+) -> Result<&'static str, String> {
     let limit = Duration::from_secs(number(command, "idle_seconds").unwrap_or(0));
     let until = shared.clock.now() + limit.saturating_sub(elapsed);
     let (id, mut last) = (&command.command_id, Ok(0));
@@ -182,14 +184,14 @@ async fn poll_until_idle(
         if let Some(reason) = current.parameters.remove(STOP_REASON) {
             return Err(reason);
         }
-        let processes = match shared.probe.processes().await {
-            Err(_) if is_drained(command) || has_no_gpus(shared, command) => Ok(0),
-            processes => processes,
-        };
-        if processes == Ok(0) || shared.clock.now() >= until {
-            return Ok(());
-        }
+        let processes = shared.probe.processes().await;
         match &processes {
+            Ok(0) => return Ok("the GPUs are idle"),
+            Err(_) if has_no_gpus(shared, command) => return Ok("no GPUs are expected"),
+            Err(_) if last == Ok(0) && has(command, "drained", "true") => {
+                return Ok("the node is drained; its GPU processes cannot be listed");
+            }
+            _ if shared.clock.now() >= until => return Ok("the drain's deadline has passed"),
             _ if processes == last => {}
             Ok(busy) => tracing::info!(
                 command = id,
@@ -210,9 +212,9 @@ async fn poll_until_idle(
     Err("the command was canceled".to_owned())
 }
 
-/// Returns whether the control plane allows GPUs whose processes are unknown to count as idle.
-pub(super) fn is_drained(command: &NodeCommand) -> bool {
-    command.parameters.get("drained").is_some_and(|value| value == "true")
+/// Returns whether the command's parameter `name` has this value.
+pub(super) fn has(command: &NodeCommand, name: &str, value: &str) -> bool {
+    command.parameters.get(name).is_some_and(|given| given == value)
 }
 
 /// Returns whether the driver is not running and nothing indicates that the machine has GPUs.

@@ -7,11 +7,12 @@ use navarch_fleet::AWAIT_IDLE;
 use navarch_proto::api::NodeCommand;
 use navarch_reports::command_failure::program_is_retried;
 
-use super::{Diagnostic, command_history::Outcome, repair, shared::Shared};
-
-fn has(command: &NodeCommand, name: &str, value: &str) -> bool {
-    command.parameters.get(name).is_some_and(|given| given == value)
-}
+use super::{
+    Diagnostic,
+    command_history::Outcome,
+    repair::{self, has},
+    shared::Shared,
+};
 
 /// Returns whether the command only waits until the GPUs are idle.
 pub(super) fn is_wait(command: &NodeCommand) -> bool {
@@ -30,11 +31,8 @@ pub(super) async fn await_idle(
     command: &NodeCommand,
     elapsed: Duration,
 ) -> Outcome {
-    if repair::is_drained(command) && shared.probe.processes().await.is_err() {
-        return Outcome::succeeded("the node is drained; its GPU processes cannot be listed");
-    }
     match repair::until_idle(shared, command, elapsed).await {
-        Ok(()) => Outcome::succeeded("the GPUs are idle, or the drain's deadline has passed"),
+        Ok(why) => Outcome::succeeded(why),
         Err(why) => Outcome::could_not_run(why),
     }
 }

@@ -270,7 +270,7 @@ impl Fixture {
     }
 
     /// Delivers the node's open command, which must be `name`, and acknowledges it. An `error` that
-    /// starts with "not run" marks a command that could not run.
+    /// contains "not run" marks a command that could not run.
     pub(super) async fn answer(&mut self, node: &str, name: &str, error: &str) {
         let command =
             self.command(node).unwrap_or_else(|| panic!("no command: {:?}", self.info(node)));
@@ -286,7 +286,7 @@ impl Fixture {
             command_id,
             result: result.into(),
             error: error.to_owned(),
-            could_not_run: error.starts_with("not run"),
+            could_not_run: error.contains("not run"),
             ..AcknowledgeCommand::default()
         }));
         self.run(1).await;

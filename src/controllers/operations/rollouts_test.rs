@@ -310,3 +310,16 @@ async fn retried_program_waits_for_idle_gpus_as_its_first_attempt_did() {
     assert_ne!(first, "0");
     assert_eq!(fleet.command(NODE).unwrap().parameters["idle_seconds"], first);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn unknown_gpu_processes_delay_a_retried_program_unless_it_has_started_before() {
+    let mut fleet = upgrading(1).await;
+    fleet.reach_program(NODE).await;
+    let drained = |fleet: &Fixture| fleet.command(NODE).unwrap().parameters["drained"].clone();
+    fleet.answer(NODE, "driver", "not run: pool a is paused").await;
+    fleet.run(60).await;
+    assert_eq!(drained(&fleet), "false");
+    fleet.answer(NODE, "driver", "exit status: 75: dkms could not run").await;
+    fleet.run(60).await;
+    assert_eq!(drained(&fleet), "true");
+}

@@ -195,25 +195,41 @@ impl GpuSource for Processes {
     }
 }
 
-#[tokio::test]
-async fn rollout_program_on_a_drained_node_waits_for_gpu_processes_only_if_they_can_be_listed() {
+/// Sends a rollout's program to a drained node whose process listings give these results in turn.
+/// Asserts that the program runs only with the last one.
+async fn assert_program_starts_with_last(listings: &[Option<u32>]) {
     let (directory, script) = (tempfile::tempdir().unwrap(), Script::new());
     let parameters =
         [("name", "burn"), ("for", "rollout"), ("drained", "true"), ("idle_seconds", "3600")];
     script.lock().commands = vec![command("c1", &parameters)];
     let mock = MockReplica::start(&script);
-    let processes = Arc::new(Processes(Mutex::new(Some(1))));
+    let processes = Arc::new(Processes(Mutex::new(listings[0])));
     let gpus = Arc::clone(&processes) as Arc<dyn GpuSource>;
     let agent = start(&[&mock], AgentConfig { gpus, ..config(&directory) }, Clock::system());
-    // The first poll delivers the command. The agent polls again before each process listing.
-    script
-        .until("a repeated check", |state| {
-            state.calls.iter().filter(|call| call.method == "PollCommands").count() >= 3
-        })
-        .await;
-    assert!(!directory.path().join("ran").exists());
-    *processes.0.lock().unwrap() = None;
+    for next in &listings[1..] {
+        let earlier = script.lock().calls.len();
+        // The first poll delivers the command. The agent polls again before each process listing.
+        script
+            .until("a repeated check", |state| {
+                let calls = state.calls.iter().skip(earlier);
+                state.commands.is_empty()
+                    || calls.filter(|call| call.method == "PollCommands").count() >= 3
+            })
+            .await;
+        assert!(!directory.path().join("ran").exists());
+        *processes.0.lock().unwrap() = *next;
+    }
     script.until("the acknowledgment", |state| state.commands.is_empty()).await;
     assert_eq!(fs::read_to_string(directory.path().join("ran")).unwrap(), "burn\n");
     agent.end().await;
+}
+
+#[tokio::test]
+async fn rollout_program_starts_on_a_drained_node_whose_gpu_processes_cannot_be_listed() {
+    assert_program_starts_with_last(&[None]).await;
+}
+
+#[tokio::test]
+async fn rollout_program_keeps_waiting_if_a_listing_fails_after_a_gpu_process_was_seen() {
+    assert_program_starts_with_last(&[Some(1), None, Some(0)]).await;
 }

@@ -14,11 +14,9 @@ use crate::{
     time::{DAY_MS, LogTime},
 };
 
-/// The timeout for a GPU reset, which waits for the agent's other commands, or for a restart by the
-/// provider: 15 minutes.
+/// The timeout for a GPU reset, which waits for other commands, or a provider restart: 15 minutes.
 const SHORT_STEP_MS: u64 = 900_000;
-/// The timeout for a reboot, in which large machines test their memory, or for the longer DCGM
-/// diagnostics: 30 minutes.
+/// The timeout for a reboot, including a memory test, or the longer DCGM diagnostics: 30 minutes.
 const LONG_STEP_MS: u64 = 1_800_000;
 /// The default time for a provider to repair a host: one day.
 const HOST_REPAIR_MS: u64 = 86_400_000;
@@ -26,6 +24,8 @@ const HOST_REPAIR_MS: u64 = 86_400_000;
 const PROGRAM_MS: u64 = 7_200_000;
 /// How long a rollout without a deadline waits for idle GPUs. Agents require a finite timeout.
 const NO_DEADLINE_MS: u64 = 3_650 * DAY_MS;
+/// The prefixes of an agent's errors for a program that was interrupted, or that asks for a retry.
+const INTERRUPTED: [&str; 4] = ["exit status", "signal", "the agent exited", "the agent was stop"];
 
 /// A command's parameters, and its timeout in milliseconds.
 type Details = (Vec<(&'static str, String)>, u64);
@@ -44,8 +44,7 @@ pub(super) fn send(
     if let Some(action) = step.repair() {
         parameters.extend([("name", action.name().to_owned()), ("boot_id", node.boot_id())]);
     }
-    // The command ID includes the time, because agents deduplicate commands by ID and log indexes
-    // repeat after a restore.
+    // Agents deduplicate commands by ID. Log indexes repeat after a restore, so the time is added.
     let id = format!("{step}-{}-{}", context.index, now.as_ms());
     queue(state, context, node, (&id, (parameters, takes_ms)), permit)
 }
@@ -74,10 +73,13 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
     let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
     let left_ms = deadline.map(|at| at.as_ms().saturating_sub(now.as_ms()));
     // After a rollout has run its update program, the agent may be unable to list GPU processes, so
-    // the node is assumed to be still drained.
+    // the node is assumed to be still drained. An attempt that only waited does not count.
+    let has_run = |one: &Operation| {
+        one.has_tried_repair() || INTERRUPTED.iter().any(|text| one.message.starts_with(text))
+    };
     let member = rollout.and_then(|rollout| rollout.member(node.id.as_str()));
     let is_drained = state.has_workload_system(node)
-        || node.operation().is_some_and(Operation::explains_outage)
+        || node.operation().is_some_and(|one| one.explains_outage() && has_run(one))
         || member.is_some_and(|member| member.is_retry);
     let awaits_idle_gpus =
         step == Step::AwaitIdle || (step == Step::Run && !state.has_workload_system(node));
@@ -110,8 +112,7 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
         }
         _ => {
             let name = text("name", spec.map_or("", |spec| &spec.preflight));
-            // The expected GPU count is a separate parameter, because older agents would enforce
-            // the `gpus` parameter even without NVML.
+            // This is separate from `gpus`, which older agents would enforce even without NVML.
             let expected = ("expected_gpus", state.expected_gpus(node).to_string());
             (vec![name, text("for", "preflight"), expected], LONG_STEP_MS)
         }
