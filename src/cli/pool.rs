@@ -139,9 +139,7 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
     let answer = suggest_pool(answer, &name, invocation).await?;
     let pool = require_pool(answer.pool, &what)?;
     if !answer.warning.is_empty() {
-        invocation
-            .printer
-            .note(&crate::output::one_line_of(&format!("warning: {}", answer.warning)));
+        invocation.printer.warn(&answer.warning);
     }
     let text = scaled(&pool, &answer.surplus, dry_run.then_some(nodes), answer.warning.is_empty());
     let mut value = message_value(api::PoolInfo::MESSAGE, &pool)?;
@@ -201,7 +199,7 @@ async fn pause(request: api::PausePoolRequest, invocation: &mut Invocation) -> R
     let pool = require_pool(answer.pool, &what)?;
     let value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     for warning in &answer.warnings {
-        invocation.printer.note(&crate::output::one_line_of(&format!("warning: {warning}")));
+        invocation.printer.warn(warning);
     }
     let until = pool.paused_until.map(|until| format!(" until {until}")).unwrap_or_default();
     invocation.printer.result(&format!("pool {} {done}{until}", pool.name), &pool.name, &value)

@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use navarch_fleet::{Drain, FleetState, LogTime, Node, SchedulingState};
+use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_proto::{
     api::{PausePoolRequest, PausePoolResponse},
     fleet::{PausePool, proposal::Kind},
@@ -38,7 +38,7 @@ pub(crate) async fn pause_pool(
     Ok(Answer { message: PausePoolResponse { pool, warnings }, index: committed.index })
 }
 
-/// Returns a warning for each unfinished drain in the pool whose deadline has passed. This reads
+/// Returns a warning for each drain in the pool whose deadline has passed. This reads
 /// the operation's deadline, because the node's is only restored by a later log entry.
 pub(super) fn overdue_drains(fleet: &FleetState, pool: &str, now: LogTime) -> Vec<String> {
     fleet.nodes_in_pool(pool).filter_map(|node| overdue_drain(fleet, node, now)).collect()
@@ -47,13 +47,9 @@ pub(super) fn overdue_drains(fleet: &FleetState, pool: &str, now: LogTime) -> Ve
 pub(super) fn overdue_drain(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     let operation = node.operation().filter(|operation| !operation.has_acted())?;
     let deadline = fleet.drain_deadline(node, operation, now).filter(|at| *at <= now)?;
-    let is_draining =
-        matches!(node.administrative, SchedulingState::Draining(Drain { drained: false, .. }));
-    // Without a workload system, jobs can outlast the drain.
-    (is_draining || !fleet.has_workload_system(node)).then(|| {
-        let when = relative(deadline, now);
-        format!("the drain deadline of node {} was {when}, so its jobs may be ended now", node.id)
-    })
+    // A drained node is included, because jobs can outlast a drain or start after it.
+    let (id, when) = (&node.id, relative(deadline, now));
+    Some(format!("the drain deadline of node {id} was {when}, so any jobs on it may be ended now"))
 }
 
 /// Returns the feature level that a pause request needs. A leader at level 0 would ignore the

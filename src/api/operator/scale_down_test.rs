@@ -201,6 +201,7 @@ async fn resuming_a_pool_warns_about_drain_deadlines_that_passed_during_the_paus
     };
     assert_eq!(warnings(false, 50), [""; 0]);
     assert_eq!(warnings(true, 70), [""; 0]);
-    let expected = "the drain deadline of node m2 was 10 min ago, so its jobs may be ended now";
+    let expected =
+        "the drain deadline of node m2 was 10 min ago, so any jobs on it may be ended now";
     assert_eq!(warnings(false, 70), [expected]);
 }

@@ -87,6 +87,11 @@ impl Printer {
         }
     }
 
+    /// Prints a warning from the server to stderr, on one line.
+    pub(crate) fn warn(&mut self, warning: &str) {
+        self.note(&super::one_line_of(&format!("warning: {warning}")));
+    }
+
     /// Returns the selected output format.
     pub(crate) fn format(&self) -> Format {
         self.format

@@ -99,9 +99,7 @@ impl RolloutCommand {
                     api::ResumeRolloutRequest { rollout_id, reason, max_unavailable, skip_failed };
                 let answer = invocation.call::<ResumeRollout>(&what, request).await?;
                 for warning in &answer.warnings {
-                    invocation
-                        .printer
-                        .note(&crate::output::one_line_of(&format!("warning: {warning}")));
+                    invocation.printer.warn(warning);
                 }
                 answer.rollout
             }
