@@ -43,7 +43,10 @@ export NAVARCH_SERVER=https://$net.1:$port,https://$net.2:$port,https://$net.3:$
 export NAVARCH_AUTH_TOKEN=operator-$RANDOM XDG_CONFIG_HOME=$dir/config PATH=$dir/bin:$PATH
 agent_token=agent-$RANDOM
 mkdir -p bin config/navarch
-ln -s "$binary" bin/navarch
+# All machines share one disk here. With debug information, which the packages omit too, their copies of the binary add up to
+# gigabytes. Writing those can stall every replica's syncs for seconds, which causes an election.
+objcopy --strip-debug "$binary" bin/navarch
+binary=$dir/bin/navarch
 echo "ca_file: $dir/operator-ca.pem" >config/navarch/context.yaml
 
 # This systemctl stub starts and stops the replica on $MACHINE, as its unit would.
