@@ -162,8 +162,8 @@ async fn agent_with_corrupt_state_files_starts_but_skips_a_command_that_may_have
     }
 }
 
-/// A GPU source whose process count the test sets. With `None`, the processes cannot be listed.
-struct Processes(Mutex<Option<u32>>);
+/// A GPU source that returns these process counts in turn. With `None`, the listing fails.
+struct Processes(Mutex<Vec<Option<u32>>>);
 
 impl GpuSource for Processes {
     fn name(&self) -> &'static str {
@@ -191,7 +191,7 @@ impl GpuSource for Processes {
     }
 
     fn processes(&self) -> Result<u32, GpuError> {
-        self.0.lock().unwrap().ok_or_else(|| GpuError("permission denied".to_owned()))
+        self.0.lock().unwrap().remove(0).ok_or_else(|| GpuError("permission denied".to_owned()))
     }
 }
 
@@ -203,24 +203,12 @@ async fn assert_program_starts_with_last(listings: &[Option<u32>]) {
         [("name", "burn"), ("for", "rollout"), ("drained", "true"), ("idle_seconds", "3600")];
     script.lock().commands = vec![command("c1", &parameters)];
     let mock = MockReplica::start(&script);
-    let processes = Arc::new(Processes(Mutex::new(listings[0])));
+    let processes = Arc::new(Processes(Mutex::new(listings.to_vec())));
     let gpus = Arc::clone(&processes) as Arc<dyn GpuSource>;
     let agent = start(&[&mock], AgentConfig { gpus, ..config(&directory) }, Clock::system());
-    for next in &listings[1..] {
-        let earlier = script.lock().calls.len();
-        // The first poll delivers the command. The agent polls again before each process listing.
-        script
-            .until("a repeated check", |state| {
-                let calls = state.calls.iter().skip(earlier);
-                state.commands.is_empty()
-                    || calls.filter(|call| call.method == "PollCommands").count() >= 3
-            })
-            .await;
-        assert!(!directory.path().join("ran").exists());
-        *processes.0.lock().unwrap() = *next;
-    }
     script.until("the acknowledgment", |state| state.commands.is_empty()).await;
     assert_eq!(fs::read_to_string(directory.path().join("ran")).unwrap(), "burn\n");
+    assert_eq!(*processes.0.lock().unwrap(), [], "the program started before these listings");
     agent.end().await;
 }
 
