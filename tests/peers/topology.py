@@ -145,6 +145,8 @@ def check_slurm(slurm: Slurm, group: Group) -> None:
         (slurm.folder / "topology.conf").write_text(group.run(f"topology export --format slurm-{plugin} {flags}"))
         (slurm.folder / "slurm.conf").write_text(f"{settings}TopologyPlugin=topology/{plugin}\n")
         slurm.command("scontrol", "reconfigure")
+        # Slurm uses a node only after it has registered again, and would place a job on whichever nodes are first.
+        wait_until_idle()
         return slurm.command("scontrol", "show", "topology")
 
     def place(count: int, *flags: str) -> set[str]:
