@@ -32,7 +32,8 @@ def play(bed: Testbed, short: bool) -> None:
     story = Story(bed.name, group, scheduler, jobs, size)
     story.play()
     if not short:
-        group.apply(pool)
+        # The story's replacement used up the default hourly budget, which would hold the restart too.
+        group.apply({**pool, "health": {"auto_replace": True, "replace_per_hour_percent": 100}})
         story.job_outlives_its_agent()
         story.spare_is_activated(replacing)
 
