@@ -6,6 +6,7 @@
 # Paths, addresses and ports are rewritten for this run. systemctl, journalctl and runuser are stubs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+command -v objcopy >/dev/null || { echo "SKIPPED: objcopy is missing; install binutils"; exit; }
 runbook=$PWD/docs/runbook.md
 binary=$(realpath "${NAVARCH:-target/release/navarch}")
 dir=$(mktemp -d)
