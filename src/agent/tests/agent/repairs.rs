@@ -3,6 +3,7 @@
 use std::{
     fs,
     io::Write as _,
+    path::PathBuf,
     process::Stdio,
     sync::{Arc, Mutex},
 };
@@ -163,7 +164,11 @@ async fn agent_with_corrupt_state_files_starts_but_skips_a_command_that_may_have
 }
 
 /// A GPU source that returns these process counts in turn. With `None`, the listing fails.
-struct Processes(Mutex<Vec<Option<u32>>>);
+struct Processes {
+    listings: Mutex<Vec<Option<u32>>>,
+    /// The file that the program writes. Once it exists, no further listing is consumed.
+    ran: PathBuf,
+}
 
 impl GpuSource for Processes {
     fn name(&self) -> &'static str {
@@ -191,7 +196,11 @@ impl GpuSource for Processes {
     }
 
     fn processes(&self) -> Result<u32, GpuError> {
-        self.0.lock().unwrap().remove(0).ok_or_else(|| GpuError("permission denied".to_owned()))
+        if self.ran.exists() {
+            return Ok(0);
+        }
+        let listing = self.listings.lock().unwrap().remove(0);
+        listing.ok_or_else(|| GpuError("permission denied".to_owned()))
     }
 }
 
@@ -203,12 +212,13 @@ async fn assert_program_starts_with_last(listings: &[Option<u32>]) {
         [("name", "burn"), ("for", "rollout"), ("drained", "true"), ("idle_seconds", "3600")];
     script.lock().commands = vec![command("c1", &parameters)];
     let mock = MockReplica::start(&script);
-    let processes = Arc::new(Processes(Mutex::new(listings.to_vec())));
+    let ran = directory.path().join("ran");
+    let processes = Arc::new(Processes { listings: Mutex::new(listings.to_vec()), ran });
     let gpus = Arc::clone(&processes) as Arc<dyn GpuSource>;
     let agent = start(&[&mock], AgentConfig { gpus, ..config(&directory) }, Clock::system());
     script.until("the acknowledgment", |state| state.commands.is_empty()).await;
-    assert_eq!(fs::read_to_string(directory.path().join("ran")).unwrap(), "burn\n");
-    assert_eq!(*processes.0.lock().unwrap(), [], "the program started before these listings");
+    assert_eq!(fs::read_to_string(&processes.ran).unwrap(), "burn\n");
+    assert_eq!(*processes.listings.lock().unwrap(), [], "the program ran before these listings");
     agent.end().await;
 }
 
