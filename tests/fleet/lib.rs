@@ -28,6 +28,7 @@ mod liveness;
 mod machines;
 mod memory;
 mod mutations;
+mod node_status;
 mod nodes;
 mod pool_metrics;
 mod pools;

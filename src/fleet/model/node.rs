@@ -221,7 +221,3 @@ pub(crate) fn status_word(status: NodeStatus) -> &'static str {
         NodeStatus::Terminated => "terminated",
     }
 }
-
-#[cfg(test)]
-#[path = "node_test.rs"]
-mod tests;

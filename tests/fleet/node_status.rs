@@ -1,43 +1,19 @@
-use super::*;
-use crate::model::{Drain, Loss};
+//! Tests of the status and reason that are shown for a node.
+
+use std::sync::Arc;
+
+use navarch_fleet::{Drain, Liveness, LogTime, Loss, Node, SchedulingState};
+use navarch_proto::api::{HealthStatus, NodeStatus};
+
+use super::nodes::fleet_with_node;
 
 fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
     let loss = Loss { at: LogTime::from_ms(1), last_seen: None, reason: Arc::from("silent") };
-    Node {
-        machine_facts: Default::default(),
-        id: NodeId::new("node-1").unwrap(),
-        number: NodeNumber(1),
-        provider: Arc::default(),
-        region: Arc::default(),
-        zone: Arc::default(),
-        instance_type: Arc::default(),
-        inventory: Arc::default(),
-        gpu_count: 0,
-        pool: None,
-        pool_since: LogTime::default(),
-        keeps_pool: false,
-        instance_id: None,
-        incarnation: 1,
-        revision: Revision(1),
-        registered_at: LogTime::default(),
-        last_request_id: Arc::default(),
-        earlier_requests: RecentRequestIds::default(),
-        last_report_id: Arc::default(),
-        earlier_reports: RecentRequestIds::default(),
-        secret: None,
-        next_secret: None,
-        administrative,
-        administrative_reason: Arc::from("decided"),
-        awaits_preflight: false,
-        spare_since: None,
-        spare_before_drain: false,
-        scheduler: None,
-        health: Health { latched, reason: Arc::from("XID 79"), ..Health::default() },
-        liveness: if lost { Liveness::Lost(loss) } else { Liveness::Beating },
-        lifecycle: None,
-        location: None,
-        track_record: None,
-    }
+    let mut node = Node::clone(fleet_with_node().state.nodes().next().unwrap());
+    (node.administrative, node.administrative_reason) = (administrative, Arc::from("decided"));
+    (node.health.latched, node.health.reason) = (latched, Arc::from("XID 79"));
+    node.liveness = if lost { Liveness::Lost(loss) } else { Liveness::Beating };
+    node
 }
 
 #[test]
