@@ -47,3 +47,5 @@ mod rollouts_test;
 mod setbacks_test;
 #[cfg(test)]
 mod stale_decisions_test;
+#[cfg(test)]
+mod stale_drains_test;

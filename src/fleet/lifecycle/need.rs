@@ -254,7 +254,7 @@ impl FleetState {
         self.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.is_workload_system())
     }
 
-    fn has_webhook(&self, node: &Node) -> bool {
+    pub(crate) fn has_webhook(&self, node: &Node) -> bool {
         self.has_workload_system(node) && !self.has_scheduler(node)
     }
 }

@@ -41,5 +41,6 @@ pub(super) fn apply(
     }
     super::lifecycle::rollouts::pause_restored(state, context);
     super::lifecycle::requests::cancel_restored(state, context);
+    super::lifecycle::stale_drains::cordon_restored(state, context);
     Ok(Accepted::default())
 }

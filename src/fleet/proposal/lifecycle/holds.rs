@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{Accepted, CordonNode, DrainNode, RefuseDrain, UncordonNode},
 };
 
-use super::{Note, edit, operations, results, rollout_turns, settle, settle_from};
+use super::{Note, edit, operations, results, rollout_turns, settle, settle_from, stale_drains};
 use crate::{
     event::{Context, EventKind},
     lifecycle::{
@@ -102,8 +102,9 @@ fn place(
     // A cordon does not stop an operation's drain, so no cordon event is emitted in that case.
     let keeps_draining = hold.drain.is_none()
         && node.operation().is_some_and(|one| one.drain.is_some() && one.cause <= Cause::Operator);
+    let reopens = hold.drain.is_some() && stale_drains::reopen(state, context, node, &hold.reason);
     edit(state, node.id.as_str(), |lifecycle| lifecycle.hold = Some(hold));
-    let kind = (!keeps_draining).then_some(kind);
+    let kind = (!keeps_draining && !reopens).then_some(kind);
     settle_from(state, context, node, Note { kind, reason: String::new() });
 }
 

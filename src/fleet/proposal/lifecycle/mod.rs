@@ -4,7 +4,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `reports`, `findings` | conditions from agents, and from the leader |
-//! | `holds` | cordon, drain and uncordon |
+//! | `holds`, `stale_drains` | cordon, drain and uncordon, and drains that may be outdated |
 //! | `requests` | proposals that create, cancel, retry or refresh operations |
 //! | `rollouts`, `rollout_turns` | rollouts, and the turns of their nodes |
 //! | `sweeps`, `check_runs` | sweeps of active checks, and their runs |
@@ -23,6 +23,7 @@ pub(super) mod requests;
 pub(super) mod results;
 pub(super) mod rollout_turns;
 pub(super) mod rollouts;
+pub(super) mod stale_drains;
 mod step_commands;
 pub(super) mod steps;
 pub(super) mod sweeps;

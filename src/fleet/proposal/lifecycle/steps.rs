@@ -5,14 +5,17 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, AdvanceOperation, FailureKind, advance_operation::Change};
 
-use super::{Note, edit_operation, operations::event, results, settle_from, step_commands::send};
+use super::{
+    Note, edit_operation, operations::event, results, settle_from, stale_drains,
+    step_commands::send,
+};
 use crate::{
     event::{Context, EventKind},
     gpu_driver::GPU_DRIVER_CHECK,
     lifecycle::{
         Cause, Condition, ConditionSource, DrainRequest, Operation, Permit, Step, StepResult,
     },
-    model::{Instance, InstanceState, Node},
+    model::{Instance, InstanceState, Node, SchedulingState},
     outcome::Refusal,
     proposal::{
         commands, fail_instance, launch_failures, quarantined_gpus, shared, terminate_instance,
@@ -112,6 +115,10 @@ fn start(
             let deadline = drain.and_then(|drain| drain.deadline);
             let deadline = deadline.or(state.new_drain_deadline(node, operation, now));
             drain = Some(DrainRequest { deadline });
+            if matches!(node.administrative, SchedulingState::Draining(one) if !one.is_overdue(now))
+            {
+                stale_drains::reopen(state, context, node, &operation.reason);
+            }
         }
         Step::AwaitIdle
         | Step::Preflight

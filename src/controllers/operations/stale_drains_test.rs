@@ -1,0 +1,94 @@
+//! Tests that an earlier drain does not end a job that a webhook would report now.
+
+use navarch_fleet::InstanceState;
+use navarch_proto::{
+    api::NodeStatus,
+    fleet::{BeginAdoption, CreateOperation, DrainNode, EndAdoption, NotifierSpec, proposal::Kind},
+};
+
+use super::fixture::{Fixture, NODE};
+use crate::testing::workloads::status;
+
+fn drain(fleet: &Fixture, deadline_ms: u64) {
+    let drain = DrainNode { node_id: NODE.to_owned(), deadline_ms, ..DrainNode::default() };
+    fleet.world.accept(Kind::DrainNode(drain));
+}
+
+/// Runs the drainer once, and returns the kinds of its calls to the webhook.
+async fn poll(fleet: &mut Fixture) -> Vec<String> {
+    fleet.world.reconcile(&mut fleet.world.drainer());
+    fleet.run(1).await;
+    let calls = fleet.world.workloads.take_calls();
+    calls.iter().map(|call| call.split(' ').next().unwrap().to_owned()).collect()
+}
+
+async fn report_drained(fleet: &mut Fixture) {
+    fleet.world.workloads.answer_statuses([status(true)]);
+    assert_eq!(poll(fleet).await, ["status"]);
+}
+
+async fn fleet_with_accepted_drain() -> Fixture {
+    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let mut fleet = Fixture::with(|pool| pool.notifier = Some(webhook)).await;
+    drain(&fleet, 0);
+    assert_eq!(poll(&mut fleet).await, ["drain"]);
+    fleet
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn repeated_drain_of_a_drained_node_polls_the_webhook_again() {
+    let mut fleet = fleet_with_accepted_drain().await;
+    report_drained(&mut fleet).await;
+    drain(&fleet, fleet.world.now_ms() + 60_000);
+    assert_eq!(poll(&mut fleet).await, ["status"]);
+    assert_eq!(fleet.world.node(NODE).administrative.to_string(), "draining");
+    assert_eq!(fleet.world.events("node-draining").len(), 2);
+    report_drained(&mut fleet).await;
+    assert_eq!(fleet.world.node(NODE).administrative.to_string(), "drained");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_waits_for_a_job_that_started_on_a_drained_node() {
+    let mut fleet = fleet_with_accepted_drain().await;
+    report_drained(&mut fleet).await;
+    fleet.scale(4);
+    fleet.run(1).await;
+    assert_eq!(poll(&mut fleet).await, ["status"]);
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
+    report_drained(&mut fleet).await;
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn repair_waits_for_a_job_that_started_on_a_drained_node() {
+    let mut fleet = fleet_with_accepted_drain().await;
+    report_drained(&mut fleet).await;
+    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
+    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+    fleet.run(1).await;
+    assert_eq!(poll(&mut fleet).await, ["status"]);
+    assert_eq!(fleet.command(NODE), None);
+    report_drained(&mut fleet).await;
+    assert!(fleet.command(NODE).is_some());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn restore_keeps_neither_the_result_nor_the_deadline_of_an_operators_drain() {
+    for has_finished in [false, true] {
+        let mut fleet = fleet_with_accepted_drain().await;
+        drain(&fleet, fleet.world.now_ms() + 60_000);
+        if has_finished {
+            report_drained(&mut fleet).await;
+        }
+        let restore = BeginAdoption { machine_tag: "old".to_owned(), ..Default::default() };
+        fleet.world.accept(Kind::BeginAdoption(restore));
+        fleet.run(120).await;
+        assert_eq!(fleet.status(NODE), NodeStatus::Cordoned);
+        fleet.world.accept(Kind::EndAdoption(EndAdoption {}));
+        fleet.scale(4);
+        fleet.run(1).await;
+        assert_eq!(poll(&mut fleet).await, ["drain"]);
+        assert_eq!(fleet.deadline(NODE), None);
+        assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
+    }
+}
