@@ -11,7 +11,7 @@ use crate::{
 const HOUR_MS: u64 = 3_600_000;
 
 impl FleetState {
-    fn domain_trips(&self) -> impl Iterator<Item = &BreakerTrip> {
+    pub(crate) fn domain_trips(&self) -> impl Iterator<Item = &BreakerTrip> {
         let trips = self.breakers.values().filter_map(|breaker| breaker.opening.as_ref());
         trips.filter(|trip| !trip.unreachable.is_empty())
     }

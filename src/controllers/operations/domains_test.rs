@@ -169,3 +169,18 @@ async fn spare_nodes_are_rebalanced_so_that_each_nvlink_domain_has_one() {
     assert_eq!(fleet.world.events("spare-activated").len(), 3);
     assert_eq!(fleet.world.fleet().operations().count(), 0);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn rollout_counts_each_node_of_an_unreachable_rack_once_and_continues_when_it_recovers() {
+    let mut fleet = racks(4, 16, |_| {}).await;
+    fleet.silent.extend((5..=8).map(|number| format!("m-i{number}")));
+    fleet.pass(300).await;
+    fleet.cordon("m-i5", 0);
+    fleet.start(super::rollouts_test::request("reboot", 2)).await.unwrap();
+    assert_eq!(fleet.rollout().unavailable, Some(4));
+    assert_eq!(fleet.world.fleet().operations().count(), 0);
+    fleet.silent.clear();
+    fleet.pass(120).await;
+    assert_eq!(fleet.rollout().unavailable, Some(2));
+    assert_eq!(fleet.world.fleet().operations().count(), 1);
+}

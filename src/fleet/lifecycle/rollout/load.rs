@@ -105,6 +105,19 @@ impl FleetState {
                 counted_missing += usize::from(self.is_leaving(node));
             }
         }
+        // The nodes of an unreachable rack stay active, because its breaker is open.
+        let silent = self.domain_trips().flat_map(|trip| &trip.unreachable);
+        for node in silent.filter_map(|id| self.node(id.as_str())) {
+            let is_active =
+                !node.is_gone() && node.spare_since.is_none() && !node.is_out_of_service();
+            if is_active
+                && node.pool.as_ref() == pool
+                && counts(&node.id)
+                && counted.insert(&node.id)
+            {
+                load.others.push(node.id.clone());
+            }
+        }
         if let Some(pool) = pool.and_then(|name| self.pool(name.as_str())) {
             let running = self.pool_counts(pool.name.as_str()).running.saturating_sub(paired);
             // A scale-up that the providers have no capacity for does not block a rollout.
