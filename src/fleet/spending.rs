@@ -82,6 +82,13 @@ impl FleetState {
         let running = running.map(|(_, nano_dollars)| nano_dollars);
         dollars(ended.chain(running).fold(0, u64::saturating_add))
     }
+
+    /// Returns whether a pool has spent a cost budget that stops its growth.
+    pub fn is_held_by_cost(&self, pool: &str, now: LogTime) -> bool {
+        let budget = self.pool_spec(pool).and_then(|spec| spec.budget.as_ref());
+        budget
+            .is_some_and(|one| one.hold && self.spent_this_month(pool, now) >= one.dollars_a_month)
+    }
 }
 
 /// Returns whether the instance is presumed to be billed.

@@ -201,3 +201,19 @@ async fn failure_of_a_preflight_check_that_is_no_longer_configured_quarantines_n
     assert_eq!(&*instance.status_message, "the preflight check failed: exit status 1");
     assert!(fleet.quarantined().is_empty());
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn growth_that_the_cost_budget_forbids_neither_uses_nor_raises_the_disruption_budget() {
+    let mut fleet = Fixture::with(|pool| pool.replace_per_hour_percent = 100).await;
+    fleet.scale(10);
+    fleet.run(7_200).await;
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    assert_eq!(fleet.progress(NODE), "fault drain waiting");
+    let budget =
+        navarch_proto::fleet::Budget { dollars_a_month: 10.0, at_percent: Vec::new(), hold: true };
+    fleet.configure(|spec| spec.pools[0].budget = Some(budget));
+    fleet.run(600).await;
+    assert_eq!(fleet.progress(NODE), "fault drain running");
+    fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
+    assert!(fleet.info("m-i2").message.contains("too many machines are unavailable"));
+}

@@ -5,11 +5,7 @@ use navarch_scaling::LaunchHold;
 /// If the pool's cost budget is spent and blocks growth, returns how many replacement launches are
 /// still allowed and the reason why other launches are on hold.
 pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<(u32, LaunchHold)> {
-    let budget = spec.budget.as_ref().filter(|budget| budget.hold)?;
-    let spent = fleet.spent_this_month(&spec.name, now);
-    if spent < budget.dollars_a_month {
-        return None;
-    }
+    let budget = spec.budget.as_ref().filter(|_| fleet.is_held_by_cost(&spec.name, now))?;
     let pool = fleet.pool(&spec.name)?;
     let size = fleet.pool_counts(&spec.name).size();
     let lost = pool.grown_to.min(fleet.wanted_size(pool)).saturating_sub(size);

@@ -32,7 +32,10 @@ pub(super) struct Usage {
 
 impl Usage {
     pub(super) fn of(fleet: &FleetState, pool: &Pool, now: LogTime) -> Self {
-        let (name, target) = (pool.name.as_str(), fleet.wanted_size(pool));
+        let (name, wanted) = (pool.name.as_str(), fleet.wanted_size(pool));
+        // Machines that the cost budget forbids would otherwise block repairs until the month ends.
+        let is_held = pool.grown_to < wanted && fleet.is_held_by_cost(name, now);
+        let target = if is_held { pool.grown_to } else { wanted };
         let (spec, counts) = (fleet.pool_spec(name), fleet.pool_counts(name));
         let is_member =
             |node: &Node| node.pool.as_ref() == Some(&pool.name) && !fleet.is_leaving(node);
@@ -62,7 +65,7 @@ impl Usage {
             lost_at_once: at_once.saturating_sub(out),
             per_hour: per_hour.saturating_sub(replaced),
             planned: planned().count(),
-            surplus: i64::from(counts.size()) - i64::from(target),
+            surplus: i64::from(counts.size()) - i64::from(wanted),
             faulty: 0,
             nodes: counts.running as usize + standalone,
         };
