@@ -121,8 +121,8 @@ async fn cancel(id: String, reason: String, invocation: &mut Invocation) -> Resu
             format!("operation {id} is canceled, and its rollout skips node {node_id}: {message}")
         }
         "scale-down" => format!(
-            "operation {id} is canceled, and node {node_id} is in maintenance: {message}; the pool \
-             is still above its target, so it removes another machine if it can; `navarch pool \
+            "operation {id} is canceled, and node {node_id} is in maintenance: {message}; if the \
+             pool is still above its target, it removes another machine if it can; `navarch pool \
              scale` raises the target"
         ),
         _ => format!(

@@ -158,7 +158,7 @@ fn canceled(operation: &api::OperationInfo) -> String {
             &format!(", but its {step} step has started, and can still end jobs on the node")
         }
         "preflight" => ", so the node skips its preflight check",
-        "scale-down" => ", but the pool is still above its target, so a node may be drained again",
+        "scale-down" => ", but a node may be drained again if the pool is still above its target",
         "orphan" => ", but the machine is still an orphan, so it may be drained again",
         _ => "",
     };

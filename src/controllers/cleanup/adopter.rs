@@ -162,7 +162,7 @@ impl Controller for Adopter {
                     continue;
                 }
             };
-            seen += machines.len();
+            seen += machines.iter().filter(|machine| machine.state.is_live()).count();
             for machine in &machines {
                 match step(&fleet, &provider, machine) {
                     Step::Nothing => {}
@@ -176,7 +176,7 @@ impl Controller for Adopter {
                 }
             }
         }
-        report.summary = format!("{seen} machines have this cluster's label");
+        report.summary = format!("{seen} live machines have this cluster's label");
         report
     }
 }

@@ -54,6 +54,7 @@ async fn only_live_machines_without_an_instance_record_are_imported_after_a_rest
     world.cloud().list_from_now(listed());
     let report = world.reconcile(&mut adopter);
     assert_eq!((report.steps, report.failed), (2, 0), "{report:?}");
+    assert_eq!(report.summary, "4 live machines have this cluster's label");
     let state = |id: &str| world.fleet().instance(id).map(|one| one.state);
     assert_eq!(state("i2"), Some(InstanceState::Terminating));
     assert_eq!(state("i3"), Some(InstanceState::PendingRegistration));
