@@ -1,7 +1,7 @@
 name: cloud
 about: The cloud API fails in each way in turn, then becomes unreachable. No instance may be launched twice, leaked, or wrongly terminated.
 for: 179s
-# A scale-down takes 1 to 3 s. If the target rises sooner, the pool keeps its machines, and a fault can see no launch.
+# If the target rises before a scale-down finishes, the pool keeps its machines, and a fault can see no launch.
 machines: {least: 2, most: 6, change_every: 4s}
 steps:
   - {at: 8s, fault: cloud-success-then-timeout, for: 9s}
