@@ -1,4 +1,4 @@
-//! Tests that an earlier drain does not end a job that a webhook would report now.
+//! Tests that a webhook is polled again when a new drain follows a finished or restored one.
 
 use navarch_fleet::InstanceState;
 use navarch_proto::{
@@ -12,6 +12,12 @@ use crate::testing::workloads::status;
 fn drain(fleet: &Fixture, deadline_ms: u64) {
     let drain = DrainNode { node_id: NODE.to_owned(), deadline_ms, ..DrainNode::default() };
     fleet.world.accept(Kind::DrainNode(drain));
+}
+
+async fn repair(fleet: &mut Fixture) {
+    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
+    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+    fleet.run(1).await;
 }
 
 /// Runs the drainer once, and returns the kinds of its calls to the webhook.
@@ -63,9 +69,7 @@ async fn scale_down_waits_for_a_job_that_started_on_a_drained_node() {
 async fn repair_waits_for_a_job_that_started_on_a_drained_node() {
     let mut fleet = fleet_with_accepted_drain().await;
     report_drained(&mut fleet).await;
-    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
-    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
-    fleet.run(1).await;
+    repair(&mut fleet).await;
     assert_eq!(poll(&mut fleet).await, ["status"]);
     assert_eq!(fleet.command(NODE), None);
     report_drained(&mut fleet).await;
@@ -91,4 +95,14 @@ async fn restore_keeps_neither_the_result_nor_the_deadline_of_an_operators_drain
         assert_eq!(fleet.deadline(NODE), None);
         assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
     }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn webhook_cannot_refuse_a_drain_that_a_repair_has_completed() {
+    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let mut fleet = Fixture::with(|pool| pool.notifier = Some(webhook)).await;
+    repair(&mut fleet).await;
+    fleet.finish_drain(NODE).await;
+    drain(&fleet, 0);
+    assert_eq!(poll(&mut fleet).await, ["status"]);
 }

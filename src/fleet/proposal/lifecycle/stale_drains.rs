@@ -4,22 +4,24 @@
 use super::{Note, edit, settle_from};
 use crate::{
     event::{Context, EventKind},
+    lifecycle::Step,
     model::{Drain, Node, SchedulingState},
     proposal::shared,
     state::FleetState,
 };
 
-/// Reopens a finished drain, so that the webhook is polled again, and returns whether it did. An
-/// accepted drain is not requested again, because a refusal would return the node to service.
+/// Reopens a finished drain, to poll the webhook again, and returns whether it did. If the
+/// drain was accepted or an operation is past it, it is not resent: a refusal would withdraw it.
 pub(super) fn reopen(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
     reason: &str,
 ) -> bool {
-    let SchedulingState::Draining(drain) = node.administrative else { return false };
+    let SchedulingState::Draining(mut drain) = node.administrative else { return false };
     let reopens = drain.drained && state.has_webhook(node) && !state.is_leaving(node);
     if reopens {
+        drain.accepted |= node.operation().is_some_and(|one| one.has_done(Step::Drain));
         let next = SchedulingState::Draining(Drain { drained: false, ..drain });
         shared::set_administrative(state, context, node, next, reason, EventKind::NodeDraining);
     }
