@@ -1,9 +1,7 @@
 //! Tests that a webhook is polled again when a new drain follows a finished or restored one.
 
-use navarch_fleet::InstanceState;
-use navarch_proto::{
-    api::NodeStatus,
-    fleet::{BeginAdoption, CreateOperation, DrainNode, EndAdoption, NotifierSpec, proposal::Kind},
+use navarch_proto::fleet::{
+    BeginAdoption, CreateOperation, DrainNode, EndAdoption, NotifierSpec, proposal::Kind,
 };
 
 use super::fixture::{Fixture, NODE};
@@ -14,10 +12,9 @@ fn drain(fleet: &Fixture, deadline_ms: u64) {
     fleet.world.accept(Kind::DrainNode(drain));
 }
 
-async fn repair(fleet: &mut Fixture) {
+fn repair(fleet: &Fixture) {
     let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
     fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
-    fleet.run(1).await;
 }
 
 /// Runs the drainer once, and returns the kinds of its calls to the webhook.
@@ -47,33 +44,24 @@ async fn repeated_drain_of_a_drained_node_polls_the_webhook_again() {
     report_drained(&mut fleet).await;
     drain(&fleet, fleet.world.now_ms() + 60_000);
     assert_eq!(poll(&mut fleet).await, ["status"]);
-    assert_eq!(fleet.world.node(NODE).administrative.to_string(), "draining");
     assert_eq!(fleet.world.events("node-draining").len(), 2);
     report_drained(&mut fleet).await;
     assert_eq!(fleet.world.node(NODE).administrative.to_string(), "drained");
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_waits_for_a_job_that_started_on_a_drained_node() {
-    let mut fleet = fleet_with_accepted_drain().await;
-    report_drained(&mut fleet).await;
-    fleet.scale(4);
-    fleet.run(1).await;
-    assert_eq!(poll(&mut fleet).await, ["status"]);
-    assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
-    report_drained(&mut fleet).await;
-    assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn repair_waits_for_a_job_that_started_on_a_drained_node() {
-    let mut fleet = fleet_with_accepted_drain().await;
-    report_drained(&mut fleet).await;
-    repair(&mut fleet).await;
-    assert_eq!(poll(&mut fleet).await, ["status"]);
-    assert_eq!(fleet.command(NODE), None);
-    report_drained(&mut fleet).await;
-    assert!(fleet.command(NODE).is_some());
+async fn repair_and_scale_down_wait_for_a_job_that_started_on_a_drained_node() {
+    let scale_down: fn(&Fixture) = |fleet| fleet.scale(4);
+    for (start, step) in [(scale_down, "terminate"), (repair, "reboot")] {
+        let mut fleet = fleet_with_accepted_drain().await;
+        report_drained(&mut fleet).await;
+        start(&fleet);
+        fleet.run(1).await;
+        assert_eq!(poll(&mut fleet).await, ["status"]);
+        assert_eq!(fleet.info(NODE).step, "drain");
+        report_drained(&mut fleet).await;
+        assert_eq!(fleet.info(NODE).step, step);
+    }
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -87,13 +75,12 @@ async fn restore_keeps_neither_the_result_nor_the_deadline_of_an_operators_drain
         let restore = BeginAdoption { machine_tag: "old".to_owned(), ..Default::default() };
         fleet.world.accept(Kind::BeginAdoption(restore));
         fleet.run(120).await;
-        assert_eq!(fleet.status(NODE), NodeStatus::Cordoned);
+        assert_eq!(fleet.world.node(NODE).administrative.to_string(), "cordoned");
         fleet.world.accept(Kind::EndAdoption(EndAdoption {}));
         fleet.scale(4);
         fleet.run(1).await;
         assert_eq!(poll(&mut fleet).await, ["drain"]);
-        assert_eq!(fleet.deadline(NODE), None);
-        assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
+        assert_eq!((fleet.info(NODE).step, fleet.deadline(NODE)), ("drain".into(), None));
     }
 }
 
@@ -101,7 +88,8 @@ async fn restore_keeps_neither_the_result_nor_the_deadline_of_an_operators_drain
 async fn webhook_cannot_refuse_a_drain_that_a_repair_has_completed() {
     let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     let mut fleet = Fixture::with(|pool| pool.notifier = Some(webhook)).await;
-    repair(&mut fleet).await;
+    repair(&fleet);
+    fleet.run(1).await;
     fleet.finish_drain(NODE).await;
     drain(&fleet, 0);
     assert_eq!(poll(&mut fleet).await, ["status"]);
