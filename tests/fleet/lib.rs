@@ -14,6 +14,7 @@ mod commands;
 mod config_history;
 mod details;
 mod entries;
+mod envelopes;
 mod fabric;
 mod failures;
 mod harness;
