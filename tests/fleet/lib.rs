@@ -36,6 +36,7 @@ mod pools;
 mod properties;
 mod registrations;
 mod released;
+mod repeated_drains;
 mod replacements;
 mod retention;
 mod retirement;

@@ -39,22 +39,13 @@ async fn fleet_with_accepted_drain() -> Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn repeated_drain_of_a_drained_node_polls_the_webhook_again() {
-    let mut fleet = fleet_with_accepted_drain().await;
-    report_drained(&mut fleet).await;
-    drain(&fleet, fleet.world.now_ms() + 60_000);
-    assert_eq!(poll(&mut fleet).await, ["status"]);
-    assert_eq!(fleet.world.events("node-draining").len(), 2);
-    report_drained(&mut fleet).await;
-    assert_eq!(fleet.world.node(NODE).administrative.to_string(), "drained");
-}
-
-#[tokio::test(flavor = "current_thread")]
 async fn repair_and_scale_down_wait_for_a_job_that_started_on_a_drained_node() {
     let scale_down: fn(&Fixture) = |fleet| fleet.scale(4);
     for (start, step) in [(scale_down, "terminate"), (repair, "reboot")] {
         let mut fleet = fleet_with_accepted_drain().await;
+        drain(&fleet, fleet.world.now_ms() + 60_000);
         report_drained(&mut fleet).await;
+        fleet.run(120).await;
         start(&fleet);
         fleet.run(1).await;
         assert_eq!(poll(&mut fleet).await, ["status"]);

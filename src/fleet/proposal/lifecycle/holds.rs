@@ -103,6 +103,7 @@ fn place(
     let keeps_draining = hold.drain.is_none()
         && node.operation().is_some_and(|one| one.drain.is_some() && one.cause <= Cause::Operator);
     let reopens = hold.drain.is_some() && stale_drains::reopen(state, context, node, &hold.reason);
+    let hold = OperatorHold { cordons: hold.cordons || reopens, ..hold };
     edit(state, node.id.as_str(), |lifecycle| lifecycle.hold = Some(hold));
     let kind = (!keeps_draining && !reopens).then_some(kind);
     settle_from(state, context, node, Note { kind, reason: String::new() });

@@ -24,6 +24,15 @@ pub(super) fn reopen(
         drain.accepted |= node.operation().is_some_and(|one| one.has_done(Step::Drain));
         let next = SchedulingState::Draining(Drain { drained: false, ..drain });
         shared::set_administrative(state, context, node, next, reason, EventKind::NodeDraining);
+        edit(state, node.id.as_str(), |lifecycle| {
+            let Some(hold) = &mut lifecycle.hold else { return };
+            // A refusal of the new drain must not end the maintenance.
+            hold.cordons = true;
+            // A deadline that has passed was meant for the jobs of the earlier drain.
+            if let Some(request) = &mut hold.drain {
+                request.deadline.take_if(|at| *at <= context.now);
+            }
+        });
     }
     reopens
 }

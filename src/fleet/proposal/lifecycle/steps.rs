@@ -15,7 +15,7 @@ use crate::{
     lifecycle::{
         Cause, Condition, ConditionSource, DrainRequest, Operation, Permit, Step, StepResult,
     },
-    model::{Instance, InstanceState, Node, SchedulingState},
+    model::{Instance, InstanceState, Node},
     outcome::Refusal,
     proposal::{
         commands, fail_instance, launch_failures, quarantined_gpus, shared, terminate_instance,
@@ -115,10 +115,7 @@ fn start(
             let deadline = drain.and_then(|drain| drain.deadline);
             let deadline = deadline.or(state.new_drain_deadline(node, operation, now));
             drain = Some(DrainRequest { deadline });
-            if matches!(node.administrative, SchedulingState::Draining(one) if !one.is_overdue(now))
-            {
-                stale_drains::reopen(state, context, node, &operation.reason);
-            }
+            stale_drains::reopen(state, context, node, &operation.reason);
         }
         Step::AwaitIdle
         | Step::Preflight
