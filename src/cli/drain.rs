@@ -200,7 +200,7 @@ impl DrainWatch {
                     "node {} is not drained after {waited:.1?}; the drain continues",
                     self.node
                 );
-                let help = format!("run `navarch drain {} --wait` to keep waiting", self.node);
+                let help = format!("run `navarch explain node {}` to see its progress", self.node);
                 return Err(Failure::new(FailureKind::TimedOut, message).help(help));
             }
             invocation.clock.sleep(POLL_INTERVAL).await;
