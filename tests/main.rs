@@ -21,4 +21,5 @@ mod sim;
 mod released_paths {
     include!("released/2570083/paths.rs");
     include!("released/0.2.0/paths.rs");
+    include!("released/0.3.0/paths.rs");
 }

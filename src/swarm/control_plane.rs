@@ -1,7 +1,10 @@
 use std::{
     io,
     pin::pin,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll, Waker},
     time::Duration,
 };
@@ -61,7 +64,11 @@ impl ControlPlane {
         let time = FakeClock::settling(START, 0);
         let clock = Clock::fake(Arc::clone(&time));
         let (machine, views) = FleetMachine::new();
-        let machine = SharedMachine(Arc::new(Mutex::new(machine)));
+        let machine = SharedMachine {
+            machine: Arc::new(Mutex::new(machine)),
+            entries: Arc::default(),
+            is_restored: Arc::default(),
+        };
         let group = LocalGroup::new(Box::new(machine.clone()), 1, clock.clone());
         group.elect(Some(ReplicaId(1)));
         let store = FleetStore::new(group.replica(ReplicaId(1)), views, clock.clone());
@@ -107,6 +114,11 @@ impl ControlPlane {
             })
             .collect();
         Ok(())
+    }
+
+    /// Returns the Raft log from its first entry up to the first restore of a snapshot.
+    pub(crate) fn take_entries(&self) -> Vec<Bytes> {
+        std::mem::take(&mut lock(&self.machine.entries))
     }
 
     pub(crate) fn raise_level(&self, level: u32) -> Result<(), SwarmError> {
@@ -221,22 +233,31 @@ fn finish<T>(time: &FakeClock, future: impl Future<Output = T>) -> T {
 
 /// A state machine into which a snapshot can be installed while a group uses it.
 #[derive(Clone)]
-struct SharedMachine(Arc<Mutex<FleetMachine>>);
+struct SharedMachine {
+    machine: Arc<Mutex<FleetMachine>>,
+    /// The applied log entries, up to the first restore of a snapshot.
+    entries: Arc<Mutex<Vec<Bytes>>>,
+    is_restored: Arc<AtomicBool>,
+}
 
 impl StateMachine for SharedMachine {
     fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault> {
-        lock(&self.0).apply(index, payload)
+        if !self.is_restored.load(Ordering::Relaxed) {
+            lock(&self.entries).push(Bytes::copy_from_slice(payload));
+        }
+        lock(&self.machine).apply(index, payload)
     }
 
     fn batch_applied(&mut self, last_index: u64) {
-        lock(&self.0).batch_applied(last_index);
+        lock(&self.machine).batch_applied(last_index);
     }
 
     fn image(&self) -> Box<dyn StateSnapshot> {
-        lock(&self.0).image()
+        lock(&self.machine).image()
     }
 
     fn install(&mut self, last_index: u64, reader: &mut dyn io::Read) -> Result<(), InstallError> {
-        lock(&self.0).install(last_index, reader)
+        self.is_restored.store(true, Ordering::Relaxed);
+        lock(&self.machine).install(last_index, reader)
     }
 }

@@ -1,3 +1,4 @@
+use bytes::Bytes;
 use navarch_health::HealthEvaluator;
 use navarch_proto::fleet::{ScalePool, proposal::Kind};
 
@@ -31,6 +32,8 @@ pub struct Outcome {
     pub log: Vec<String>,
     /// The combinations of safety check outcome and operation cause that the run reached.
     pub coverage: Coverage,
+    /// The Raft log from its first entry up to the first restore of a snapshot.
+    pub entries: Vec<Bytes>,
 }
 
 struct Run<'a> {
@@ -65,7 +68,7 @@ impl Swarm {
         }
         let raises_level = |event: &Event| event.action == Action::Command(Command::RaiseLevel);
         run.outcome.violation.take_if(|_| run.events.iter().any(raises_level));
-        Ok(run.outcome)
+        Ok(Outcome { entries: run.plane.take_entries(), ..run.outcome })
     }
 }
 

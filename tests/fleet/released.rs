@@ -1,5 +1,5 @@
 //! Compatibility tests against each release's log and event kinds, which
-//! `tests/fleet/examples/record_log.rs` recorded in `tests/released`.
+//! the examples `record_log` and `record_swarm` recorded in `tests/released`.
 
 #![allow(
     clippy::unwrap_used,
@@ -26,6 +26,41 @@ fn lines(bytes: Vec<u8>) -> Vec<String> {
     String::from_utf8(bytes).unwrap().lines().map(str::to_owned).collect()
 }
 
+/// Splits length-prefixed entries.
+fn entries(mut rest: &[u8]) -> Vec<&[u8]> {
+    let mut all = Vec::new();
+    while !rest.is_empty() {
+        let length = prost::decode_length_delimiter(&mut rest).unwrap();
+        all.push(rest.split_off(..length).unwrap());
+    }
+    all
+}
+
+#[test]
+fn logs_that_the_controllers_of_earlier_releases_wrote_replay_to_the_same_state() {
+    for (folder, logs) in files("swarm-logs.zst") {
+        let hashes = lines(fs::read(folder.join("swarm-hashes.txt")).unwrap());
+        let logs = zstd::decode_all(&*logs).unwrap();
+        let entries = entries(&logs);
+        let logs: Vec<_> =
+            entries.split(|entry| entry.is_empty()).filter(|log| !log.is_empty()).collect();
+        assert_eq!(logs.len(), hashes.len(), "{}: logs are missing", folder.display());
+        for (log, line) in logs.into_iter().zip(hashes) {
+            let (seed, hash) = line.split_once(' ').unwrap();
+            let mut state = FleetState::default();
+            for (index, entry) in (1..).zip(log) {
+                state.apply(index, entry).unwrap();
+            }
+            assert!(
+                blake3::Hash::from_bytes(state.hash()).to_string() == hash,
+                "{}: the log of seed {seed} leads to another state than in that release, so \
+                 replicas would diverge. Changed rules need a new feature level",
+                folder.display()
+            );
+        }
+    }
+}
+
 #[test]
 fn raft_logs_of_earlier_releases_replay_to_the_state_hashes_those_releases_recorded() {
     for (folder, log) in files("log.zst") {
@@ -37,12 +72,9 @@ fn raft_logs_of_earlier_releases_replay_to_the_state_hashes_those_releases_recor
             .collect();
         let release = folder.file_name().unwrap().display();
         let log = zstd::decode_all(&*log).unwrap();
-        let (mut state, mut rest, mut index) = (FleetState::default(), &*log, 0);
-        while !rest.is_empty() {
+        let (mut state, mut index) = (FleetState::default(), 0);
+        for entry in entries(&log) {
             index += 1;
-            let length = prost::decode_length_delimiter(&mut rest).unwrap();
-            let (entry, after) = rest.split_at(length);
-            rest = after;
             state.apply(index, entry).unwrap_or_else(|fault| panic!("{release}: {fault}"));
             if let Some(hash) = hashes.get(&index) {
                 let now = blake3::Hash::from_bytes(state.hash()).to_string();

@@ -212,8 +212,8 @@ def make(binary: Path, folder: Path) -> None:
     program = folder / "embedded/main.rs"
     program.write_text(program.read_text().replace("\nmod ", ALLOW_DEPRECATED + "\nmod ", 1))
     buf("build", ROOT / "proto", "--exclude-source-info", "--output", folder / "proto.binpb.gz")
-    record = ["cargo", "run", "--quiet", "--example", "record_log", "--"]
-    subprocess.run([*record, str(folder)], check=True, cwd=ROOT)
+    for recorder in ("record_log", "record_swarm"):
+        subprocess.run(["cargo", "run", "--quiet", "--example", recorder, "--", folder], check=True, cwd=ROOT)
 
 
 def main() -> None:
