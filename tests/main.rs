@@ -7,6 +7,7 @@ mod architecture;
 mod cli;
 mod cli_calls;
 mod embedded;
+mod file_limits;
 mod floods;
 mod fuzz_calls;
 mod glossary;

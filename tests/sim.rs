@@ -378,5 +378,5 @@ fn fault_trace_file_larger_than_16_mib_is_rejected() {
     let trace = fs::File::create(folder.path().join("fault_trace.json")).unwrap();
     trace.set_len((16 << 20) + 1).unwrap();
     let error = text(&navarch(&["sim", "validate", file.to_str().unwrap()]).stderr);
-    assert!(error.contains("fault_trace.json is larger than 16 MiB"), "{error}");
+    assert!(error.contains("fault_trace.json: the file is larger than 16 MiB"), "{error}");
 }

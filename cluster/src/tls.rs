@@ -10,12 +10,12 @@ mod dates;
 mod init;
 
 use std::{
-    fs, io,
+    io,
     path::PathBuf,
     sync::{Arc, PoisonError, RwLock},
 };
 
-use navarch_host::Stream;
+use navarch_host::{FileLimit, Stream};
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::WebPkiServerVerifier,
@@ -126,7 +126,9 @@ struct Pem {
 impl Pem {
     fn read(files: &TlsFiles) -> Result<Self, TlsError> {
         let read = |path: &PathBuf| {
-            fs::read(path).map_err(|source| TlsError::Read { path: path.clone(), source })
+            FileLimit::DEFAULT
+                .read(path)
+                .map_err(|source| TlsError::Read { path: path.clone(), source })
         };
         let (ca, certificate) = (read(&files.ca)?, read(&files.certificate)?);
         Ok(Self { ca, certificate, key: read(&files.key)? })

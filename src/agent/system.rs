@@ -1,9 +1,10 @@
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
     time::Duration,
 };
 
+use navarch_host::FileLimit;
 use tokio::net::UdpSocket;
 
 /// Reads the machine's names and resource usage from procfs.
@@ -28,13 +29,13 @@ struct CpuTimes {
 
 /// Returns the kernel's boot ID, which changes on every boot.
 pub(super) fn boot_id(proc_dir: &Path) -> io::Result<String> {
-    let text = fs::read_to_string(proc_dir.join("sys/kernel/random/boot_id"))?;
+    let text = FileLimit::DEFAULT.read_text(proc_dir.join("sys/kernel/random/boot_id"))?;
     Ok(text.trim().to_owned())
 }
 
 /// Returns the time since the machine booted (proc_uptime(5)).
 pub(super) fn uptime(proc_dir: &Path) -> Option<Duration> {
-    let text = fs::read_to_string(proc_dir.join("uptime")).ok()?;
+    let text = FileLimit::DEFAULT.read_text(proc_dir.join("uptime")).ok()?;
     Duration::try_from_secs_f64(text.split_ascii_whitespace().next()?.parse().ok()?).ok()
 }
 
@@ -68,7 +69,7 @@ impl System {
     }
 
     fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.proc_dir.join(name)).unwrap_or_default()
+        FileLimit::DEFAULT.read_text(self.proc_dir.join(name)).unwrap_or_default()
     }
 }
 
@@ -130,6 +131,8 @@ fn percent(part: u64, whole: u64) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use proptest::prelude::*;
     use rstest::rstest;
 

@@ -1,6 +1,7 @@
 use std::{fs, path::Path};
 
 use clap::Subcommand;
+use navarch_host::FileLimit;
 use serde_json::json;
 
 use super::{
@@ -73,7 +74,7 @@ fn list(file: &ContextFile, path: &Path, invocation: &mut Invocation) -> Result<
 /// Rewrites only the `current_context` line, which preserves the file's comments and key order.
 fn write_current(path: &Path, name: &str) -> Result<(), Failure> {
     let failed = |error| Failure::refused(format!("cannot update {}: {error}", path.display()));
-    let text = with_current(&fs::read_to_string(path).map_err(failed)?, name);
+    let text = with_current(&FileLimit::DEFAULT.read_text(path).map_err(failed)?, name);
     // The file is replaced atomically so that a failed write cannot destroy the user's settings.
     let new = path.with_extension("yaml.new");
     fs::write(&new, text).and_then(|()| fs::rename(&new, path)).map_err(failed)

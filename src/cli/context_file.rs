@@ -1,9 +1,10 @@
 use std::{
     collections::BTreeMap,
-    env, fs, io,
+    env, io,
     path::{Path, PathBuf},
 };
 
+use navarch_host::FileLimit;
 use serde::Deserialize;
 
 use super::{
@@ -43,7 +44,7 @@ impl ContextFile {
     }
 
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
-        let text = match fs::read_to_string(path) {
+        let text = match FileLimit::DEFAULT.read_text(path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             Err(error) => {

@@ -1,12 +1,11 @@
 use std::{
-    fs::File,
     io,
     path::{Path, PathBuf},
 };
 
 use clap::Args;
 use navarch_config::{Config, ExtraConfig};
-use navarch_host::read_at_most;
+use navarch_host::FileLimit;
 
 use super::failure::Failure;
 
@@ -45,27 +44,15 @@ impl FileArgument {
     }
 }
 
-/// Returns the name and the contents of a file of at most `mib` MiB. `-` is standard input.
-pub(crate) fn read_limited(
-    path: &Path,
-    mib: u64,
-    remedy: &str,
-) -> Result<(String, Vec<u8>), Failure> {
-    let name = if path == "-" { "stdin".to_owned() } else { path.display().to_string() };
-    match read_file_or_stdin(path, mib << 20) {
-        Ok(Some(bytes)) => Ok((name, bytes)),
-        Ok(None) => Err(Failure::usage(format!("{name} is larger than {mib} MiB; {remedy}"))),
-        Err(error) => Err(Failure::usage(format!("cannot read {name}: {error}"))),
-    }
-}
-
-/// Reads a file, or standard input for `-`. Returns `None` if it has more than `limit` bytes.
-pub(crate) fn read_file_or_stdin(path: &Path, limit: u64) -> io::Result<Option<Vec<u8>>> {
-    if path == "-" {
-        read_at_most(io::stdin(), limit)
+/// Returns the name and the contents of a file. `-` is standard input.
+pub(crate) fn read_limited(path: &Path, limit: FileLimit) -> Result<(String, Vec<u8>), Failure> {
+    let (name, read) = if path == "-" {
+        ("stdin".to_owned(), limit.read_from(io::stdin()))
     } else {
-        read_at_most(File::open(path)?, limit)
-    }
+        (path.display().to_string(), limit.read(path))
+    };
+    let bytes = read.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+    Ok((name, bytes))
 }
 
 #[cfg(test)]
@@ -77,7 +64,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         for (size, is_read) in [(1 << 20, true), ((1 << 20) + 1, false)] {
             file.as_file().set_len(size).unwrap();
-            assert_eq!(read_limited(file.path(), 1, "").is_ok(), is_read);
+            assert_eq!(read_limited(file.path(), FileLimit::mib(1, "")).is_ok(), is_read);
         }
     }
 }

@@ -1,11 +1,10 @@
 use std::{
-    fs::File,
-    io::Read as _,
     path::{Path, PathBuf},
     time::Duration,
 };
 
 use clap::Args;
+use navarch_host::FileLimit;
 use secrecy::SecretString;
 
 use super::{
@@ -24,9 +23,6 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Environment variable that contains the client token.
 const TOKEN_VARIABLE: &str = "NAVARCH_AUTH_TOKEN";
-
-/// Maximum number of bytes read from a token file.
-const MAX_TOKEN: u64 = 4_096;
 
 /// Flags accepted by every command.
 #[derive(Clone, Debug, Default, Args)]
@@ -125,9 +121,7 @@ impl Settings {
 
 /// Reads the token from the first line of a file.
 pub(crate) fn read_token(path: &Path) -> Result<String, Failure> {
-    let mut text = String::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_TOKEN).read_to_string(&mut text));
-    read.map_err(|error| {
+    let text = FileLimit::DEFAULT.read_text(path).map_err(|error| {
         Failure::usage(format!("the token file {} cannot be read: {error}", path.display()))
     })?;
     match text.trim_start_matches('\u{feff}').lines().next().map(str::trim) {

@@ -1,9 +1,9 @@
 use std::{
-    fs,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
+use navarch_host::FileLimit;
 use rustls::{
     ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -34,7 +34,7 @@ impl ClientTls {
         let file = options.ca_file.clone().or_else(system_ca_bundle);
         let file =
             file.ok_or_else(|| ClientError::NoAuthorities { endpoint: endpoint.to_owned() })?;
-        let pem = fs::read(&file).map_err(|error| ClientError::CaFile {
+        let pem = FileLimit::DEFAULT.read(&file).map_err(|error| ClientError::CaFile {
             path: file.clone(),
             problem: error.to_string(),
         })?;
@@ -48,7 +48,7 @@ impl ClientTls {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let (known, in_use) = &mut *current;
         if let Some(file) = self.file.as_ref().filter(|file| file.is_file())
-            && let Some(pem) = fs::read(file).ok().filter(|pem| pem != known)
+            && let Some(pem) = FileLimit::DEFAULT.read(file).ok().filter(|pem| pem != known)
         {
             match root_store(&pem, file).and_then(|roots| config(Some(roots))) {
                 Ok(config) => *in_use = config,

@@ -27,7 +27,7 @@ pub(super) fn merge(directory: &Path) -> Result<String, ConfigError> {
     let failed = |source| ConfigError::Read { path: directory.to_owned(), source };
     let (mut files, mut referenced, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     for path in list(directory).map_err(failed)? {
-        let text = load::read(&path, MAX_FILE)?;
+        let text = load::read_config(&path)?;
         let report = Report::new("", &text);
         let node = document::parse(&report, &text);
         bytes += text.len().max(node.as_ref().map_or(0, expanded_size)) as u64;
@@ -141,7 +141,7 @@ pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigE
     let problems = error.problems()?;
     let paths = list(path.parent().filter(|_| path.ends_with(MERGED))?).ok()?;
     paths.iter().find_map(|path| {
-        let text = load::read(path, MAX_FILE).ok()?;
+        let text = load::read_config(path).ok()?;
         let report = Report::new(&path.display().to_string(), &text);
         let root = document::parse(&report, &text)?;
         for problem in problems.iter() {

@@ -122,7 +122,8 @@ pub use document::{Node as DocumentNode, Value as DocumentValue, parse as parse_
 pub use drift::Amount;
 #[doc(hidden)]
 pub use load::{
-    ExtraConfig, load_text, load_whole, parse_fleet_with, read_block, read_policy, read_source,
+    ExtraConfig, load_text, load_whole, parse_fleet_with, read_block, read_config, read_policy,
+    read_source, read_text,
 };
 #[doc(hidden)]
 pub use navarch_proto::InstanceTypeNames;

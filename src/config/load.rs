@@ -1,12 +1,12 @@
 use std::{
     collections::BTreeMap,
-    fs::File,
-    io::{self, Read},
+    io,
     ops::Range,
     path::{Path, PathBuf},
 };
 
 use navarch_fleet::limits::{MAX_POOLS, MAX_PROVIDERS};
+use navarch_host::FileLimit;
 use navarch_proto::fleet::FleetSpec;
 
 use super::{
@@ -84,19 +84,20 @@ pub struct ExtraConfig {
 
 /// Reads and validates a configuration like `load`, and also returns the settings in `ExtraConfig`.
 pub fn load_whole(path: &Path) -> Result<(Config, ExtraConfig), ConfigError> {
-    load_text(&read(path, MAX_FILE)?, path)
+    load_text(&read_config(path)?, path)
 }
 
 /// Reads a configuration's text from a file, from the files of a directory, or from standard input
 /// if `path` is `-`. Also returns the path for [`load_text`].
 pub fn read_source(path: &Path) -> Result<(String, PathBuf), ConfigError> {
     if path == "-" {
-        return Ok((read_from(io::stdin(), path, MAX_FILE)?, path.to_owned()));
+        let text = read_with(path, MAX_FILE, |limit| limit.read_from(io::stdin()))?;
+        return Ok((text, path.to_owned()));
     }
     if path.is_dir() {
         return Ok((super::directory::merge(path)?, path.join(super::directory::MERGED)));
     }
-    Ok((read(path, MAX_FILE)?, path.to_owned()))
+    Ok((read_config(path)?, path.to_owned()))
 }
 
 /// Parses and validates configuration text that was already read from `path`. Returns the same
@@ -127,7 +128,7 @@ fn set_user_data(fleet: &mut FleetSpec, extra: &ExtraConfig) {
 
 /// Reads a health policy file without validating its contents.
 pub fn read_policy(path: &Path) -> Result<String, ConfigError> {
-    read(path, MAX_POLICY)
+    read_text(path, MAX_POLICY)
 }
 
 /// Parses and validates configuration text. `file_name` is used in messages and to resolve relative
@@ -305,26 +306,34 @@ pub(super) fn check_length(report: &Report, text: &str) -> Option<()> {
 }
 
 pub(super) fn read_file_text(path: &Path, limit: u64) -> Result<String, ConfigError> {
-    let text = read(path, limit)?;
+    let text = read_text(path, limit)?;
     Ok(text.strip_prefix('\u{feff}').map(ToOwned::to_owned).unwrap_or(text).replace("\r\n", "\n"))
 }
 
-pub(super) fn read(path: &Path, limit: u64) -> Result<String, ConfigError> {
-    let failed = |source| ConfigError::Read { path: path.to_owned(), source };
-    read_from(File::open(path).map_err(failed)?, path, limit)
+/// Reads a configuration file without validating its contents.
+pub fn read_config(path: &Path) -> Result<String, ConfigError> {
+    read_text(path, MAX_FILE)
 }
 
-fn read_from(file: impl Read, path: &Path, limit: u64) -> Result<String, ConfigError> {
-    let failed = |source| ConfigError::Read { path: path.to_owned(), source };
-    let mut bytes = Vec::new();
-    file.take(limit + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > limit {
-        return Err(ConfigError::TooLarge {
-            path: path.to_owned(),
-            bytes: bytes.len() as u64,
-            limit,
-        });
-    }
+/// Reads a UTF-8 file of at most `limit` bytes.
+pub fn read_text(path: &Path, limit: u64) -> Result<String, ConfigError> {
+    read_with(path, limit, |limit| limit.read(path))
+}
+
+fn read_with(
+    path: &Path,
+    limit: u64,
+    read: impl FnOnce(FileLimit) -> io::Result<Vec<u8>>,
+) -> Result<String, ConfigError> {
+    // `ConfigError::TooLarge` has its own remedy.
+    let bytes = read(FileLimit::bytes(limit, "")).map_err(|source| {
+        let path = path.to_owned();
+        if source.kind() == io::ErrorKind::FileTooLarge {
+            ConfigError::TooLarge { path, bytes: limit + 1, limit }
+        } else {
+            ConfigError::Read { path, source }
+        }
+    })?;
     String::from_utf8(bytes).map_err(|error| ConfigError::NotText {
         path: path.to_owned(),
         offset: error.utf8_error().valid_up_to(),

@@ -7,6 +7,7 @@
 //! | [`Spawner`] | starting tasks, threads and runtimes |
 //! | [`Network`] | listening and connecting |
 //! | [`Environment`] | reading environment variables, which may be secrets |
+//! | `FileLimit` | reading files that a user names, up to a size limit |
 //! | [`guarded`] | calling plugin code, which may panic or hang |
 //! | [`run_program`] | running subprocesses with time and output limits |
 //! | [`planted`] | deliberate bugs in test builds |
@@ -21,6 +22,7 @@ mod clock;
 mod deep_stack;
 mod environment;
 mod fake_clock;
+mod file_limit;
 mod guard;
 mod hex;
 mod instant;
@@ -48,7 +50,7 @@ pub use unvectored::Unvectored;
 
 #[doc(hidden)]
 pub use self::{
-    bounded_read::read_at_most, environment::TOKEN_VARIABLES, hex::hex,
+    bounded_read::read_at_most, environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex,
     open_files::raise_open_files,
 };
 

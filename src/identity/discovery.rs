@@ -3,7 +3,7 @@
 use std::{fmt::Display, sync::Arc, time::Duration};
 
 use navarch_config::is_protected_url;
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, FileLimit, Instant};
 use navarch_outbound::{Reply, TransportError, Trust, exchange_up_to, quote};
 use navarch_proto::fleet::Issuer;
 use reqwest::{Client, RequestBuilder};
@@ -75,10 +75,11 @@ fn trust(issuer: &Issuer) -> Result<Trust, String> {
     if issuer.ca_file.is_empty() {
         return Ok(if issuer.url.starts_with("http:") { Trust::Plaintext } else { Trust::System });
     }
-    let certificates = CertificateDer::pem_file_iter(&issuer.ca_file)
+    let pem = FileLimit::DEFAULT
+        .read(&issuer.ca_file)
         .map_err(|error| format!("cannot read ca_file: {error}"))?;
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates.flatten());
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
     if roots.is_empty() {
         Err("ca_file has no PEM certificate".to_owned())
     } else {

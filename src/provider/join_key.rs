@@ -5,13 +5,14 @@
 //! placeholder, so the log contains no secret and every leader sends the same bytes.
 
 use std::{
-    fs::{self, OpenOptions},
+    fs::OpenOptions,
     io::{self, Write as _},
     os::unix::fs::OpenOptionsExt as _,
     path::Path,
 };
 
 use bytes::Bytes;
+use navarch_host::FileLimit;
 use subtle::ConstantTimeEq as _;
 
 /// The prefix of the credentials with which newly launched machines register.
@@ -34,7 +35,7 @@ impl JoinKey {
     ///
     /// Fails if the file is unreadable or empty, or if a line is not a valid key.
     pub fn load(path: &Path) -> io::Result<Self> {
-        let text = fs::read_to_string(path)?;
+        let text = FileLimit::DEFAULT.read_text(path)?;
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let keys = lines.map(|line| blake3::Hash::from_hex(line).map(|key| *key.as_bytes()));
         let keys: Vec<_> = keys.collect::<Result<_, _>>().map_err(|_| {
@@ -110,7 +111,7 @@ fn split(body: &Bytes) -> Option<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
+    use std::{fs, os::unix::fs::PermissionsExt as _};
 
     use serde_json::{Value, json};
 

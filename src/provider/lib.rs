@@ -20,7 +20,6 @@
 //! | `docker`, `kubernetes` | Containers and Pods, with shared code in `container.rs` |
 //! | `kind.rs` | Maps the configured provider types to the catalogue |
 //! | `cloud.rs`, `call_kind.rs` | The shared HTTP client: bounded time and size, no redirects |
-//! | `credentials_file.rs` | Reads the credentials file of a cloud, up to a size limit |
 //! | `user_data` | The script that new machines run on first boot |
 //! | `join_key` | The credential with which a new machine registers |
 //! | `call_counts`, `timestamp` | Counts of provider calls, and the time formats of cloud APIs |
@@ -51,7 +50,6 @@ mod capacity;
 mod cloud;
 mod container;
 mod contract;
-mod credentials_file;
 mod custom;
 mod docker;
 #[doc(hidden)]

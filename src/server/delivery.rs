@@ -1,10 +1,11 @@
 //! The server addresses, CA and join key that new instances need to join this group.
 
-use std::{fs, sync::Arc};
+use std::sync::Arc;
 
 use navarch_cluster::Replica;
 use navarch_config::ReplicaConfig;
 use navarch_controllers::AgentDelivery;
+use navarch_host::FileLimit;
 use navarch_provider::{join_key::JoinKey, user_data::GroupAddress};
 use x509_parser::pem::Pem;
 
@@ -57,8 +58,8 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
 /// certificate.
 fn private_ca(replica: &ReplicaConfig) -> Option<String> {
     let (public, peers) = replica.public_tls.as_ref().zip(replica.tls.as_ref())?;
-    let ca = fs::read_to_string(&peers.ca).ok()?;
-    is_issued_by(&fs::read(&public.cert).ok()?, ca.as_bytes()).then_some(ca)
+    let ca = FileLimit::DEFAULT.read_text(&peers.ca).ok()?;
+    is_issued_by(&FileLimit::DEFAULT.read(&public.cert).ok()?, ca.as_bytes()).then_some(ca)
 }
 
 /// Returns whether a CA in `authorities` issued the first certificate of `chain`. The file holds

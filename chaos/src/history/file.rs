@@ -1,11 +1,15 @@
 use std::{
     fs::File,
-    io::{BufRead as _, BufReader, BufWriter, Write as _},
+    io::{BufReader, BufWriter, Write as _},
     path::Path,
 };
 
+use navarch_host::FileLimit;
+
 use super::Event;
 use crate::error::ChaosError;
+
+const LINE_LIMIT: FileLimit = FileLimit::mib(64, "check that the file is a history");
 
 /// Writes `events` to a file, one JSON object per line.
 ///
@@ -31,8 +35,14 @@ pub fn write(path: &Path, events: &[Event]) -> Result<(), ChaosError> {
 /// Fails if the file cannot be read or a line is not a valid event.
 pub fn read(path: &Path) -> Result<Vec<Event>, ChaosError> {
     let events = File::open(path).and_then(|file| {
-        let lines = BufReader::new(file).lines();
-        lines.map(|line| Ok(serde_json::from_str(&line?)?)).collect()
+        let (mut reader, mut events) = (BufReader::new(file), Vec::new());
+        loop {
+            let line = LINE_LIMIT.next_line(&mut reader)?;
+            if line.is_empty() {
+                return Ok(events);
+            }
+            events.push(serde_json::from_slice::<Event>(&line)?);
+        }
     });
     events.map_err(ChaosError::system(format!("read {}", path.display())))
 }

@@ -3,6 +3,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use navarch_host::FileLimit;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -79,7 +80,8 @@ impl RunRecord {
         for entry in entries {
             let path = entry.map_err(|source| failed(directory, source))?.path();
             if path.extension().is_some_and(|extension| extension == "json") {
-                let text = fs::read(&path).map_err(|source| failed(&path, source))?;
+                let text =
+                    FileLimit::DEFAULT.read(&path).map_err(|source| failed(&path, source))?;
                 let record: Self =
                     serde_json::from_slice(&text).map_err(|error| failed(&path, error.into()))?;
                 records.push(record);

@@ -1,5 +1,6 @@
-use std::{fs, path::Path};
+use std::path::Path;
 
+use navarch_host::FileLimit;
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
 
@@ -7,6 +8,9 @@ use crate::record::RunRecord;
 
 /// Number of hex digits kept from a binary's hash.
 const DIGITS: usize = 12;
+/// The limit for a binary, which may contain debug information.
+pub(super) const BINARY_LIMIT: FileLimit =
+    FileLimit::mib(2_048, "check that it is a navarch binary");
 
 /// Identifies the build that a run tested.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +45,7 @@ impl Build {
 }
 
 fn hash_of(program: &Path) -> String {
-    let bytes = fs::read(program).unwrap_or_default();
+    let bytes = BINARY_LIMIT.read(program).unwrap_or_default();
     if bytes.is_empty() {
         return String::new();
     }
@@ -57,7 +61,7 @@ mod tests {
     fn build_hash_is_a_prefix_of_the_sha256_of_the_executable() {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert_eq!(hash_of(file.path()), "");
-        fs::write(file.path(), "abc").unwrap();
+        std::fs::write(file.path(), "abc").unwrap();
         // The expected value is the first test vector in FIPS 180-4.
         assert_eq!(hash_of(file.path()), "ba7816bf8f01");
         assert_eq!(hash_of(Path::new("/nowhere/at/all")), "");

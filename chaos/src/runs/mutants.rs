@@ -1,5 +1,4 @@
 use std::{
-    fs,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -8,7 +7,10 @@ use clap::Args;
 use navarch_host::planted::VARIABLE;
 use serde::Serialize;
 
-use super::{Build, ClocksOptions, KillsOptions, Victims, clocks, kills, progress, sim::hunt};
+use super::{
+    Build, ClocksOptions, KillsOptions, Victims, build::BINARY_LIMIT, clocks, kills, progress,
+    sim::hunt,
+};
 use crate::{
     error::ChaosError,
     host::Host,
@@ -113,7 +115,8 @@ pub async fn mutants(
 /// Checks that the binary was built with the `planted-bugs` feature. Without it, every deliberate
 /// bug would be reported as undetected.
 fn check_program(program: &Path) -> Result<(), ChaosError> {
-    let read = fs::read(program).map_err(ChaosError::system("read the binary"))?;
+    let read = BINARY_LIMIT.read(program);
+    let read = read.map_err(ChaosError::system(format!("read {}", program.display())))?;
     if read.windows(VARIABLE.len()).any(|bytes| bytes == VARIABLE.as_bytes()) {
         return Ok(());
     }

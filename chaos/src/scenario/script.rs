@@ -1,6 +1,7 @@
-use std::{fs, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
 use navarch_config::parse_duration;
+use navarch_host::FileLimit;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use crate::{error::ChaosError, faults::catalog, invariants};
@@ -104,7 +105,9 @@ impl Scenario {
     /// Fails if the file is unreadable or invalid. The error names the key, its value and the fix.
     pub fn read(path: &Path) -> Result<Self, ChaosError> {
         let name = path.display().to_string();
-        let text = fs::read_to_string(path).map_err(ChaosError::system(format!("read {name}")))?;
+        let text = FileLimit::DEFAULT
+            .read_text(path)
+            .map_err(ChaosError::system(format!("read {name}")))?;
         Self::parse(&text).map_err(|problem| ChaosError::Scenario { file: name, problem })
     }
 
@@ -234,7 +237,7 @@ steps:
     fn bundled_scenarios_are_valid_and_cover_every_fault() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
         let mut faults = std::collections::BTreeSet::new();
-        for entry in fs::read_dir(folder).unwrap() {
+        for entry in std::fs::read_dir(folder).unwrap() {
             let scenario = Scenario::read(&entry.unwrap().path()).unwrap();
             faults.extend(scenario.steps.iter().map(|step| step.fault.clone()));
             faults.extend(scenario.random.iter().flat_map(|draws| draws.faults.clone()));

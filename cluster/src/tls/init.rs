@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_host::Clock;
+use navarch_host::{Clock, FileLimit};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
@@ -134,7 +134,9 @@ fn load_or_create_ca(dir: &Path) -> Result<(Issuer<'static, KeyPair>, bool), Tls
     let (certificate_path, key_path) = (dir.join("ca.pem"), dir.join("ca-key.pem"));
     let params = ca_params();
     if certificate_path.exists() {
-        let pem = fs::read_to_string(&key_path).map_err(|source| file_error(&key_path, source))?;
+        let pem = FileLimit::DEFAULT
+            .read_text(&key_path)
+            .map_err(|source| file_error(&key_path, source))?;
         let key = KeyPair::from_pem(&pem).map_err(|error| TlsInitError::BadAuthorityKey {
             path: key_path.clone(),
             reason: error.to_string(),

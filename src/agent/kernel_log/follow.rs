@@ -1,5 +1,4 @@
 use std::{
-    fs,
     path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
@@ -8,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_host::{Clock, Spawner};
+use navarch_host::{Clock, FileLimit, Spawner};
 use navarch_proto::{
     api::{HealthEvent, HealthEventType, HealthWatchSystem},
     timestamp::from_unix_ms,
@@ -248,7 +247,7 @@ impl Follower {
     fn wall_ms(&self, line: &Line) -> u64 {
         let now_ms = self.clock.wall_ms();
         let earliest_ms = self.caught_up_ms.unwrap_or(0).min(now_ms);
-        let uptime = fs::read_to_string(self.proc_dir.join("uptime")).unwrap_or_default();
+        let uptime = FileLimit::DEFAULT.read_text(self.proc_dir.join("uptime")).unwrap_or_default();
         let uptime_s: Option<f64> =
             uptime.split_whitespace().next().and_then(|text| text.parse().ok());
         let (Some(at_us), Some(uptime_s)) = (line.at_us, uptime_s) else {
@@ -277,7 +276,11 @@ fn id_of(position: &Position) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::{fs::OpenOptions, io::Write as _, path::Path};
+    use std::{
+        fs::{self, OpenOptions},
+        io::Write as _,
+        path::Path,
+    };
 
     use navarch_host::SystemSpawner;
     use navarch_proto::api::GpuInfo;

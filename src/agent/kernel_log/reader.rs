@@ -132,7 +132,14 @@ impl Reader {
                 Err(error) => return Err(error),
             };
             let line = Line::read(&String::from_utf8_lossy(&buffer[..count]));
-            let Some(sequence) = line.sequence else { continue };
+            let Some(sequence) = line.sequence else {
+                // An endless device, such as /dev/zero, fills the buffer on every read.
+                if count == MAX_RECORD {
+                    let message = "the device does not return kernel log records; check --kmsg";
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+                }
+                continue;
+            };
             if sequence < self.position.next {
                 continue;
             }

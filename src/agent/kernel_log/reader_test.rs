@@ -23,6 +23,12 @@ fn open(path: &Path, known: Option<&Position>) -> Reader {
 }
 
 #[test]
+fn endless_device_is_refused_as_a_kernel_log() {
+    let error = Reader::open(Path::new("/dev/zero"), Path::new("/proc"), None).unwrap_err();
+    assert!(error.to_string().contains("check --kmsg"), "{error}");
+}
+
+#[test]
 fn kernel_log_reader_resumes_from_saved_position() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("kmsg");

@@ -3,7 +3,6 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -11,6 +10,7 @@ use std::{
 
 use navarch_cluster::Replica;
 use navarch_fleet::{FleetState, LogTime};
+use navarch_host::FileLimit;
 use x509_parser::pem::Pem;
 
 /// How long before a token expires `navarch status` starts to warn.
@@ -136,7 +136,7 @@ pub(crate) fn warnings(
 /// Returns a certificate's expiry time in seconds since the Unix epoch, or `None` if it is
 /// unreadable. The code that loads the certificate reports that error.
 fn expiry_of(path: &Path) -> Option<i64> {
-    let pem = fs::read(path).ok()?;
+    let pem = FileLimit::DEFAULT.read(path).ok()?;
     let certificate = Pem::iter_from_buffer(&pem).next()?.ok()?;
     let certificate = certificate.parse_x509().ok()?;
     Some(certificate.validity().not_after.timestamp())
@@ -193,7 +193,7 @@ mod tests {
         let mut params = CertificateParams::new(vec!["r1".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2031, 1, 21);
         let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        fs::write(&path, certificate.pem()).unwrap();
+        std::fs::write(&path, certificate.pem()).unwrap();
         let at = |date: &str| {
             let date: jiff::Timestamp = date.parse().unwrap();
             expiry_warning(&path, Duration::from_secs(date.as_second().unsigned_abs()))

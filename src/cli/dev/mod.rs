@@ -133,10 +133,10 @@ impl DevArguments {
         };
         // The user's file is validated first, so that errors point to it instead of a generated
         // file.
-        apply::warn(&apply::load(path)?);
+        let text = navarch_config::read_config(path).map_err(Failure::invalid_file)?;
+        let (config, _) = navarch_config::load_text(&text, path).map_err(Failure::invalid_file)?;
+        apply::warn(&config);
         let name = path.display().to_string();
-        let text = fs::read_to_string(path)
-            .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
         let yaml = Yaml::read(&text, &name).map_err(Failure::invalid_file)?;
         let path = absolute(path)
             .map_err(|error| Failure::usage(format!("cannot locate {name}: {error}")))?;

@@ -13,6 +13,7 @@ use navarch_client::{
     CallOptions, Client, ClientOptions, Rpc,
     rpc::{BeginSignIn, SignIn, SignOut, WhoAmI},
 };
+use navarch_host::FileLimit;
 use navarch_proto::api::{
     BeginSignInRequest, BeginSignInResponse, SignInRequest, SignInResponse, WhoAmIResponse,
 };
@@ -151,8 +152,8 @@ async fn device_sign_in(
 fn read_jwt(path: &Path) -> Result<String, Failure> {
     let failed = |why: String| Failure::usage(format!("--jwt-file {}: {why}", path.display()));
     let limit = navarch_identity::MAX_TOKEN_BYTES;
-    let bytes = crate::file_argument::read_file_or_stdin(path, limit as u64);
-    let bytes = bytes.map_err(|error| failed(error.to_string()))?.unwrap_or_default();
+    let file_limit = FileLimit::bytes(limit as u64, "check that it contains only an ID token");
+    let (_, bytes) = crate::file_argument::read_limited(path, file_limit)?;
     let text = String::from_utf8(bytes)
         .map_err(|_| failed("the file is not UTF-8 text; save it as UTF-8".to_owned()))?;
     let token: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();

@@ -1,8 +1,6 @@
-use std::fs;
-
 use navarch_fleet::{LogTime, NodeHistory};
 use navarch_health::{Policy, ReportContext};
-use navarch_host::Clock;
+use navarch_host::{Clock, FileLimit};
 use navarch_proto::api::{HealthEvent, ReportHealthRequest};
 use serde_json::Value;
 
@@ -13,8 +11,7 @@ use crate::{failure::Failure, output::read_message};
 const EVENT_SPACING_MS: u64 = 60_000;
 /// Time of the first event if it has no timestamp.
 const FIRST_MS: u64 = 1_700_000_000_000;
-/// Maximum size of an event file, in bytes.
-const MAX_FILE: u64 = 64 << 20;
+const FILE_LIMIT: FileLimit = FileLimit::mib(64, "use fewer events");
 /// Number of timed evaluations, which follow one warm-up evaluation.
 const ROUNDS: u32 = 100;
 
@@ -68,15 +65,9 @@ fn wrong(source: &str, error: &dyn std::fmt::Display) -> Failure {
 }
 
 fn read_file(file: &str) -> Result<String, Failure> {
-    let unreadable = |error: std::io::Error| Failure::usage(format!("cannot read {file}: {error}"));
-    let bytes = fs::metadata(file).map_err(unreadable)?.len();
-    if bytes > MAX_FILE {
-        return Err(Failure::usage(format!(
-            "{file} has {bytes} bytes, but an event file may have at most {MAX_FILE}: use fewer \
-             events"
-        )));
-    }
-    fs::read_to_string(file).map_err(unreadable)
+    FILE_LIMIT
+        .read_text(file)
+        .map_err(|error| Failure::usage(format!("cannot read {file}: {error}")))
 }
 
 /// A simulated node that reports events in sequence and keeps their history.

@@ -2,6 +2,7 @@ use std::path::PathBuf;
 
 use clap::{Args, value_parser};
 use navarch_fleet::HIGHEST_LEVEL;
+use navarch_host::FileLimit;
 use navarch_swarm::{Coverage, Scenario, Swarm, SwarmError, Violation};
 use serde_json::{Map, json};
 
@@ -12,7 +13,7 @@ use crate::{
 /// With this many seeds or more, a run must cover every case of the safety rules that decide
 /// whether a node operation may proceed.
 const SEEDS_FOR_COVERAGE: u32 = 2_000;
-const MAX_SCENARIO_MIB: u64 = 4;
+const SCENARIO_LIMIT: FileLimit = FileLimit::mib(4, "remove some of the scenario's events");
 
 /// `navarch sim swarm`
 #[derive(Clone, Debug, Args)]
@@ -49,8 +50,7 @@ struct Summary {
 impl SwarmArguments {
     pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         if let Some(file) = &self.replay {
-            let (name, bytes) =
-                read_limited(file, MAX_SCENARIO_MIB, "remove some of the scenario's events")?;
+            let (name, bytes) = read_limited(file, SCENARIO_LIMIT)?;
             let scenario = Scenario::from_yaml(&String::from_utf8_lossy(&bytes))
                 .map_err(|error| Failure::usage(format!("{name}: {error}")))?;
             return replay(scenario, invocation).await;

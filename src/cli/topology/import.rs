@@ -3,6 +3,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use navarch_client::rpc::ImportTopology;
 use navarch_fleet::{LocationSource, limits::MAX_REFRESHED};
+use navarch_host::FileLimit;
 use navarch_proto::api::{ImportTopologyRequest, NodeInfo, import_topology_request::Entry};
 use navarch_topology::{Listing, MatchedBy, Member, Placement, Unmatched};
 use serde::Serialize;
@@ -15,7 +16,7 @@ use crate::{
     snapshot::blocking,
 };
 
-const MAX_LISTING_MIB: u64 = 256;
+const LISTING_LIMIT: FileLimit = FileLimit::mib(256, "import one InfiniBand fabric at a time");
 const NODE_COLUMNS: [Column; 5] = [
     Column::always("Node"),
     Column::always("Path"),
@@ -109,8 +110,7 @@ impl ImportArguments {
 }
 
 fn read(file: &Path) -> Result<Listing, Failure> {
-    let (name, bytes) =
-        read_limited(file, MAX_LISTING_MIB, "import one InfiniBand fabric at a time")?;
+    let (name, bytes) = read_limited(file, LISTING_LIMIT)?;
     // Invalid UTF-8 is tolerated, because an InfiniBand node description may contain any bytes.
     Listing::parse(&String::from_utf8_lossy(&bytes))
         .map_err(|error| Failure::usage(format!("cannot import {name}: {error}")))

@@ -1,9 +1,9 @@
 use std::{
-    fs,
     path::{Path, PathBuf},
     sync::{Arc, PoisonError, RwLock},
 };
 
+use navarch_host::FileLimit;
 use tokio_rustls::rustls::{
     ServerConfig,
     crypto::ring,
@@ -96,7 +96,7 @@ fn read(certificate: &Path, key: &Path) -> Result<Loaded, TlsError> {
         let path = path.to_owned();
         move |source| TlsError::File { what, path, source }
     };
-    let bytes = |path| fs::read(path).map_err(PemError::Io);
+    let bytes = |path: &Path| FileLimit::DEFAULT.read(path).map_err(PemError::Io);
     let chain_pem = bytes(certificate).map_err(file("certificates", certificate))?;
     let key_pem = bytes(key).map_err(file("a private key", key))?;
     let chain: Vec<_> = CertificateDer::pem_slice_iter(&chain_pem)

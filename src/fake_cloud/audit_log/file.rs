@@ -1,11 +1,15 @@
 use std::{
     fs::{File, OpenOptions, TryLockError},
-    io::{self, BufRead, BufReader, Seek, SeekFrom},
+    io::{self, BufReader, Seek, SeekFrom},
     path::{Path, PathBuf},
 };
 
+use navarch_host::FileLimit;
+
 use super::line::Line;
 use crate::FakeCloudError;
+
+const LINE_LIMIT: FileLimit = FileLimit::mib(64, "check that the file is a fake cloud's ledger");
 
 /// An open audit log file, locked so that no other fake cloud can use it.
 #[derive(Debug)]
@@ -54,11 +58,10 @@ impl AuditLogFile {
         let fault = |path: &Path, source| FakeCloudError::Ledger { path: path.to_owned(), source };
         let mut reader = BufReader::new(&self.file);
         let mut replay = Replay::default();
-        let mut text = Vec::new();
         loop {
-            text.clear();
-            let read = reader.read_until(b'\n', &mut text);
-            let bytes = read.map_err(|source| fault(&self.path, source))? as u64;
+            let read = LINE_LIMIT.next_line(&mut reader);
+            let text = read.map_err(|source| fault(&self.path, source))?;
+            let bytes = text.len() as u64;
             if bytes == 0 {
                 break;
             }

@@ -14,6 +14,7 @@ use aws_credential_types::{
     provider::{ProvideCredentials, error::CredentialsError},
 };
 use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
+use navarch_host::FileLimit;
 use navarch_outbound::{causes, quote_up_to};
 use reqwest::Url;
 
@@ -21,7 +22,6 @@ use super::{instance_role, sdk_http::sdk_config};
 use crate::{
     ProviderError,
     cloud::{CloudOptions, Services},
-    credentials_file,
     registry::Environment,
 };
 
@@ -202,8 +202,8 @@ impl Chain {
     fn files(&self) -> Result<Files, ProviderError> {
         let [config, credentials] = self.paths().map(|path| {
             let Some(path) = path else { return Ok(String::new()) };
-            match credentials_file::read(&path) {
-                Ok(text) => Ok(unindented(&text)),
+            match FileLimit::DEFAULT.read(&path) {
+                Ok(bytes) => Ok(unindented(&String::from_utf8_lossy(&bytes))),
                 // A file in an inaccessible directory counts as missing, because system services
                 // often cannot access their home directory.
                 Err(error) if error.kind() == io::ErrorKind::NotFound || !path.exists() => {

@@ -1,7 +1,7 @@
 use std::{path::Path, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use navarch_host::Instant;
+use navarch_host::{FileLimit, Instant};
 use navarch_outbound::Reply;
 use reqwest::{Method, Url, header::CONTENT_TYPE};
 use ring::{rand::SystemRandom, signature};
@@ -16,7 +16,6 @@ use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::{CloudOptions, Services, of_metadata},
-    credentials_file,
     registry::Environment,
 };
 
@@ -199,7 +198,8 @@ fn default_file(environment: &Environment) -> Option<String> {
 }
 
 fn read(path: &str) -> Result<Source, String> {
-    let text = credentials_file::read(path.as_ref()).map_err(|error| format!("{path}: {error}"))?;
+    let bytes = FileLimit::DEFAULT.read(path).map_err(|error| format!("{path}: {error}"))?;
+    let text = String::from_utf8_lossy(&bytes);
     parse(&text, path)
 }
 

@@ -1,6 +1,6 @@
-use std::{fs, path::PathBuf, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
-use navarch_host::Clock;
+use navarch_host::{Clock, FileLimit};
 use navarch_outbound::Trust;
 use reqwest::{Client, Url};
 use rustls::{
@@ -78,7 +78,7 @@ impl HttpOptions {
 
 fn load_root_store(path: &PathBuf) -> Result<RootCertStore, HttpOptionsError> {
     let refuse = |reason: String| HttpOptionsError::CaFile { path: path.clone(), reason };
-    let pem = fs::read(path).map_err(|error| refuse(error.to_string()))?;
+    let pem = FileLimit::DEFAULT.read(path).map_err(|error| refuse(error.to_string()))?;
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(&pem) {
         let certificate = certificate.map_err(|error| refuse(error.to_string()))?;

@@ -1,4 +1,4 @@
-use std::{fs, path::Path};
+use std::path::Path;
 
 use navarch_config::{ConfigError, DocumentValue, Section, Yaml};
 use navarch_health::Policy;
@@ -26,9 +26,8 @@ pub(super) fn read(section: &Section<'_>, key: &str, folder: &Path) -> Option<Co
 }
 
 fn load(path: &Path) -> Result<Configuration, ConfigError> {
-    let fleet = navarch_config::load(path)?.fleet;
-    let text = fs::read_to_string(path)
-        .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+    let text = navarch_config::read_config(path)?;
+    let fleet = navarch_config::load_text(&text, path)?.0.fleet;
     Ok(Configuration {
         fleet,
         yaml: Yaml::read(&text, &path.display().to_string())?,

@@ -19,7 +19,7 @@ mod read_test;
 mod timeline;
 mod training;
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use navarch_config::{ConfigError, DocumentNode, Report, Section, Zero, parse_document};
 
@@ -60,8 +60,7 @@ const KEYS: [&str; 14] = [
 /// Returns a [`ConfigError`] that lists every problem with its position.
 pub fn load(path: impl AsRef<Path>) -> Result<Scenario, ConfigError> {
     let path = path.as_ref();
-    let text = fs::read_to_string(path)
-        .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+    let text = navarch_config::read_text(path, MAX_FILE as u64)?;
     parse(&text, &path.display().to_string())
 }
 

@@ -4,18 +4,17 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
-    fs::File,
     path::Path,
     time::Duration,
 };
 
 use navarch_fleet::RepairAction;
+use navarch_host::FileLimit;
 use serde::Deserialize;
 
 use super::plan::{FailureKind, Symptom};
 
-/// Maximum size of a trace file, in MiB.
-const MAX_MIB: u64 = 16;
+const FILE_LIMIT: FileLimit = FileLimit::mib(16, "trim the trace to a shorter period");
 /// Maximum time of an event, in days.
 const MAX_DAYS: f64 = 3_650.0;
 /// A fault that ended within this time is assumed to have needed no new hardware. Traces do not
@@ -101,12 +100,8 @@ impl Trace {
     /// Reads a trace file. An error is a message that names the file.
     pub(crate) fn load(path: &Path) -> Result<Self, String> {
         let name = path.display();
-        let bytes = File::open(path)
-            .and_then(|file| navarch_host::read_at_most(file, MAX_MIB << 20))
-            .map_err(|error| format!("cannot read {name}: {error}"))?
-            .ok_or_else(|| {
-                format!("{name} is larger than {MAX_MIB} MiB; trim the trace to a shorter period")
-            })?;
+        let bytes =
+            FILE_LIMIT.read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
         Self::parse(&bytes).map_err(|problem| format!("{name}: {problem}"))
     }
 
