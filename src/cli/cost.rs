@@ -91,6 +91,9 @@ impl CostArguments {
         for line in check_lines(&answer.check_gpu_seconds) {
             invocation.printer.line(&line)?;
         }
+        if total.is_upper_bound {
+            message(navarch_fleet::UPPER_BOUND_NOTE);
+        }
         if total.machines_without_price > 0 {
             message(&format!(
                 "{} machines have no price; set `prices` in their provider's configuration",

@@ -54,8 +54,10 @@ pub(crate) fn lines(fleet: &GetFleetStatusResponse, now_ms: u64) -> Vec<(&'stati
 fn held(info: &MaintenanceInfo, now_ms: u64) -> String {
     let hold = info.hold.clone().unwrap_or_default();
     let owner = if hold.name.is_empty() { "the scheduler's administrator" } else { &hold.name };
-    let cost =
-        info.dollars.map_or("cost unknown".to_owned(), |cost| format!("{} so far", dollars(cost)));
+    let up_to = if info.is_upper_bound { "up to " } else { "" };
+    let cost = info
+        .dollars
+        .map_or("cost unknown".to_owned(), |cost| format!("{up_to}{} so far", dollars(cost)));
     let separator = if hold.reason.is_empty() { "" } else { ": " };
     let lasted = age::age(hold.since.as_ref(), now_ms);
     format!("node {} for {lasted} ({cost}), by {owner}{separator}{}", info.node_id, hold.reason)
@@ -71,8 +73,12 @@ mod tests {
     fn status_shows_the_cost_of_nodes_in_maintenance_over_24_hours_and_how_many_are_omitted() {
         let since = Some(prost_types::Timestamp::default());
         let hold = Some(NodeHold { name: "ada".to_owned(), since, ..NodeHold::default() });
-        let info =
-            |dollars| MaintenanceInfo { node_id: "n".to_owned(), hold: hold.clone(), dollars };
+        let info = |dollars| MaintenanceInfo {
+            node_id: "n".to_owned(),
+            hold: hold.clone(),
+            dollars,
+            is_upper_bound: false,
+        };
         let fleet = GetFleetStatusResponse {
             long_maintenance: vec![info(Some(1_200.0)), info(None)],
             long_maintenance_count: 5,

@@ -14,7 +14,7 @@ use super::{
     output::{CLEAR, Cell, Column, message, render, render_pairs},
     overview::redundancy_line,
     replica,
-    rows::dollars,
+    rows::cost_amount,
     signals,
 };
 
@@ -115,8 +115,10 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
             .into(),
             active.get(&pool.name).unwrap_or(&0).to_string().into(),
             pool.healthy_nodes.to_string().into(),
-            cost.and_then(|one| one.dollars_an_hour).map(dollars).unwrap_or_default().into(),
-            cost.map(|one| dollars(one.dollars)).unwrap_or_default().into(),
+            cost.and_then(|one| Some(cost_amount(one, one.dollars_an_hour?)))
+                .unwrap_or_default()
+                .into(),
+            cost.map(|one| cost_amount(one, one.dollars)).unwrap_or_default().into(),
             why.as_str().into(),
             pool.held_reason.as_str().into(),
         ]
@@ -131,8 +133,8 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
     let mut text = format!(
         "{} machines, {} per hour, {} this month; {} nodes are out of service\n{}\n\n{}",
         total.machines,
-        dollars(total.dollars_an_hour.unwrap_or_default()),
-        dollars(total.dollars),
+        cost_amount(&total, total.dollars_an_hour.unwrap_or_default()),
+        cost_amount(&total, total.dollars),
         inactive.len(),
         render_pairs(&[("Redundancy", redundancy_line(&group))], screen),
         render(&POOLS, &rows, false, screen)

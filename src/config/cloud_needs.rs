@@ -4,7 +4,7 @@ use navarch_fleet::launch_options;
 use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
 
 use super::{
-    prices::{market_of, price},
+    market_of, price,
     provider_type::{Location, ProviderType, SshKeys},
     section::Section,
 };
@@ -187,10 +187,11 @@ fn price_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> 
         }
         _ => return None,
     };
-    Some(format!(
-        "provider `{name}` has no price for {what}, so its machines do not count towards the cost \
-         budget; {remedy}"
-    ))
+    let effect = match price(spec, native, "") {
+        Some(_) => "count towards the cost budget at the on-demand price, as an upper bound",
+        None => "do not count towards the cost budget",
+    };
+    Some(format!("provider `{name}` has no price for {what}, so its machines {effect}; {remedy}"))
 }
 
 fn ssh_key_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {

@@ -50,6 +50,8 @@ fn config_warns_if_a_pool_has_a_cost_budget_but_its_instance_type_has_no_price()
     check("type: gcp, prices: {h100-8x: 88}", "", pool, Some("no price for a3-highgpu-8g"));
     check("type: fake", "", pool, None);
     check(priced, "market: spot", pool, Some("add `p5.48xlarge: {spot: PRICE}`"));
+    check(priced, "market: spot", pool, Some("at the on-demand price, as an upper bound"));
+    check("type: aws", "market: spot", pool, Some("do not count towards the cost budget"));
     let spot = "type: aws, prices: {p5.48xlarge: {spot: 20}}";
     check(spot, "market: spot", pool, None);
     check(spot, "market: spot, on_demand_base: 1", pool, Some("add p5.48xlarge to"));

@@ -126,11 +126,11 @@ pub use load::{
     read_source, read_text,
 };
 #[doc(hidden)]
+pub use navarch_fleet::{configured_price as price, market_of};
+#[doc(hidden)]
 pub use navarch_proto::InstanceTypeNames;
 #[doc(hidden)]
 pub use nearest::nearest;
-#[doc(hidden)]
-pub use prices::{market_of, price};
 #[doc(hidden)]
 pub use problem::Report;
 #[doc(hidden)]

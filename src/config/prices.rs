@@ -1,31 +1,10 @@
-//! A provider's `prices`, which are stored as the options `prices.TYPE` and `prices.TYPE:MARKET`.
+//! Reads and writes a provider's `prices`, which are stored as its options.
 
 use std::collections::BTreeMap;
 
-use navarch_proto::fleet::ProviderSpec;
+use navarch_fleet::price_key;
 
 use super::{Yaml, document::Value, pools::MARKETS, section::Section};
-
-/// Returns the market (purchase option) under which a machine is billed. Empty means on demand.
-pub fn market_of<'a>(market: &'a str, reservation: &str) -> &'a str {
-    match market {
-        "" | "on-demand" if reservation.is_empty() => "",
-        "" | "on-demand" => "reserved",
-        market => market,
-    }
-}
-
-/// Returns the configured price of an instance type on a market, in US dollars per hour.
-pub fn price(spec: &ProviderSpec, instance_type: &str, market: &str) -> Option<f64> {
-    spec.options.get(&key(instance_type, market))?.parse().ok()
-}
-
-fn key(instance_type: &str, market: &str) -> String {
-    match market {
-        "" | "on-demand" => format!("prices.{instance_type}"),
-        market => format!("prices.{instance_type}:{market}"),
-    }
-}
 
 /// Reads `prices`. The value for a type is its on-demand price, or a block with a price by market.
 pub(super) fn read(provider: &Section<'_>) -> BTreeMap<String, String> {
@@ -41,10 +20,10 @@ pub(super) fn read(provider: &Section<'_>) -> BTreeMap<String, String> {
     for entry in types.entries() {
         let name = entry.key.as_str();
         if !matches!(entry.node.value, Value::Map(_)) {
-            add(&types, name, key(name, ""));
+            add(&types, name, price_key(name, ""));
         } else if let Some(markets) = types.section(name, &MARKETS) {
             for market in markets.entries() {
-                add(&markets, &market.key, key(name, &market.key));
+                add(&markets, &market.key, price_key(name, &market.key));
             }
         }
     }
@@ -65,8 +44,7 @@ pub(super) fn write(prices: impl Iterator<Item = (String, String)>) -> Option<Ya
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::parse;
+    use crate::{market_of, parse, price};
 
     #[test]
     fn spot_on_demand_and_reserved_instances_do_not_share_a_configured_price() {

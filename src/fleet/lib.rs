@@ -8,7 +8,7 @@
 //! | `state` | [`FleetState`], the replicated state, and `apply`, the only way to change it |
 //! | `view` | read-only queries |
 //! | `tokens` | API token queries |
-//! | `spending` | instance costs |
+//! | `prices`, `spending` | prices and costs of instances |
 //! | `breakers` | breaker queries and their API form |
 //! | `location`, `outages` | switch paths and NVLink domains; nodes that fail with their domain |
 //! | `track_record` | counts of each node's repairs, checks and jobs |
@@ -59,6 +59,7 @@ mod machine_settings;
 mod model;
 mod outages;
 mod outcome;
+mod prices;
 mod proposal;
 mod readiness;
 mod repairs;
@@ -110,6 +111,10 @@ pub use model::{
     Zone, role_word,
 };
 pub use outcome::{Applied, ApplyFault};
+#[doc(hidden)]
+pub use prices::{
+    Price, UPPER_BOUND_NOTE, configured_price, market_of, price_key, price_or_on_demand,
+};
 pub use readiness::scales_by_demand;
 pub use repairs::{REPAIR_LABEL, Repair, RepairAction, RepairStep};
 pub use restarts::BY_PROVIDER;

@@ -169,6 +169,8 @@ impl FleetState {
             idle_cents: cents(idle.chain([totals.idle_nano_dollars])),
             activations: totals.activations,
             covered_gpu_seconds: totals.covered_gpu_ms / 1_000,
+            is_upper_bound: waiting.iter().all(|(_, one)| one.price_per_hour > 0.0)
+                && self.has_upper_bound(name),
         })
     }
 
@@ -235,8 +237,9 @@ impl FleetState {
 /// Formats a one-line summary of the cost and benefit of a pool's spares.
 pub fn spares_summary(info: &SparesInfo) -> String {
     let SparesInfo { wanted, ready, activations, .. } = info;
+    let up_to = if info.is_upper_bound { "up to " } else { "" };
     let [an_hour, idle] = [info.cents_an_hour, info.idle_cents]
-        .map(|cents| format!("${}.{:02}", cents / 100, cents % 100));
+        .map(|cents| format!("{up_to}${}.{:02}", cents / 100, cents % 100));
     let covered = Duration::from_secs(info.covered_gpu_seconds).as_secs_f64() / 3_600.0;
     let cost = match (info.cents_an_hour, ready) {
         (0, 1..) => "at an unknown price".to_owned(),

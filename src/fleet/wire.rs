@@ -182,7 +182,10 @@ impl FleetState {
     /// Returns an instance's API message, including its pool's labels.
     pub fn instance_info(&self, instance: &Instance) -> api::InstanceInfo {
         let labels = self.pool_spec(instance.pool.as_str()).map(|spec| spec.labels.clone());
+        let price = self.price_of(instance);
         api::InstanceInfo {
+            price_per_hour: price.map_or(0.0, |price| price.per_hour),
+            price_is_upper_bound: price.is_some_and(|price| price.is_upper_bound),
             labels: labels.unwrap_or_default().into_iter().collect(),
             observed: self.level() >= crate::LIFECYCLE_LEVEL && self.is_observed(instance),
             ..instance.to_info()

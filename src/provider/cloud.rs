@@ -205,9 +205,9 @@ impl<'a> CloudOptions<'a> {
     }
 
     /// Returns an instance type's price in US dollars per hour for a purchasing option (`market`)
-    /// such as spot, or 0 if it is unknown.
+    /// such as spot. Falls back to the on-demand price, as an upper bound, and then to 0 (unknown).
     pub(super) fn price(self, instance_type: &str, market: &str) -> f64 {
-        navarch_config::price(self.0, instance_type, market).unwrap_or_default()
+        navarch_fleet::price_or_on_demand(self.0, instance_type, market).unwrap_or_default()
     }
 
     /// Returns the address for setup over SSH: the public one, unless `ssh_address` is `private`.

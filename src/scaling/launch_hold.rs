@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use navarch_fleet::{LaunchPlace, Offering};
+use navarch_fleet::{FleetState, LaunchPlace, LogTime, Offering, UPPER_BOUND_NOTE};
 
 /// The start of the text of [`LaunchHold::CostBudgetSpent`].
 const COST_BUDGET: &str = "the monthly cost budget";
@@ -30,6 +30,8 @@ pub enum LaunchHold {
         pool: String,
         /// The monthly cost budget, in US dollars.
         dollars: f64,
+        /// Whether the pool's cost includes machines at the on-demand price, as an upper bound.
+        is_upper_bound: bool,
     },
     /// New machines need a join credential, but the leader has no shared join key.
     NoJoinKey,
@@ -87,6 +89,26 @@ pub enum LaunchHold {
     },
 }
 
+impl LaunchHold {
+    /// Returns the hold of a pool that has spent a cost budget that stops its growth.
+    pub fn of_cost_budget(fleet: &FleetState, pool: &str, now: LogTime) -> Option<Self> {
+        let budget = fleet.pool_spec(pool)?.budget.as_ref()?;
+        fleet.is_held_by_cost(pool, now).then(|| Self::CostBudgetSpent {
+            pool: pool.to_owned(),
+            dollars: budget.dollars_a_month,
+            is_upper_bound: fleet.has_upper_bound(pool),
+        })
+    }
+}
+
+fn cost_budget_spent(pool: &str, dollars: f64, is_upper_bound: bool) -> String {
+    let note = if is_upper_bound { format!(" ({UPPER_BOUND_NOTE})") } else { String::new() };
+    format!(
+        "{COST_BUDGET} of ${dollars:.0} is spent{note}: until next month, the pool replaces \
+         machines but does not grow; raise pools.{pool}.budget.dollars_a_month to continue"
+    )
+}
+
 fn joined(holds: &[LaunchHold]) -> String {
     match holds {
         [] => "the pool has no provider configured".to_owned(),
@@ -110,11 +132,9 @@ impl fmt::Display for LaunchHold {
                 "the hourly limit of replacement launches (max_repurchases_per_hour) is reached; \
                  check why instances are being lost, then run `navarch pool retry {pool}`"
             ),
-            Self::CostBudgetSpent { pool, dollars } => write!(
-                out,
-                "{COST_BUDGET} of ${dollars:.0} is spent: until next month, the pool replaces \
-                 machines but does not grow; raise pools.{pool}.budget.dollars_a_month to continue"
-            ),
+            Self::CostBudgetSpent { pool, dollars, is_upper_bound } => {
+                out.write_str(&cost_budget_spent(pool, *dollars, *is_upper_bound))
+            }
             Self::NoJoinKey => out.write_str(
                 "new machines need a join credential, but the leader has no cluster.join_key; \
                  create the file with `navarch tls init` and use the same file on all replicas (or \

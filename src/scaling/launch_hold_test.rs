@@ -19,7 +19,7 @@ fn label(hold: &LaunchHold) -> &'static str {
 #[test]
 fn only_launches_blocked_by_the_cost_budget_get_the_metric_label_budget() {
     let name = || "a".to_owned();
-    let spent = LaunchHold::CostBudgetSpent { pool: name(), dollars: 10.0 };
+    let spent = LaunchHold::CostBudgetSpent { pool: name(), dollars: 10.0, is_upper_bound: false };
     assert_eq!(label(&spent), "budget");
     let location = LaunchPlace {
         provider: ProviderName::new("cloud").unwrap(),

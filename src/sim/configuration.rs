@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
-use navarch_config::{InstanceTypeNames, ProviderType, Yaml, market_of, price};
+use navarch_config::{InstanceTypeNames, ProviderType, Yaml, market_of};
+use navarch_fleet::price_or_on_demand;
 use navarch_proto::fleet::{FleetSpec, PoolSpec, ProviderSpec};
 
 /// A fleet configuration in a scenario.
@@ -44,7 +45,7 @@ fn prices(fleet: &FleetSpec) -> BTreeMap<(String, String), f64> {
             let provider = fleet.providers.iter().find(|one| one.name == entry.name);
             let configured = provider.and_then(|provider| {
                 let native = ProviderType::of(provider)?.native_instance_type(&name)?;
-                price(provider, native, market_of(&entry.market, &entry.reservation))
+                price_or_on_demand(provider, native, market_of(&entry.market, &entry.reservation))
             });
             let Some(configured) = configured else { continue };
             make_abstract(&mut name);

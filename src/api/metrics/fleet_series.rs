@@ -120,12 +120,15 @@ fn register_costs(registry: &mut Registry, view: &View, now: LogTime) {
     let hourly_cost = Real::<Pool>::default();
     for instance in view.fleet.billed_instances() {
         let labels = Pool { pool: instance.pool.to_string() };
-        hourly_cost.get_or_create(&labels).inc_by(instance.price_per_hour);
+        let price = view.fleet.price_of(instance).map_or(0.0, |price| price.per_hour);
+        hourly_cost.get_or_create(&labels).inc_by(price);
     }
-    let help = "Cost per hour of a pool's instances with known prices, in US dollars";
+    let help = "Cost per hour of a pool's instances with known prices, in US dollars; an upper \
+                bound if some count at the on-demand price";
     registry.register("pool_cost_dollars_per_hour", help, hourly_cost);
     let mut sums = BTreeMap::<String, u64>::new();
-    for (key, nano_dollars) in view.fleet.spending((0, u32::MAX), now) {
+    // A counter must not fall when a machine without a recorded price terminates.
+    for (key, nano_dollars) in view.fleet.recorded_spending((0, u32::MAX), now) {
         let sum = sums.entry(key.pool.to_string()).or_default();
         *sum = sum.saturating_add(nano_dollars);
     }
@@ -133,6 +136,7 @@ fn register_costs(registry: &mut Registry, view: &View, now: LogTime) {
     for (pool, nano_dollars) in sums {
         spent.get_or_create(&Pool { pool }).inc_by(dollars(nano_dollars));
     }
-    let help = "Total cost of a pool's instances over the last 13 months, in US dollars";
+    let help = "Total cost of a pool's instances over the last 13 months, in US dollars; an \
+                upper bound if some count at the on-demand price";
     registry.register("pool_spent_dollars", help, spent);
 }

@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_fleet::{FleetState, Instance, LogTime, dollars};
+use navarch_fleet::{FleetState, Instance, LogTime, Price, dollars};
 use navarch_proto::{
     api::{CostGroup, CostInfo, GetCostsRequest, GetCostsResponse},
     timestamp::to_unix_ms,
@@ -42,13 +42,17 @@ pub(super) fn costs(
     days: (u32, u32),
     now: LogTime,
 ) -> GetCostsResponse {
-    let mut nano = BTreeMap::<String, u64>::new();
+    let (mut nano, mut bounded_rows) = (BTreeMap::<String, u64>::new(), BTreeSet::new());
+    let bounded = upper_bounds(fleet);
     for (key, nano_dollars) in fleet.spending(days, now) {
         let name = match by {
             CostGroup::Unspecified | CostGroup::Pool => key.pool.to_string(),
             CostGroup::Provider => key.provider.to_string(),
             CostGroup::Day | CostGroup::Month => period(by, key.day),
         };
+        if bounded.contains(&(key.pool.as_str(), key.provider.as_str())) {
+            bounded_rows.insert(name.clone());
+        }
         let sum = nano.entry(name).or_default();
         *sum = sum.saturating_add(nano_dollars);
     }
@@ -56,22 +60,25 @@ pub(super) fn costs(
     let cost = |name: &str, nano| CostInfo {
         name: name.to_owned(),
         dollars: dollars(nano),
+        is_upper_bound: bounded_rows.contains(name),
         ..CostInfo::default()
     };
     let mut costs: BTreeMap<String, CostInfo> =
         nano.iter().map(|(name, nano)| (name.clone(), cost(name, *nano))).collect();
     let mut total = CostInfo { dollars_an_hour: Some(0.0), ..cost("total", total) };
+    total.is_upper_bound = !bounded_rows.is_empty();
     let name_of = |instance: &Instance| match by {
         CostGroup::Unspecified | CostGroup::Pool => Some(instance.pool.to_string()),
         CostGroup::Provider => Some(instance.provider.to_string()),
         CostGroup::Day | CostGroup::Month => None,
     };
     for instance in fleet.billed_instances() {
-        add(&mut total, instance);
+        let price = fleet.price_of(instance);
+        add(&mut total, price);
         if let Some(name) = name_of(instance) {
             let entry = costs.entry(name).or_insert_with_key(|name| cost(name, 0));
-            add(entry, instance);
-        } else if instance.price_per_hour <= 0.0 {
+            add(entry, price);
+        } else if price.is_none() {
             let billed_days = days.0.max(instance.rented_from().day())..=days.1;
             for name in billed_days.map(|day| period(by, day)).collect::<BTreeSet<_>>() {
                 costs
@@ -81,6 +88,39 @@ pub(super) fn costs(
             }
         }
     }
+    let (costs, total) = (costs.into_values().collect(), Some(total));
+    with_overheads(GetCostsResponse { costs, total, ..Default::default() }, fleet, liveness, now)
+}
+
+/// Returns the cost table's row label for `day`: its date, or its month when grouping by month.
+fn period(by: CostGroup, day: u32) -> String {
+    date(day)[..if by == CostGroup::Month { 7 } else { 10 }].to_owned()
+}
+
+fn add(cost: &mut CostInfo, price: Option<Price>) {
+    cost.machines += 1;
+    cost.machines_without_price += u32::from(price.is_none());
+    cost.is_upper_bound |= price.is_some_and(|price| price.is_upper_bound);
+    *cost.dollars_an_hour.get_or_insert_default() += price.map_or(0.0, |price| price.per_hour);
+}
+
+/// Returns the pairs of pool and provider whose cost includes an upper bound.
+fn upper_bounds(fleet: &FleetState) -> BTreeSet<(&str, &str)> {
+    let mut pairs = BTreeSet::new();
+    for pool in fleet.pools() {
+        let name = pool.name.as_str();
+        pairs.extend(fleet.providers_with_upper_bound(name).into_iter().map(|one| (name, one)));
+    }
+    pairs
+}
+
+/// Adds the costs of spares and of active checks, which are not limited to the requested days.
+fn with_overheads(
+    response: GetCostsResponse,
+    fleet: &FleetState,
+    liveness: &Liveness,
+    now: LogTime,
+) -> GetCostsResponse {
     let spares = fleet
         .pools()
         .filter_map(|pool| {
@@ -90,23 +130,7 @@ pub(super) fn costs(
     let checked = fleet.pools().filter(|pool| pool.check_gpu_ms > 0);
     let check_gpu_seconds =
         checked.map(|pool| (pool.name.to_string(), pool.check_gpu_ms / 1_000)).collect();
-    GetCostsResponse {
-        costs: costs.into_values().collect(),
-        spares,
-        check_gpu_seconds,
-        total: Some(total),
-    }
-}
-
-/// Returns the cost table's row label for `day`: its date, or its month when grouping by month.
-fn period(by: CostGroup, day: u32) -> String {
-    date(day)[..if by == CostGroup::Month { 7 } else { 10 }].to_owned()
-}
-
-fn add(cost: &mut CostInfo, instance: &Instance) {
-    cost.machines += 1;
-    cost.machines_without_price += u32::from(instance.price_per_hour <= 0.0);
-    *cost.dollars_an_hour.get_or_insert_default() += instance.price_per_hour;
+    GetCostsResponse { spares, check_gpu_seconds, ..response }
 }
 
 /// Formats a day number as a timestamp, such as `2026-12-24T00:00:00Z`.

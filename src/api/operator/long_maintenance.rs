@@ -21,7 +21,12 @@ fn of_node(fleet: &FleetState, node: &Node, now: LogTime) -> Option<(u64, Mainte
         .min_by_key(|(since_ms, _)| *since_ms)?;
     let lasted_ms = now.as_ms().checked_sub(since_ms).filter(|ms| *ms > REPORT_AFTER_MS)?;
     let hours = std::time::Duration::from_millis(lasted_ms).as_secs_f64() / 3_600.0;
-    let price = fleet.instance_of(node).map(|one| one.price_per_hour).filter(|price| *price > 0.0);
-    let dollars = price.map(|price| price * hours);
-    Some((since_ms, MaintenanceInfo { node_id: node.id.to_string(), hold: Some(hold), dollars }))
+    let price = fleet.instance_of(node).and_then(|one| fleet.price_of(one));
+    let info = MaintenanceInfo {
+        node_id: node.id.to_string(),
+        hold: Some(hold),
+        dollars: price.map(|price| price.per_hour * hours),
+        is_upper_bound: price.is_some_and(|price| price.is_upper_bound),
+    };
+    Some((since_ms, info))
 }

@@ -44,6 +44,8 @@ mod scale_pool;
 mod sign_in;
 mod terminate_instance;
 mod tokens;
+#[cfg(test)]
+mod upper_bound_test;
 mod watch_events;
 
 pub(super) use self::{

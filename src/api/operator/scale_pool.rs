@@ -111,12 +111,8 @@ fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime)
     })?;
     let spec = fleet.pool_spec(name)?;
     let observes = |name| fleet.provider_spec(name).is_some_and(ProviderSpec::observes);
-    let budget = spec.budget.as_ref().filter(|budget| budget.hold);
-    match budget.map(|budget| budget.dollars_a_month) {
-        Some(dollars) if fleet.spent_this_month(name, now) >= dollars => Some(
-            navarch_scaling::LaunchHold::CostBudgetSpent { pool: name.clone(), dollars }
-                .to_string(),
-        ),
+    match navarch_scaling::LaunchHold::of_cost_budget(fleet, name, now) {
+        Some(hold) => Some(hold.to_string()),
         _ if pool.paused => Some(format!("the pool is paused; run `navarch pool resume {name}`")),
         _ if spec.providers.iter().all(|entry| observes(&entry.name)) => {
             Some("its providers are in observe mode".to_owned())

@@ -92,9 +92,11 @@ fn of_pool(ctx: &PageContext, pool: &Pool) -> Vec<Problem> {
         let percent = (spent / limit * 100.0).floor();
         if budget.at_percent.iter().any(|mark| percent >= f64::from(*mark)) {
             let (spent, limit) = (money(spent), money(limit));
+            let caveat = crate::unpriced::HourlyCost::of_pool(&ctx.fleet, name).caveat();
+            let caveat = caveat.map(|text| format!(" ({text})")).unwrap_or_default();
             let why = format!(
                 "the pool has spent {percent} % of its cost budget for this month: {spent} of \
-                 {limit}"
+                 {limit}{caveat}"
             );
             problems.push(problem("has reached a cost budget threshold", None, &why));
         }
@@ -124,11 +126,11 @@ fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
         };
         let link = |node: &Node| html! { a href=(node_url(node.id.as_str())) { (untrusted(node.id.as_str())) } };
         let cost = |nodes: &[&Arc<Node>]| {
-            let prices = nodes.iter().map(|node| {
-                Some(ctx.fleet.instance_of(node)?.price_per_hour).filter(|price| *price > 0.0)
-            });
-            let sum = prices.sum::<Option<f64>>().filter(|_| square >= Square::Draining);
-            html! { @if let Some(sum) = sum { " This costs " (money(sum)) " per hour." } }
+            let price = |node: &&Arc<Node>| ctx.fleet.price_of(ctx.fleet.instance_of(node)?);
+            let sum: Option<f64> = nodes.iter().map(|node| Some(price(node)?.per_hour)).sum();
+            let sum = sum.filter(|_| square >= Square::Draining);
+            let is_bound = nodes.iter().filter_map(price).any(|price| price.is_upper_bound);
+            html! { @if let Some(sum) = sum { " This costs " @if is_bound { "up to " } (money(sum)) " per hour." } }
         };
         if nodes.len() <= MAX_UNGROUPED {
             problems.extend(nodes.iter().map(|node| Problem {

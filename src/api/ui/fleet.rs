@@ -13,6 +13,7 @@ use super::{
     replicas::{leadership, redundancy_line},
     square::{Square, band, is_booting, unit},
 };
+use crate::unpriced::HourlyCost;
 
 /// The query parameters of the fleet page.
 #[derive(Debug, Default, Deserialize)]
@@ -86,8 +87,7 @@ fn key_metrics(ctx: &PageContext) -> Markup {
     let reported: Vec<u64> =
         there().filter_map(|node| ctx.utilization(node)).map(u64::from).collect();
     let busy = reported.iter().sum::<u64>().checked_div(reported.len() as u64);
-    let hourly_cost: f64 = ctx.fleet.billed_instances().map(|one| one.price_per_hour).sum();
-    let unpriced = crate::unpriced::count(ctx.fleet.billed_instances());
+    let cost = HourlyCost::of_fleet(&ctx.fleet);
     let month = (ctx.now.first_day_of_month(), ctx.now.day());
     let next_month = LogTime::of_day(LogTime::of_day(month.0 + 31).first_day_of_month());
     let hours_left = (next_month.as_ms().saturating_sub(ctx.now.as_ms())) as f64 / 3.6e6;
@@ -99,9 +99,10 @@ fn key_metrics(ctx: &PageContext) -> Markup {
                 Some(busy) => { (busy) " %" },
                 None => span class="faint" { "not reported" },
             } } } }
-            div { dt { "Cost per hour" } dd { b { (money(hourly_cost)) }
-                @if unpriced > 0 { " " span class="faint" { (crate::unpriced::left_out(unpriced)) } } } }
-            div { dt { "Cost this month" } dd { b { (money(spent)) } " " span title="Projected total for the month at the current cost per hour" { "heading for " (money(spent + hourly_cost * hours_left)) } } }
+            div { dt { "Cost per hour" } dd { b { (money(cost.dollars)) }
+                @if let Some(caveat) = cost.caveat() { " " span class="faint" { (caveat) } } } }
+            div { dt { "Cost this month" } dd { b { (money(spent)) } " " span title="Projected total for the month at the current cost per hour" { "heading for " (money(spent + cost.dollars * hours_left)) }
+                @if let Some(caveat) = cost.caveat() { " " span class="faint" { (caveat) } } } }
         }
     }
 }
@@ -214,8 +215,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
     let size = ctx.fleet.pool_counts(name).size();
     let short = ctx.fleet.wanted_size(pool).saturating_sub(size);
     let spec = ctx.fleet.pool_spec(name);
-    let hourly_cost: f64 = ctx.fleet.billed_in_pool(name).map(|one| one.price_per_hour).sum();
-    let unpriced = crate::unpriced::count(ctx.fleet.billed_in_pool(name));
+    let cost = HourlyCost::of_pool(&ctx.fleet, name);
     html! {
         section class="pool" {
             div class="name" {
@@ -235,8 +235,8 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
                         Some(busy) => { b { (busy) " %" } " utilization" },
                         None => span class="faint" { "utilization not reported" },
                     } }
-                    span { b { (money(hourly_cost)) } " per hour"
-                        @if unpriced > 0 { ", which " (crate::unpriced::left_out(unpriced)) } }
+                    span { b { (money(cost.dollars)) } " per hour"
+                        @if let Some(caveat) = cost.caveat() { " (" (caveat) ")" } }
                 }
             }
         }

@@ -150,7 +150,7 @@ fn facts(ctx: &PageContext, node: &Node) -> Markup {
             dl class="facts" {
                 dt { "Type" } dd { (untrusted(&node.instance_type)) @if let Some(gpu) = gpu { @if !node.instance_type.is_empty() { ", " } (inventory.gpus.len()) " × " (untrusted(&gpu.name)) } }
                 @if let Some(instance) = instance {
-                    dt { "Cost" } dd { @if instance.price_per_hour > 0.0 { (money(instance.price_per_hour)) " per hour" } @else { "unknown" } }
+                    dt { "Cost" } dd { @if let Some(price) = ctx.fleet.price_of(instance) { (money(price.per_hour)) " per hour" @if price.is_upper_bound { " (the on-demand price, an upper bound)" } } @else { "unknown" } }
                     dt { "Running" } dd { (lasting(instance.rented_from(), ctx.now)) " at " (untrusted(instance.provider.as_str())) }
                     dt { "Instance" } dd { code { (clean(instance.id.as_str())) } }
                 }

@@ -91,14 +91,8 @@ fn actions(ctx: &PageContext, info: &navarch_proto::api::PoolInfo) -> Markup {
 }
 
 fn costs(ctx: &PageContext, name: &str) -> Markup {
-    let hourly_cost: f64 = ctx
-        .fleet
-        .instances_in_pool(name)
-        .filter(|one| one.may_have_machine())
-        .map(|one| one.price_per_hour)
-        .sum();
+    let cost = crate::unpriced::HourlyCost::of_pool(&ctx.fleet, name);
     let spent = ctx.fleet.spent_this_month(name, ctx.now);
-    let unpriced = crate::unpriced::count(ctx.fleet.instances_in_pool(name));
     let spares = ctx
         .fleet
         .pool(name)
@@ -108,9 +102,9 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
         section class="card" id="costs" data-live {
             header { h2 { "Costs" } }
             dl class="facts" {
-                dt { "Per hour" } dd { (money(hourly_cost)) }
+                dt { "Per hour" } dd { (money(cost.dollars)) }
                 dt { "This month" } dd { (money(spent)) }
-                @if unpriced > 0 { dt { "Unknown" } dd { "Each sum here " (crate::unpriced::left_out(unpriced)) "." } }
+                @if let Some(caveat) = cost.caveat() { dt { "Each sum here" } dd { (caveat) } }
                 @if let Some(spares) = &spares { dt { "Spares" } dd { (navarch_fleet::spares_summary(spares)) } }
                 @if let Some(budget) = budget {
                     @let percent = percent_of(spent, budget.dollars_a_month);

@@ -16,17 +16,24 @@ impl Record for CostInfo {
     }
 
     fn cells(&self, _: u64) -> Vec<Cell> {
-        let known_part = |amount: f64| match self.machines_without_price {
-            0 => dollars(amount),
-            _ if amount > 0.0 => format!("over {}", dollars(amount)),
-            _ => "unknown".to_owned(),
-        };
+        let known_part = |amount| cost_amount(self, amount);
         vec![
             self.name.as_str().into(),
             known_part(self.dollars).into(),
             self.dollars_an_hour.map(known_part).unwrap_or_default().into(),
             self.dollars_an_hour.map(|_| self.machines.to_string()).unwrap_or_default().into(),
         ]
+    }
+}
+
+/// Formats one of the amounts of `cost`, and marks it if it is incomplete or an upper bound.
+pub(crate) fn cost_amount(cost: &CostInfo, amount: f64) -> String {
+    match (cost.machines_without_price, cost.is_upper_bound) {
+        (0, false) => dollars(amount),
+        (0, true) => format!("up to {}", dollars(amount)),
+        (_, false) if amount > 0.0 => format!("over {}", dollars(amount)),
+        (_, true) if amount > 0.0 => format!("up to {} + unknown", dollars(amount)),
+        _ => "unknown".to_owned(),
     }
 }
 
@@ -59,6 +66,19 @@ mod tests {
             ..CostInfo::default()
         };
         assert_eq!(cost.cells(0)[1..3], ["over $5.00".into(), "unknown".into()]);
+    }
+
+    #[test]
+    fn cost_at_the_on_demand_price_is_shown_as_an_upper_bound() {
+        for (machines_without_price, text) in [(0, "up to $5.00"), (1, "up to $5.00 + unknown")] {
+            let cost = CostInfo {
+                dollars: 5.0,
+                is_upper_bound: true,
+                machines_without_price,
+                ..CostInfo::default()
+            };
+            assert_eq!(cost.cells(0)[1].text(), text);
+        }
     }
 
     #[test]

@@ -44,7 +44,7 @@ impl Record for InstanceInfo {
             age::age(self.ready_at.as_ref(), now_ms).into(),
             age::age(self.terminated_at.as_ref(), now_ms).into(),
             self.provider_ref.as_str().into(),
-            price(self.price_per_hour).into(),
+            price(self.price_per_hour, self.price_is_upper_bound).into(),
             labels(&self.labels).into(),
             self.status_message.as_str().into(),
         ]
@@ -63,9 +63,10 @@ fn state(state: InstanceState) -> Cell {
     Cell::styled(short(state.as_str_name(), "INSTANCE_STATE"), style)
 }
 
-fn price(dollars: f64) -> String {
+fn price(dollars: f64, is_upper_bound: bool) -> String {
     if dollars > 0.0 {
-        return format!("${dollars:.2}");
+        let up_to = if is_upper_bound { "up to " } else { "" };
+        return format!("{up_to}${dollars:.2}");
     }
     String::new()
 }

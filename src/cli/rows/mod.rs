@@ -17,7 +17,7 @@ mod replica;
 mod rollout;
 mod token;
 
-pub(super) use cost::dollars;
+pub(super) use cost::{cost_amount, dollars};
 pub(super) use rollout::line as rollout_line;
 
 /// Formats labels as `k=v,k=v`, sorted by name.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use navarch_fleet::{
     Alert, Breaker, BreakerKey, BreakerScope, FleetState, LogTime, Node, OperationState, Pool,
-    Rollout, RolloutState,
+    Rollout, RolloutState, UPPER_BOUND_NOTE,
 };
 use navarch_proto::fleet::PoolSpec;
 use navarch_provider::CallCounts;
@@ -233,11 +233,13 @@ fn budget_mark(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<Cond
     let mark = budget.at_percent.iter().rev().find(|mark| percent >= f64::from(**mark))?;
     let month = now.to_timestamp().to_string();
     let month = month.get(..7).unwrap_or_default();
+    let note =
+        if fleet.has_upper_bound(name) { format!(" ({UPPER_BOUND_NOTE})") } else { String::new() };
     Some(Condition {
         key: format!("budget/{name}/{month}/{mark}"),
         subject: format!("pool/{name}"),
         text: format!(
-            "pool {name} has spent {mark} % of its budget for {month}: ${spent:.0} of ${:.0}",
+            "pool {name} has spent {mark} % of its budget for {month}: ${spent:.0} of ${:.0}{note}",
             budget.dollars_a_month
         ),
         lasting: Duration::ZERO,

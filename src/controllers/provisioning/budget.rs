@@ -5,15 +5,13 @@ use navarch_scaling::LaunchHold;
 /// If the pool's cost budget is spent and blocks growth, returns how many replacement launches are
 /// still allowed and the reason why other launches are on hold.
 pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<(u32, LaunchHold)> {
-    let budget = spec.budget.as_ref().filter(|_| fleet.is_held_by_cost(&spec.name, now))?;
+    let reason = LaunchHold::of_cost_budget(fleet, &spec.name, now)?;
     let pool = fleet.pool(&spec.name)?;
     let size = fleet.pool_counts(&spec.name).size();
     let lost = pool.grown_to.min(fleet.wanted_size(pool)).saturating_sub(size);
     // A pool that has spent its cost budget may replace lost machines but not grow. Launches beyond
     // `max_repurchases_per_hour` would count as growth, so they are not allowed.
     let left = fleet.repurchases_left(spec, now).max(spec.min_nodes.saturating_sub(size));
-    let reason =
-        LaunchHold::CostBudgetSpent { pool: spec.name.clone(), dollars: budget.dollars_a_month };
     Some((lost.min(left), reason))
 }
 

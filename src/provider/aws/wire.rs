@@ -309,8 +309,8 @@ mod tests {
     }
 
     #[test]
-    fn ec2_machine_has_the_price_of_its_purchasing_option_and_the_configured_ip_address_type() {
-        for (market, price) in [("", 55.0), ("spot", 20.0), ("capacity-block", 0.0)] {
+    fn ec2_machine_has_its_market_price_or_the_on_demand_price_and_the_configured_address_type() {
+        for (market, price) in [("", 55.0), ("spot", 20.0), ("capacity-block", 55.0)] {
             let text = format!(
                 "<item><instanceId>i</instanceId><instanceState><name>running</name></instanceState>\
                  <instanceType>p5.48xlarge</instanceType><instanceLifecycle>{market}</instanceLifecycle>\

@@ -52,9 +52,9 @@ pub(super) fn explain(
     if let Some(new) = &instance.replaced_by {
         findings.push(finding("is replaced by", new.as_str()));
     }
-    if instance.price_per_hour > 0.0 {
-        let price = format!("{} US dollars per hour", instance.price_per_hour);
-        findings.push(finding("price", price));
+    if let Some(price) = fleet.price_of(instance) {
+        let note = if price.is_upper_bound { " (the on-demand price, an upper bound)" } else { "" };
+        findings.push(finding("price", format!("{} US dollars per hour{note}", price.per_hour)));
     }
     Ok(ExplainResponse { summary, findings, ..ExplainResponse::default() })
 }

@@ -28,6 +28,7 @@ pub(in crate::operator) fn explain(
     findings.extend(autoscaler(pool, autoscalers));
     findings.extend(gates(spec, pool, now));
     findings.extend(size(fleet, spec, pool, counts));
+    findings.extend(cost_budget(fleet, spec, now));
     findings.extend(silent_nodes(fleet, liveness, name, now));
     findings.extend(
         crate::pool_info::spares(fleet, liveness, pool, now)
@@ -230,6 +231,15 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
         findings.push(finding("nodes", format!("{unhealthy} of {all} are unhealthy or lost")));
     }
     findings
+}
+
+/// Reports how much of its cost budget the pool has spent.
+fn cost_budget(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<Finding> {
+    let limit = spec.budget.as_ref()?.dollars_a_month;
+    let spent = fleet.spent_this_month(&spec.name, now);
+    let caveat = crate::unpriced::HourlyCost::of_pool(fleet, &spec.name).caveat();
+    let caveat = caveat.map(|text| format!(" ({text})")).unwrap_or_default();
+    Some(finding("cost budget", format!("${spent:.0} of ${limit:.0} spent this month{caveat}")))
 }
 
 /// Reports the pool's nodes whose heartbeat is overdue, but that are not marked as lost.
