@@ -80,7 +80,7 @@ pub(super) fn count_passed_through(
 
 /// Lists the fabric cards. `known` holds the cards from the last scan, and `ignored` the names of
 /// non-fabric devices. If `refreshes` is set, the ports and interfaces of known cards are listed
-/// again.
+/// again. The interfaces of RoCE cards are always listed, because they can move at any time.
 pub(super) fn list(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -95,7 +95,11 @@ pub(super) fn list(
         let path = class.join(&name);
         let known = known.iter().find(|card| card.name == name && !card.ports.is_empty());
         if let Some(card) = known.filter(|_| !refreshes) {
-            cards.push(card.clone());
+            let mut card = card.clone();
+            if card.ports.iter().any(|number| card.is_roce(scan.files, number)) {
+                card.list_interfaces(scan.files);
+            }
+            cards.push(card);
             continue;
         }
         if ignored.contains(&name) {
@@ -111,8 +115,10 @@ pub(super) fn list(
             if ports.len() > MAX_PORTS {
                 ports.truncate(1);
             }
-            let interfaces = scan.files.names(&path.join("device/net")).unwrap_or_default();
-            cards.push(Card { name, address, path, ports, interfaces });
+            let interfaces = known.map(|card| card.interfaces.clone()).unwrap_or_default();
+            let mut card = Card { name, address, path, ports, interfaces };
+            card.list_interfaces(scan.files);
+            cards.push(card);
         }
     }
     Ok(cards)
@@ -161,12 +167,35 @@ impl Card {
         (format!("{}/{number}", self.address), format!("{}/{number}", self.name))
     }
 
-    /// Returns the network interface of a RoCE port.
+    /// Lists the card's interfaces again. A failure keeps the earlier list, because an empty one
+    /// would mean that they have moved.
+    fn list_interfaces(&mut self, files: &mut Files) {
+        if let Ok(interfaces) = files.names(&self.path.join("device/net")) {
+            self.interfaces = interfaces;
+        }
+    }
+
+    pub(super) fn is_roce(&self, files: &mut Files, number: &str) -> bool {
+        let layer = files.text(&self.path.join("ports").join(number).join("link_layer"));
+        layer.is_ok_and(|layer| layer == "Ethernet")
+    }
+
+    /// Returns the network interface of a RoCE port, if it is on the host.
     pub(super) fn interface(&self, files: &mut Files, number: &str) -> Option<&str> {
-        let layer = files.text(&self.path.join("ports").join(number).join("link_layer")).ok()?;
-        let is_certain = layer == "Ethernet" && self.interfaces.len() == self.ports.len();
-        let position = self.ports.iter().position(|one| one == number).filter(|_| is_certain)?;
-        Some(&self.interfaces[position])
+        if !self.is_roce(files, number) || self.interfaces.len() > self.ports.len() {
+            return None;
+        }
+        let position = self.ports.iter().position(|one| one == number)?;
+        if self.interfaces.len() == self.ports.len() {
+            return Some(&self.interfaces[position]);
+        }
+        // Some interfaces are elsewhere. `dev_port` numbers the card's ports from 0. Source: the
+        // kernel's `Documentation/ABI/testing/sysfs-class-net`.
+        let folder = self.path.join("device/net");
+        self.interfaces
+            .iter()
+            .map(String::as_str)
+            .find(|name| files.number(&folder.join(name).join("dev_port")) == Ok(position as u64))
     }
 
     /// Returns whether an administrator has set the interface of a RoCE port down.

@@ -125,6 +125,11 @@ impl Files {
         self.ahead = paths.iter().map(|path| path.as_os_str().to_owned()).zip(texts).collect();
     }
 
+    /// Makes the rest of the scan read current file contents.
+    pub(super) fn discard_prefetched(&mut self) {
+        self.ahead.clear();
+    }
+
     /// Discards the prefetched file contents, and returns the paths that the scan requested.
     pub(super) fn end_scan(&mut self) -> Vec<PathBuf> {
         self.ahead.clear();

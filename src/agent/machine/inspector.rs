@@ -17,7 +17,7 @@ use super::{
     gpus, log_messages,
     memory::Memory,
     mounts::{self, Mount},
-    nvme, pci, port_counters, ports, ram, results,
+    nvme, pci, port_counters, port_moves, ports, ram, results,
     scan::{Finding, Scan},
     versions::{self, Facts},
 };
@@ -122,6 +122,7 @@ impl Inspector {
         let mut must_save = round.gpus.is_some();
         let before =
             (self.memory.open.clone(), self.memory.lasting.clone(), self.memory.ports.len());
+        let attachments = self.memory.attachments.clone();
         let kind = usize::from(round.gpus.is_some());
         self.files.begin_scan(std::mem::take(&mut self.last_read[kind]));
         let findings = self.scan(round);
@@ -140,7 +141,7 @@ impl Inspector {
         }
         must_save |= (&before.0, &before.1, before.2)
             != (&self.memory.open, &self.memory.lasting, self.memory.ports.len());
-        if must_save {
+        if must_save || attachments != self.memory.attachments {
             self.save();
         }
         (results, self.facts.clone())
@@ -175,7 +176,8 @@ impl Inspector {
                     if round.gpus.is_some() && !cards.is_empty() {
                         cards::note_default_routes(&mut scan, sys, cards);
                     }
-                    ports::check(&mut scan, sys, cards);
+                    port_moves::follow(&mut scan, sys, cards);
+                    ports::check(&mut scan, sys, cards, round.waits);
                 }
                 Err(why) => scan
                     .note_unknown(&ports::CHECKS, &format!("cannot list the fabric cards: {why}")),

@@ -16,6 +16,11 @@ pub(super) struct Memory {
     /// The ports that were active until an administrator disabled them, in this boot or an earlier
     /// one.
     pub(super) turned_off: BTreeSet<String>,
+    /// The ports that have been lent to a container or a virtual machine, in this boot or an
+    /// earlier one.
+    pub(super) lent: BTreeSet<String>,
+    /// Where each port's interface was at the last scan.
+    pub(super) attachments: BTreeMap<String, Attachment>,
     /// The MTU and the number of queues of each RoCE port's interface.
     pub(super) interface_settings: BTreeMap<String, (u64, usize)>,
     /// The network cards that have carried the default route at any time since boot.
@@ -48,6 +53,35 @@ pub(super) struct KnownPort {
     pub(super) name: String,
     pub(super) gbps: u32,
     pub(super) is_up: bool,
+    /// When the port was found down, as long as a move of its interface may still explain that.
+    pub(super) unconfirmed_ms: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Attachment {
+    /// The port's interface when it was last on the host.
+    pub(super) interface: Option<Interface>,
+    pub(super) phase: Phase,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Interface {
+    pub(super) name: String,
+    pub(super) index: Option<u64>,
+}
+
+/// The stages of lending a port. Only in `OnHost` does an outage count against the port.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Phase {
+    #[default]
+    OnHost,
+    /// The interface or the whole card is in another network namespace or a virtual machine.
+    Away,
+    /// The interface is back but disabled, as the host-device CNI plugin leaves it (`moveLinkOut`
+    /// in containernetworking/plugins).
+    Disabled,
+    /// The interface is back and enabled, but its link is not up yet.
+    Starting { since_ms: u64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -73,7 +107,7 @@ pub(super) struct Open {
 
 impl Memory {
     /// Returns the state to use in boot `boot_id`. After a reboot, only the expected device counts,
-    /// the administratively disabled ports, the kernel log position and the settings are kept.
+    /// the disabled and the lent ports, the kernel log position and the settings are kept.
     pub(super) fn in_boot(self, boot_id: String) -> Self {
         if boot_id == self.boot_id {
             return self;
@@ -97,8 +131,8 @@ impl Memory {
             let count = *self.best.get(&name).max(self.owed.get(&name))?;
             Some((name, count))
         });
-        let (owed, Self { turned_off, log_position, settings, .. }) = (owed.collect(), self);
-        Self { boot_id, owed, turned_off, log_position, settings, ..Self::default() }
+        let (owed, Self { turned_off, lent, log_position, settings, .. }) = (owed.collect(), self);
+        Self { boot_id, owed, turned_off, lent, log_position, settings, ..Self::default() }
     }
 
     /// Records a value of the measurement `name`, and returns its highest value since boot.

@@ -7,7 +7,7 @@
 //! | `inspector` | Runs the scans, and persists their state |
 //! | `scan`, `files` | A scan's inputs and observations, and file reads with a timeout |
 //! | `memory`, `tally` | State collected since boot, and recent increases of error counters |
-//! | `cards`, `ports`, `port_counters` | InfiniBand, RoCE and EFA |
+//! | `cards`, `ports`, `port_counters`, `port_flaps`, `port_moves` | InfiniBand, RoCE and EFA |
 //! | `gpus`, `pci`, `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
 //! | `results` | Turns observations into check results, applying the configured delays |
 //! | `custom`, `escapes` | Runs custom checks, and strips terminal escapes from their output |
@@ -29,6 +29,9 @@ mod once;
 mod pci;
 mod port_counters;
 mod port_flaps;
+mod port_moves;
+#[cfg(test)]
+mod port_moves_test;
 mod ports;
 mod ram;
 mod results;

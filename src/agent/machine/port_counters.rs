@@ -6,7 +6,8 @@ use std::path::Path;
 use super::{
     cards::Card,
     files::Unread,
-    port_flaps,
+    memory::Phase,
+    port_flaps, port_moves,
     scan::{Part, Scan, State},
 };
 
@@ -42,6 +43,19 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
     }
 }
 
+/// Counts a port's flaps from now on, ignoring the increases since its counters were last read.
+pub(super) fn restart_flap_counters(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    (card, number): (&Card, &str),
+) {
+    let downed = Some(card.path.join("ports").join(number).join("counters/link_downed"));
+    let interface = card.interface(scan.files, number);
+    let carrier = interface.map(|name| sys.join("class/net").join(name).join("carrier_down_count"));
+    let counters = [downed, carrier].map(|path| scan.files.number(&path?).ok());
+    port_flaps::set_baseline(scan, &card.port(number).0, counters);
+}
+
 fn check_port(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -75,9 +89,15 @@ fn check_port(
     let interface = card.interface(scan.files, number).map(|name| sys.join("class/net").join(name));
     let carrier =
         interface.as_ref().and_then(|path| read(scan, &path.join("carrier_down_count"), u64::MAX));
-    let is_on = !card.is_turned_off(scan.files, sys, number);
-    let counters = [downed, carrier].map(|value| value.filter(|_| is_on));
-    port_flaps::check(scan, part, interface.as_deref(), counters);
+    let is_on = !card.is_turned_off(scan.files, sys, number)
+        && port_moves::phase(scan, part.0) == Phase::OnHost;
+    // While a move may still explain an outage, the counters' increases wait for a later scan.
+    let is_unconfirmed =
+        scan.memory.ports.get(part.0).is_some_and(|known| known.unconfirmed_ms.is_some());
+    if !(is_on && is_unconfirmed) {
+        let counters = [downed, carrier].map(|value| value.filter(|_| is_on));
+        port_flaps::check(scan, part, interface.as_deref(), counters);
+    }
     if !unknown.is_empty() {
         let message =
             format!("some counters of port {} are unknown: {}", part.1, unknown.join("; "));

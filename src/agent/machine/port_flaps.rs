@@ -47,6 +47,17 @@ pub(super) fn check(
     }
 }
 
+/// Makes the counters' current values the baseline, so that their latest increases are no flaps.
+pub(super) fn set_baseline(scan: &mut Scan<'_>, id: &str, [downed, carrier]: [Option<u64>; 2]) {
+    for (source, value) in [(CARD_COUNTER, downed), ("carrier", carrier)] {
+        let tally = scan.memory.tallies.entry(format!("{id} {source}")).or_default();
+        tally.restart();
+        if let Some(value) = value {
+            tally.read(value, scan.now_ms, u64::MAX);
+        }
+    }
+}
+
 /// Returns whether the interface's MTU or queue count has changed since the last reading. Many
 /// drivers restart the link to apply such a change, which must not count as a flap.
 fn settings_changed(scan: &mut Scan<'_>, part: Part<'_>, interface: &Path) -> bool {

@@ -5,11 +5,17 @@ use std::{collections::BTreeSet, path::Path};
 
 use super::{
     cards::{Card, count_passed_through, is_passed_through},
+    files::Files,
     memory::KnownPort,
+    port_moves,
     scan::{MACHINE, Part, Scan, State},
 };
 
 pub(super) const CHECKS: [&str; 3] = ["port-down", "port-missing", "port-rate"];
+/// How long a RoCE port that has gone down is unknown, which is until the next regular scan. The
+/// kernel closes an interface before moving it, so one reading cannot distinguish a move from a
+/// fault.
+const CONFIRM_MS: u64 = 3_000;
 
 /// The ports that count toward the machine's expected number of ports.
 #[derive(Default)]
@@ -34,12 +40,18 @@ fn gbps(text: &str) -> Option<u32> {
     text.split_once(" Gb/sec")?.0.split('.').next()?.parse().ok().filter(|gbps| *gbps > 0)
 }
 
-pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
+pub(super) fn is_active(files: &mut Files, card: &Card, number: &str) -> bool {
+    let path = card.path.join("ports").join(number).join("state");
+    files.parsed(&path, state).is_ok_and(|(is_up, _)| is_up)
+}
+
+/// Checks all ports. If `waits` is false, an outage needs no second reading.
+pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], waits: bool) {
     let (mut working, mut present) = (Working::default(), BTreeSet::new());
     for card in cards {
         for number in &card.ports {
             present.insert(card.port(number).0);
-            check_port(scan, sys, (card, number), &mut working);
+            check_port(scan, sys, (card, number), waits, &mut working);
         }
     }
     for (id, known) in scan.memory.ports.clone() {
@@ -55,6 +67,7 @@ fn check_port(
     scan: &mut Scan<'_>,
     sys: &Path,
     (card, number): (&Card, &str),
+    waits: bool,
     working: &mut Working,
 ) {
     let ((id, name), folder) = (card.port(number), card.path.join("ports").join(number));
@@ -71,34 +84,64 @@ fn check_port(
         }
     };
     if !is_up {
-        let Some(known) = scan.memory.ports.get_mut(&id) else {
-            let was_set_down = scan.memory.turned_off.contains(&id);
-            working.turned_off +=
-                u32::from(was_set_down && card.is_turned_off(scan.files, sys, number));
-            let message = format!(
-                "port {name} is {state}, but is ignored because it is not known to be in use"
-            );
-            return scan.note("port-down", part, State::Good, message);
-        };
-        working.others += 1;
-        let was_up = std::mem::take(&mut known.is_up);
-        if card.is_turned_off(scan.files, sys, number) {
-            scan.memory.turned_off.insert(id.clone());
-            let message = format!("port {name} is {state}, because its interface was disabled");
-            return scan.note("port-down", part, State::TurnedOff, message);
-        }
-        if was_up {
-            scan.memory.tallies.entry(format!("{id} state")).or_default().add(1, scan.now_ms);
-        }
-        let physical = scan.files.parsed(&folder.join("phys_state"), |text| {
-            Some(text.split_once(": ")?.1.chars().take(32).collect::<String>())
-        });
-        let physical = physical.map(|one| format!(" ({one})")).unwrap_or_default();
-        let message = format!("port {name} is {state}{physical}, and was active earlier");
-        return scan.note("port-down", part, State::Bad, message);
+        let (found, detail) = diagnose_outage(scan, sys, (card, number), waits, working);
+        return scan.note("port-down", part, found, format!("port {name} is {state}{detail}"));
+    }
+    if scan.memory.ports.get(&id).is_some_and(|one| one.is_up && one.unconfirmed_ms.is_some()) {
+        count_outage(scan, &id);
+        scan.note("port-down", part, State::Bad, format!("port {name} was down briefly"));
     }
     scan.memory.turned_off.remove(&id);
     check_rate(scan, &folder, (part, &state, is_routed), working);
+}
+
+/// Returns the check state of a port that is down, and the end of its message.
+fn diagnose_outage(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    (card, number): (&Card, &str),
+    waits: bool,
+    working: &mut Working,
+) -> (State, String) {
+    let (id, now_ms) = (card.port(number).0, scan.now_ms);
+    if let Some((found, cause)) = port_moves::explain_outage(scan, &id) {
+        working.others += 1;
+        return (found, format!(", {cause}"));
+    }
+    let Some(known) = scan.memory.ports.get_mut(&id) else {
+        let was_set_down = scan.memory.turned_off.contains(&id);
+        working.turned_off +=
+            u32::from(was_set_down && card.is_turned_off(scan.files, sys, number));
+        return (State::Good, ", but is ignored because it is not known to be in use".to_owned());
+    };
+    working.others += 1;
+    let is_turned_off = card.is_turned_off(scan.files, sys, number);
+    if known.is_up && card.interface(scan.files, number).is_some() {
+        known.unconfirmed_ms = known.unconfirmed_ms.or(Some(now_ms));
+    }
+    known.is_up &= !is_turned_off;
+    known.unconfirmed_ms =
+        known.unconfirmed_ms.filter(|at_ms| waits && now_ms < at_ms.saturating_add(CONFIRM_MS));
+    if known.unconfirmed_ms.is_some() {
+        return (State::Unknown, ", but its interface may be moving to a container".to_owned());
+    }
+    if is_turned_off {
+        scan.memory.turned_off.insert(id);
+        return (State::TurnedOff, ", because its interface was disabled".to_owned());
+    }
+    if std::mem::take(&mut known.is_up) {
+        count_outage(scan, &id);
+    }
+    let path = card.path.join("ports").join(number).join("phys_state");
+    let physical = scan
+        .files
+        .parsed(&path, |text| Some(text.split_once(": ")?.1.chars().take(32).collect::<String>()));
+    let physical = physical.map(|one| format!(" ({one})")).unwrap_or_default();
+    (State::Bad, format!("{physical}, and was active earlier"))
+}
+
+fn count_outage(scan: &mut Scan<'_>, id: &str) {
+    scan.memory.tallies.entry(format!("{id} state")).or_default().add(1, scan.now_ms);
 }
 
 /// Checks that an active port has not dropped below its earlier link rate.
@@ -117,7 +160,7 @@ fn check_rate(
     }
     let known = scan.memory.ports.entry(id.to_owned()).or_default();
     let best = known.gbps.max(rate.clone().unwrap_or(0));
-    *known = KnownPort { name: name.to_owned(), gbps: best, is_up: true };
+    *known = KnownPort { name: name.to_owned(), gbps: best, is_up: true, unconfirmed_ms: None };
     // A port that reaches the configured rate passes, even if it was faster earlier.
     let least = scan.configured().and_then(|one| one.gbps).map_or(best, |gbps| gbps.min(best));
     match rate {
@@ -146,6 +189,7 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
     } else if cards.iter().any(|card| card.address == address) {
         (State::Unknown, "is missing, but its network card is still present")
     } else if is_passed_through(scan.files, sys, address, "infiniband") {
+        port_moves::note_away(scan, id);
         (State::Unknown, "is in use by a virtual machine or a container")
     } else {
         (State::Bad, "has disappeared along with its network card")

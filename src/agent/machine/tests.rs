@@ -10,20 +10,20 @@ use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR};
 use super::inspector::{Inspector, Paths, Round};
 use crate::gpu::GpuLinks;
 
-const MINUTE: u64 = 60;
+pub(super) const MINUTE: u64 = 60;
 
-struct Machine {
+pub(super) struct Machine {
     folder: tempfile::TempDir,
-    inspector: Option<Inspector>,
+    pub(super) inspector: Option<Inspector>,
     seconds: u64,
     gpus: Vec<GpuLinks>,
-    majority: Option<MachineExpectations>,
+    pub(super) majority: Option<MachineExpectations>,
 }
 
 impl Machine {
     /// Returns a test machine with the active network ports `a/1` and `b/1`, after its first
     /// inspection.
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let mut machine =
             Self { folder, inspector: None, seconds: 1_000_000, gpus: Vec::new(), majority: None };
@@ -37,27 +37,27 @@ impl Machine {
         machine
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
-    fn write(&self, name: &str, text: &str) {
+    pub(super) fn write(&self, name: &str, text: &str) {
         fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
         fs::write(self.path(name), text).unwrap();
     }
 
-    fn port(&self, card: &str, file: &str, text: &str) {
+    pub(super) fn port(&self, card: &str, file: &str, text: &str) {
         self.write(&format!("sys/class/infiniband/{card}/ports/1/{file}"), text);
     }
 
-    fn boot(&mut self, id: &str, uptime: u64) {
+    pub(super) fn boot(&mut self, id: &str, uptime: u64) {
         self.write("proc/sys/kernel/random/boot_id", id);
         self.write("proc/uptime", &format!("{uptime}.00 0.00"));
         self.inspector = None;
     }
 
     /// Inspects the machine some seconds later, and describes its problems.
-    fn after(&mut self, seconds: u64) -> String {
+    pub(super) fn after(&mut self, seconds: u64) -> String {
         self.seconds += seconds;
         let (sys_dir, state_file) = (Some(self.path("sys")), Some(self.path("state")));
         let paths = Paths { sys_dir, proc_dir: self.path("proc"), kernel_log: None, state_file };
@@ -308,6 +308,7 @@ async fn administratively_disabled_network_port_triggers_no_repair_even_after_a_
     machine.write("sys/class/net/eth1/flags", "0x1002");
     machine.port("a", "state", "1: DOWN");
     machine.inspector = None;
+    assert_eq!(machine.after(5), "port-down(a/1) unknown");
     assert_eq!(machine.after(5), "port-down(a/1) hold");
     machine.boot("second", 1_000);
     machine.after(60);
