@@ -183,6 +183,10 @@ fn cloud_config(files: &[File<'_>]) -> String {
 mod install_tests;
 
 #[cfg(test)]
+#[path = "systemd_units_test.rs"]
+mod unit_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
