@@ -5,8 +5,8 @@ use navarch_proto::fleet::NodeShape;
 
 use super::{FinishedWork, Resources, SchedulerError, WaitingWork};
 
-/// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason without this
-/// prefix.
+/// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason that an
+/// administrator has set.
 pub const OWN_REASON: &str = "navarch: ";
 
 /// A workload scheduler, such as Slurm or Kubernetes. Every method must be idempotent.

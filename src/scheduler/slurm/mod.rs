@@ -26,6 +26,8 @@ mod host_list;
 mod job;
 #[cfg(test)]
 mod job_test;
+#[cfg(test)]
+mod join_test;
 mod limit_reader;
 mod limits;
 mod node;

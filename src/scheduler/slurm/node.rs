@@ -17,6 +17,9 @@ use crate::{
 /// reason, and the node would appear cordoned by Navarch if it later went down.
 pub(super) const RELEASED: &str = "released by navarch";
 
+/// The text after [`OWN_REASON`] in the reason with which `docs/slurm.md` has machines join.
+const JOINING: &str = "joining";
+
 /// The reasons that Slurm's daemons set by themselves, without the details that some have in
 /// parentheses. Source: `node_mgr.c`, `ping_nodes.c`, `agent.c`, `job_mgr.c`, `proc_req.c` and
 /// `power_save.c` of slurmctld, and the callers of `stepd_drain_node`, in Slurm 26.11.
@@ -59,6 +62,18 @@ fn is_automatic_reason(reason: &str) -> bool {
         Some((_, problem)) => GRES_REASONS.contains(&problem),
         None => AUTOMATIC_REASONS.contains(&reason),
     }
+}
+
+/// Returns whether `reason` is what remains of `navarch: joining` after its quoting was damaged on
+/// the way to `slurmd --conf`. Slurm ends a value at the first space unless it is in double quotes,
+/// and keeps all other quotes (`keyvalue_pattern` in `src/common/parse_config.c`). Any further text
+/// may be an administrator's, except for the reasons that Slurm appends.
+fn is_damaged_join_reason(reason: &str) -> bool {
+    let mut parts = reason.split(" : ");
+    let first = parts.next().unwrap_or_default().replace(['"', '\'', '\\'], "");
+    let rest = first.trim().strip_prefix(OWN_REASON.trim_end()).map(str::trim_start);
+    matches!(rest, Some("" | JOINING))
+        && parts.flat_map(|part| part.split(", ")).all(is_automatic_reason)
 }
 
 /// The fields of a Slurm node that Navarch reads. Source: `v0.0.42_node` in Slurm's OpenAPI
@@ -108,7 +123,15 @@ impl Node {
     }
 
     pub(super) fn is_ours(&self) -> bool {
-        self.reason.starts_with(OWN_REASON)
+        self.own_reason().is_some()
+    }
+
+    /// Returns the node's reason without Navarch's prefix, or `None` if it is not Navarch's.
+    fn own_reason(&self) -> Option<&str> {
+        match self.reason != OWN_REASON && is_damaged_join_reason(&self.reason) {
+            true => Some(JOINING),
+            false => self.reason.strip_prefix(OWN_REASON),
+        }
     }
 
     /// Returns whether Slurm alone took the node out of service. Slurm appends its reasons to an
@@ -164,7 +187,7 @@ impl Node {
     pub(super) fn describe(self) -> SchedulerNode {
         let is_there = !self.is(&["FUTURE", "POWERED_DOWN", "POWERING_UP", "UNKNOWN"]);
         let (mut cordoned_by_us, mut cordoned_by_others) = (None, None);
-        match self.reason.strip_prefix(OWN_REASON) {
+        match self.own_reason() {
             _ if !self.is_held() => {}
             Some(reason) => cordoned_by_us = Some(reason.to_owned()),
             None if self.reason.is_empty() || self.reason == RELEASED => {
