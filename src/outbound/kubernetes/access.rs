@@ -14,7 +14,9 @@ use secrecy::{ExposeSecret as _, SecretString};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Credential, CredentialProgram, check_client_certificate, unsupported_key};
+use super::{
+    Credential, CredentialProgram, IgnoredKeys, check_client_certificate, unsupported_key,
+};
 use crate::{Identity, Trust};
 
 /// The service account files mounted in every Pod. Source: "Accessing the Kubernetes API from a
@@ -133,6 +135,8 @@ struct Context {
     user: String,
     #[serde(default)]
     namespace: String,
+    #[serde(flatten)]
+    other: BTreeMap<String, Value>,
 }
 
 #[derive(Deserialize)]
@@ -191,7 +195,15 @@ impl Access {
     }
 
     /// Loads `context` from the kubeconfig at `path`. An empty name selects the current context.
+    /// Keys that are not applied are logged once.
     pub fn of_file(path: &Path, context: &str) -> Result<Self, String> {
+        let mut ignored = IgnoredKeys::default();
+        let access = Self::load(path, context, &mut ignored);
+        ignored.warn_once(path, context);
+        access
+    }
+
+    fn load(path: &Path, context: &str, ignored: &mut IgnoredKeys) -> Result<Self, String> {
         let text =
             read(path).map_err(|why| format!("{why}; every replica needs this kubeconfig"))?;
         let text = String::from_utf8_lossy(&text);
@@ -208,13 +220,15 @@ impl Access {
         let user = find(config.users, "user", &context.user)?;
         // Relative paths are resolved against the kubeconfig's directory.
         let folder = path.parent().unwrap_or(Path::new("."));
-        check_keys("cluster", &cluster.other)?;
-        check_keys("user", &user.other)?;
+        ignored.add_all("context", &context.other);
+        ignored.add_all("cluster", &cluster.other);
+        ignored.add_all("user", &user.other);
         let trust = trust(&cluster, &user, folder)?;
-        let program =
-            user.exec.map(|exec| exec.within(folder).for_cluster(cluster_info(&cluster, folder)));
+        let program = user
+            .exec
+            .map(|exec| exec.within(folder).for_cluster(cluster_info(&cluster, folder), ignored));
         let file = user.token_file.map(|file| folder.join(file));
-        let token = Token::select(user.token, file, program.transpose()?);
+        let token = Token::select(user.token, file, program);
         if matches!((&token, &trust), (Token::None, Trust::System | Trust::Only(_))) {
             return Err(format!(
                 "user {} has neither a token nor a certificate; make a token with `kubectl create token`",
@@ -223,15 +237,6 @@ impl Access {
         }
         Ok(Self { server: cluster.server, trust, token, namespace: context.namespace })
     }
-}
-
-/// Rejects unsupported kubeconfig keys. Two keys are safe to ignore: `extensions`, which is meant
-/// for other programs, and `disable-compression`, because responses are never compressed.
-fn check_keys(section: &str, keys: &BTreeMap<String, Value>) -> Result<(), String> {
-    let is_harmless = |key: &str| matches!(key, "extensions" | "disable-compression");
-    let mut set = keys.iter().filter(|(_, value)| !value.is_null() && **value != "");
-    set.find(|(key, _)| !is_harmless(key))
-        .map_or(Ok(()), |(key, _)| Err(unsupported_key(section, key)))
 }
 
 /// Returns the cluster information to pass to a credential plugin. Source: "Client Authentication
@@ -344,20 +349,30 @@ users:
             let refused = Access::of_file(&path, context).err().unwrap();
             assert!(refused.contains(expected), "{refused}");
         }
-        for (old, new, key) in [
-            ("tokenFile: token", "tokenFile: token, as: viewer", "as is not supported"),
-            ("6443'", "6443', proxy-url: 'http://127.0.0.1:1'", "proxy-url is not supported"),
-            ("6443'", "6443', tls-server-name: k", "tls-server-name is not supported"),
-        ] {
-            fs::write(&path, CONFIG.replace(old, new)).unwrap();
-            let refused = Access::of_file(&path, "").err().unwrap();
-            assert!(refused.starts_with(key), "{refused}");
-        }
         fs::write(&path, "token: very-secret").unwrap();
         let refused = Access::of_file(&path, "").err().unwrap();
         assert!(
             refused.contains("not a valid kubeconfig") && !refused.contains("very"),
             "{refused}"
         );
+    }
+
+    #[test]
+    fn kubeconfig_keys_that_the_provider_does_not_apply_are_named_but_not_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("config");
+        for (context, after, added, expected) in [
+            ("a", "namespace: gpus", "team: ml", &["context.team"][..]),
+            ("a", "6443'", "proxy-url: 'http://127.0.0.1:1'", &["cluster.proxy-url"]),
+            ("a", "6443'", "extensions: [], tls-server-name: ''", &[]),
+            ("a", "tokenFile: token", "as: viewer, username: ann", &["user.as", "user.username"]),
+            ("p", "args: [eks]", "interactiveMode: Always", &["exec.interactiveMode"]),
+            ("p", "args: [eks]", "provideClusterInfo: null, retries: 3", &["exec.retries"]),
+        ] {
+            fs::write(&path, CONFIG.replace(after, &format!("{after}, {added}"))).unwrap();
+            let mut ignored = IgnoredKeys::default();
+            assert_eq!(Access::load(&path, context, &mut ignored).err(), None, "{added}");
+            assert_eq!(ignored.names(), expected);
+        }
     }
 }

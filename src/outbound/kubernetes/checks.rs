@@ -2,25 +2,36 @@ use rustls::{
     pki_types::{CertificateDer, pem::PemObject as _},
     server::ParsedCertificate,
 };
+use serde_json::Value;
 
-/// The maximum number of characters of a kubeconfig key that an error message quotes.
+/// The maximum number of characters of a kubeconfig key that a message quotes.
 const KEY_LIMIT: usize = 32;
 
-/// Returns the error message for an unsupported key in a kubeconfig section.
+/// Returns the part of a kubeconfig key that a message may quote. If the space after a colon is
+/// missing, a secret value becomes part of the YAML key.
+pub(super) fn quotable(key: &str) -> String {
+    let is_plain =
+        |character: &char| character.is_ascii_alphanumeric() || "-_./".contains(*character);
+    key.chars().take_while(is_plain).take(KEY_LIMIT).collect()
+}
+
+/// Returns the error message for an unsupported key without which Navarch cannot connect.
 pub fn unsupported_key(section: &str, key: &str) -> String {
-    // If the space after a colon is missing, a secret value becomes part of the YAML key, so only
-    // the start of the key is quoted.
-    let is_plain = |character: &char| character.is_ascii_alphabetic() || "-_".contains(*character);
-    let key: String = key.chars().take_while(is_plain).take(KEY_LIMIT).collect();
+    let key = quotable(key);
     let remedy = match key.as_str() {
         "insecure-skip-tls-verify" => "set certificate-authority for the cluster instead",
         "auth-provider" | "username" | "password" => {
             "use a token, a client certificate or an `exec` plugin instead"
         }
-        "interactiveMode" => "Navarch cannot prompt for input, so set it to Never or IfAvailable",
         _ => "remove it",
     };
     format!("{key} is not supported in the kubeconfig's {section}; {remedy}")
+}
+
+/// Parses a kubeconfig without checking its keys. The parser's error is dropped, because it may
+/// quote a line that contains a token.
+pub fn parse_untyped(text: &[u8]) -> Option<Value> {
+    serde_saphyr::from_str(&String::from_utf8_lossy(text)).ok()
 }
 
 /// Checks that the first certificate in `pem` can be used as a client certificate.

@@ -9,11 +9,11 @@ use std::{
 use jiff::Timestamp;
 use navarch_host::{Clock, run_program};
 use secrecy::{ExposeSecret as _, SecretString};
-use serde::{Deserialize, de::IgnoredAny};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{process::Command, sync::Mutex};
 
-use super::{check_client_certificate, unsupported_key};
+use super::{IgnoredKeys, check_client_certificate};
 use crate::quote;
 
 /// The credential plugin's timeout.
@@ -37,10 +37,9 @@ pub struct CredentialProgram {
     env: Option<Vec<Variable>>,
     install_hint: Option<String>,
     interactive_mode: Option<String>,
-    #[serde(default)]
-    provide_cluster_info: bool,
+    provide_cluster_info: Option<bool>,
     #[serde(flatten)]
-    unknown: BTreeMap<String, IgnoredAny>,
+    unknown: BTreeMap<String, Value>,
     #[serde(skip)]
     cluster: Option<Value>,
     #[serde(skip)]
@@ -96,24 +95,19 @@ impl CredentialProgram {
         self
     }
 
-    /// Validates the kubeconfig's `exec` section, and stores the cluster information to pass to the
-    /// plugin if `provideClusterInfo` is true.
-    ///
-    /// # Errors
-    ///
-    /// Returns a message that names the unsupported key.
-    pub fn for_cluster(mut self, mut cluster: Value) -> Result<Self, String> {
-        if let Some(key) = self.unknown.keys().next() {
-            return Err(unsupported_key("`exec`", key));
-        }
+    /// Stores the cluster information to pass to the plugin if `provideClusterInfo` is true, and
+    /// records the keys of the `exec` section that are not applied.
+    pub fn for_cluster(mut self, mut cluster: Value, ignored: &mut IgnoredKeys) -> Self {
+        ignored.add_all("exec", &self.unknown);
+        // Navarch cannot prompt for input, so a plugin always runs without a terminal.
         if self.interactive_mode.as_deref() == Some("Always") {
-            return Err(unsupported_key("`exec` section when set to Always", "interactiveMode"));
+            ignored.add("exec", "interactiveMode");
         }
         if let Value::Object(keys) = &mut cluster {
             keys.retain(|_, value| !value.is_null());
         }
-        self.cluster = self.provide_cluster_info.then_some(cluster);
-        Ok(self)
+        self.cluster = (self.provide_cluster_info == Some(true)).then_some(cluster);
+        self
     }
 
     /// Returns the cached token. Runs the credential plugin first if the token is missing or about

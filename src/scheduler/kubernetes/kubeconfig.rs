@@ -13,7 +13,8 @@ use kube::{
     config::{AuthInfo, Cluster, ExecAuthCluster, Kubeconfig, KubeconfigError},
 };
 use navarch_outbound::kubernetes::{
-    Access, CredentialProgram, POD_FILES, Token, check_client_certificate, unsupported_key,
+    Access, CredentialProgram, IgnoredKeys, POD_FILES, Token, check_client_certificate,
+    unsupported_key,
 };
 use ring::digest::{Context, SHA256};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
@@ -21,7 +22,7 @@ use secrecy::ExposeSecret as _;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::KubernetesOptions;
+use super::{KubernetesOptions, lenient_kubeconfig};
 
 /// The settings for connecting to a cluster.
 pub(super) struct Settings {
@@ -44,33 +45,59 @@ impl Settings {
             config.root_cert = Some(Vec::new());
             return Ok(Self { config, token: access.token, digest: Vec::new() });
         };
+        let mut ignored = IgnoredKeys::default();
+        let settings = Self::read(path, &options.context, &mut ignored);
+        ignored.warn_once(path, &options.context);
+        settings
+    }
+
+    pub(super) fn read(
+        path: &Path,
+        context: &str,
+        ignored: &mut IgnoredKeys,
+    ) -> Result<Self, String> {
         let mut digest = Context::new(&SHA256);
-        digest.update(&fs::read(path).map_err(|error| {
+        let text = fs::read(path).map_err(|error| {
             format!("{}: {error}; every replica needs this kubeconfig", path.display())
-        })?);
-        let (cluster, mut user) = select(path, &options.context)?;
-        check_keys(&cluster, &user)?;
-        let mut config = connection(&cluster)?;
+        })?;
+        digest.update(&text);
+        let (cluster, mut user) = select(path, &text, context, ignored)?;
+        if cluster.insecure_skip_tls_verify == Some(true) {
+            return Err(unsupported_key("cluster", "insecure-skip-tls-verify"));
+        }
+        ignored.add_all("cluster", &cluster.other);
+        ignored.add_all("user", &user.other);
+        let unsupported = take_unsupported_credentials(&mut user);
+        let mut config = connection(&cluster, ignored)?;
         config.root_cert.iter().flatten().for_each(|certificate| digest.update(certificate));
         let has_certificate = check_identity(&user, &mut digest)?;
-        let token = take_token(&mut user, &cluster)?;
+        let token = take_token(&mut user, &cluster, ignored)?;
         let is_https = config.cluster_url.scheme_str() == Some("https");
         if is_https && !has_certificate && matches!(token, Token::None) {
-            let message = "the kubeconfig's user has neither a token nor a certificate; make a \
-                 token with `kubectl create token`";
-            return Err(message.to_owned());
+            return Err(no_credential(&unsupported));
         }
+        unsupported.iter().for_each(|key| ignored.add("user", key));
         config.auth_info = user;
         Ok(Self { config, token, digest: digest.finish().as_ref().to_vec() })
     }
 }
 
 /// Returns the cluster and the user of a context. An empty name selects the current context.
-fn select(path: &Path, context: &str) -> Result<(Cluster, AuthInfo), String> {
+fn select(
+    path: &Path,
+    text: &[u8],
+    context: &str,
+    ignored: &mut IgnoredKeys,
+) -> Result<(Cluster, AuthInfo), String> {
     // The parser's error is dropped because it may quote a line that contains a token.
-    let file = Kubeconfig::read_from(path).map_err(|_| {
-        format!("{} is not a valid kubeconfig; check it with `kubectl config view`", path.display())
-    })?;
+    let file = Kubeconfig::read_from(path).ok();
+    let file =
+        file.or_else(|| lenient_kubeconfig::parse(path, text, ignored)).ok_or_else(|| {
+            format!(
+                "{} is not a valid kubeconfig; check it with `kubectl config view`",
+                path.display()
+            )
+        })?;
     let missing = |what: &str, name: &str| {
         let path = path.display();
         format!("the kubeconfig {path} has no {what} {name:?}; check it with `kubectl config view`")
@@ -79,9 +106,7 @@ fn select(path: &Path, context: &str) -> Result<(Cluster, AuthInfo), String> {
     let name = if context.is_empty() { &current } else { context };
     let context = file.contexts.into_iter().find(|one| one.name == name);
     let context = context.and_then(|one| one.context).ok_or_else(|| missing("context", name))?;
-    if let Some(key) = context.other.keys().next() {
-        return Err(unsupported_key("context", key));
-    }
+    ignored.add_all("context", &context.other);
     let cluster = file.clusters.into_iter().find(|one| one.name == context.cluster);
     let cluster = cluster.and_then(|one| one.cluster);
     let mut cluster = without_empty(&cluster.ok_or_else(|| missing("cluster", &context.cluster))?)?;
@@ -111,18 +136,38 @@ fn without_empty<T: Serialize + DeserializeOwned>(section: &T) -> Result<T, Stri
     cleaned.map_err(|_| "the kubeconfig is invalid; check it with `kubectl config view`".to_owned())
 }
 
-fn check_keys(cluster: &Cluster, user: &AuthInfo) -> Result<(), String> {
-    let refused = [
-        ("cluster", "insecure-skip-tls-verify", cluster.insecure_skip_tls_verify == Some(true)),
-        ("user", "auth-provider", user.auth_provider.is_some()),
-        ("user", "username", user.username.is_some()),
-        ("user", "password", user.password.is_some()),
+/// Removes the credentials that Navarch cannot use, so that `kube` does not act on them, and returns
+/// their keys. A client certificate is unusable without its key, and a key without its certificate.
+fn take_unsupported_credentials(user: &mut AuthInfo) -> Vec<&'static str> {
+    let lacks_key = user.client_key.is_none() && user.client_key_data.is_none();
+    let lacks_certificate =
+        user.client_certificate.is_none() && user.client_certificate_data.is_none();
+    let keys = [
+        ("auth-provider", user.auth_provider.take().is_some()),
+        ("username", user.username.take().is_some()),
+        ("password", user.password.take().is_some()),
+        ("client-certificate", lacks_key && !lacks_certificate),
+        ("client-key", lacks_certificate && !lacks_key),
     ];
-    let refused = refused.into_iter().filter(|(.., is_set)| *is_set);
-    let mut keys = (refused.map(|(section, key, _)| (section, key)))
-        .chain(cluster.other.keys().map(|key| ("cluster", key.as_str())))
-        .chain(user.other.keys().map(|key| ("user", key.as_str())));
-    keys.next().map_or(Ok(()), |(section, key)| Err(unsupported_key(section, key)))
+    if lacks_key || lacks_certificate {
+        (user.client_certificate, user.client_certificate_data) = (None, None);
+        (user.client_key, user.client_key_data) = (None, None);
+    }
+    keys.into_iter().filter_map(|(key, was_set)| was_set.then_some(key)).collect()
+}
+
+/// Returns the error for a user who has no credentials other than the `unsupported` ones.
+fn no_credential(unsupported: &[&str]) -> String {
+    match unsupported.first().copied() {
+        Some("client-certificate" | "client-key") => {
+            "the kubeconfig has only one of `client-certificate` and `client-key`; set both"
+                .to_owned()
+        }
+        Some(key) => unsupported_key("user", key),
+        None => "the kubeconfig's user has neither a token nor a certificate; make a token with \
+                 `kubectl create token`"
+            .to_owned(),
+    }
 }
 
 fn server(text: &str) -> Result<Uri, String> {
@@ -140,17 +185,14 @@ fn server(text: &str) -> Result<Uri, String> {
     })
 }
 
-/// Parses `proxy-url`. Errors do not quote it, because it may contain a password.
-fn proxy(text: &str) -> Result<Uri, String> {
-    let url = text.parse::<Uri>().unwrap_or_default();
-    let problem = match url.scheme_str() {
-        Some("socks5" | "socks5h") if text.contains('@') => {
-            "has SOCKS5 credentials, which are not supported; use an HTTP proxy"
-        }
-        Some("http" | "https" | "socks5" | "socks5h") => return Ok(url),
-        _ => "is not an http, https or socks5 URL; set one like http://proxy.example:3128",
-    };
-    Err(format!("`proxy-url` in the kubeconfig {problem}"))
+/// Parses `proxy-url`. Returns `None` unless it is an HTTP proxy, or a SOCKS5 proxy without
+/// credentials.
+fn proxy(text: &str) -> Option<Uri> {
+    text.parse::<Uri>().ok().filter(|url| match url.scheme_str() {
+        Some("http" | "https") => true,
+        Some("socks5" | "socks5h") => !text.contains('@'),
+        _ => false,
+    })
 }
 
 /// Returns the cluster information to pass to a credential plugin, including the CA file's
@@ -161,9 +203,12 @@ fn cluster_info(cluster: &Cluster) -> Result<ExecAuthCluster, String> {
     })
 }
 
-fn connection(cluster: &Cluster) -> Result<Config, String> {
+fn connection(cluster: &Cluster, ignored: &mut IgnoredKeys) -> Result<Config, String> {
     let mut config = Config::new(server(cluster.server.as_deref().unwrap_or_default())?);
-    config.proxy_url = cluster.proxy_url.as_deref().map(proxy).transpose()?;
+    config.proxy_url = cluster.proxy_url.as_deref().and_then(proxy);
+    if cluster.proxy_url.is_some() && config.proxy_url.is_none() {
+        ignored.add("cluster", "proxy-url");
+    }
     config.tls_server_name.clone_from(&cluster.tls_server_name);
     config.disable_compression = cluster.disable_compression == Some(true);
     if let Some(pem) = cluster_info(cluster)?.certificate_authority_data {
@@ -202,22 +247,24 @@ fn check_identity(user: &AuthInfo, digest: &mut Context) -> Result<bool, String>
     let data = user.client_key_data.as_ref().map(|key| key.expose_secret());
     match (certificate, read("client-key", data, &user.client_key)?) {
         (Some(certificate), Some(_)) => check_client_certificate(&certificate).map(|()| true),
-        (None, None) => Ok(false),
-        _ => Err("the kubeconfig has only one of `client-certificate` and `client-key`; set both"
-            .to_owned()),
+        _ => Ok(false),
     }
 }
 
 /// Removes the sources of a token from `user`, and returns the one that takes precedence.
-fn take_token(user: &mut AuthInfo, cluster: &Cluster) -> Result<Token, String> {
-    let program = user.exec.take().map(|exec| {
+fn take_token(
+    user: &mut AuthInfo,
+    cluster: &Cluster,
+    ignored: &mut IgnoredKeys,
+) -> Result<Token, String> {
+    let program = user.exec.take().map(|exec| -> Result<CredentialProgram, String> {
         let program = serde_json::to_value(exec).and_then(serde_json::from_value);
         let program: CredentialProgram = program.map_err(|_| {
             "`exec` in the kubeconfig is incomplete; set `apiVersion`, `command`, and a name and a \
              value for each entry of `env`"
         })?;
         let info = serde_json::to_value(cluster_info(cluster)?);
-        program.for_cluster(info.map_err(|error| error.to_string())?)
+        Ok(program.for_cluster(info.map_err(|error| error.to_string())?, ignored))
     });
     Ok(Token::select(
         user.token.take(),

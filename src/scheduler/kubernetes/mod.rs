@@ -49,6 +49,9 @@ mod health;
 mod hold;
 mod kubeconfig;
 #[cfg(test)]
+mod kubeconfig_test;
+mod lenient_kubeconfig;
+#[cfg(test)]
 mod mock_server;
 mod node;
 mod pod;

@@ -72,6 +72,7 @@ async fn cluster_keys_are_applied(cluster: &Cluster) {
     let closed = format!("https://{}", socket.local_addr().unwrap());
     for (keys, expected) in [
         (json!({ "tls-server-name": "kubernetes.default", "proxy-url": "" }), ""),
+        (json!({ "proxy": "x", "proxy-url": format!("socks5://a:{SECRET}@127.0.0.1:1") }), ""),
         (json!({ "tls-server-name": "other.example" }), "not valid for name \"other.example\""),
         (json!({ "server": closed }), "cannot connect to the API server"),
         (json!({ "server": closed, "proxy-url": start_tunnel(cluster).await }), ""),
@@ -90,6 +91,7 @@ async fn user_keys_are_applied(cluster: &Cluster) {
         (json!({ "token": SECRET, "tokenFile": "token" }), ""),
         (json!({ "token": ADMIN, "tokenFile": "absent" }), ""),
         (json!({ "token": ADMIN, "tokenFile": "" }), ""),
+        (json!({ "token": ADMIN, "username": "ann", "password": SECRET, "team": "ml" }), ""),
         (json!({ "token": ADMIN, "as": "ann" }), "User \"ann\" cannot list resource \"nodes\""),
         (json!({ "token": ADMIN, "as": "ann", "as-groups": ["system:masters"] }), ""),
         (json!({ "token": SECRET }), "rejected Navarch's token or certificate"),
@@ -136,20 +138,16 @@ async fn replaced_credentials_are_picked_up(cluster: &Cluster) {
 async fn unsupported_keys_are_named(cluster: &Cluster) {
     for (keys, expected) in [
         (json!({ "insecure-skip-tls-verify": true }), "insecure-skip-tls-verify is not supported"),
-        (json!({ "proxy": "x" }), "proxy is not supported"),
-        (json!({ "proxy-url": format!("socks5://a:{SECRET}@127.0.0.1:1") }), "`proxy-url`"),
         (json!({ "certificate-authority": "absent" }), "`certificate-authority`"),
     ] {
         assert_error(&error(cluster, keys, json!({ "token": SECRET })).await, expected);
     }
     let version1 = STANDARD.encode(include_str!("version1.crt"));
     let key = STANDARD.encode(cluster.admin_certificate().1);
-    let exec = json!({ "apiVersion": "v1", "command": "true", "interactiveMode": "Always" });
     for (user, expected) in [
         (json!({ "auth-provider": { "name": "oidc" } }), "auth-provider is not supported"),
         (json!({ "username": "ann", "password": SECRET }), "username is not supported"),
-        (json!({ format!("token:{SECRET}"): null }), "token is not supported"),
-        (json!({ "exec": exec }), "interactiveMode is not supported"),
+        (json!({ format!("token:{SECRET}"): null }), "neither a token nor a certificate"),
         (json!({ "client-certificate-data": version1, "client-key-data": key }), "X.509 version 1"),
         (json!({ "token": [SECRET] }), "is not a valid kubeconfig"),
         (json!({}), "neither a token nor a certificate"),
