@@ -106,7 +106,10 @@ async fn until_outdated(shared: &Shared, registered: &Registered) {
 /// Delays re-registration, so that a node registers at most once per heartbeat interval. Returns
 /// `false` if the agent stops first.
 async fn delay_registration(shared: &Shared, last: Instant) -> bool {
-    tracing::warn!(node = shared.config.node_id, "the control plane has no record of this node");
+    tracing::warn!(
+        node = shared.config.node_id,
+        "the control plane requires this node to register again"
+    );
     let Settings { heartbeat: interval, register_after, .. } = shared.settings();
     let since = shared.clock.now().since(last);
     let spread = || jittered(interval.min(MAX_JITTER), 0.0);

@@ -1,11 +1,13 @@
+use navarch_fleet::{FleetState, Node};
 use navarch_host::planted::{self, Bug};
 use navarch_proto::{
-    api::{HeartbeatRequest, HeartbeatResponse},
+    api::{HeartbeatRequest, HeartbeatResponse, NodeMetrics},
     fleet::{ClearLost, proposal::Kind},
     timestamp::to_unix_ms,
 };
 use navarch_store::liveness::interval_hint_ms;
-use tonic::Status;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 use super::unchanged_reports::health_version;
 use crate::{
@@ -52,6 +54,7 @@ pub(crate) async fn heartbeat(
         let rule = super::machine_checks::clock_rule(&view.fleet, node);
         call.api.clock_skews.note(&request.node_id, times, rule);
     }
+    require_complete_registration(&call, &view.fleet, node, metrics)?;
     let mut index = view.index;
     if node.is_lost() {
         let author = agent_author(&request.node_id);
@@ -71,4 +74,27 @@ pub(crate) async fn heartbeat(
             && view.fleet.commands_for_agent(node.id.as_str()).next().is_some(),
     };
     Ok(Answer { message, index })
+}
+
+/// Fails with `not_found` if the agent must register again to supply what feature level 0 could not
+/// store. Go daemons and agents of 0.1.0 have nothing to supply, and report no address count.
+fn require_complete_registration(
+    call: &Call,
+    fleet: &FleetState,
+    node: &Node,
+    metrics: Option<&NodeMetrics>,
+) -> Result<(), Status> {
+    if call.context.address_count == 0 {
+        return Ok(());
+    }
+    let (incomplete, now_ms) =
+        (&call.api.dispatch.incomplete_registrations, call.api.store.log_time_ms());
+    let Some(delay) = incomplete.request(fleet, node, metrics, now_ms) else { return Ok(()) };
+    let message = format!(
+        "node {} registered before the replica group could store its boot ID and secret; register \
+         it again",
+        node.id
+    );
+    let details = ErrorDetails::with_retry_info(Some(delay));
+    Err(Status::with_error_details(Code::NotFound, message, details))
 }

@@ -9,7 +9,9 @@ use navarch_store::liveness::{LastHeartbeat, interval_hint_ms, timeout_ms};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::{duplicate_node, gpu_driver, machine_checks};
+use super::{
+    duplicate_node, gpu_driver, incomplete_registrations::stores_whole_registration, machine_checks,
+};
 use crate::{
     auth::{
         join_proof,
@@ -35,20 +37,12 @@ pub(crate) async fn register_node(
     }
     if let Some(instance_id) = call.context.principal.instance_id() {
         join_proof::apply_instance_identity(&fleet, instance_id, &mut request);
-        if request.secret_hash.is_empty() {
-            return Err(Status::invalid_argument(
-                "a join credential is valid for only one registration: start the agent with \
-                 --state-dir so that it can store a node secret",
-            ));
-        }
+        require_storable_secret(&fleet, &request)?;
     }
     let secret_accepted = accepts_secret(&call, &fleet, known, &request)?;
+    let is_incomplete = omit_unstorable(&call, &fleet, &mut request);
     if !secret_accepted {
         request.secret_hash.clear();
-    }
-    if let Some(metadata) = request.metadata.as_mut().filter(|_| fleet.level() == 0) {
-        // Omit the boot id, because replicas that run 0.1.0 would drop it from the log entry.
-        metadata.boot_id.clear();
     }
     let author = agent_author(&request.node_id);
     require_same_pool(&call, known, &mut request)?;
@@ -67,6 +61,9 @@ pub(crate) async fn register_node(
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;
     let node = fleet.node(&node_id);
+    if let Some(node) = node {
+        call.api.dispatch.incomplete_registrations.record(&fleet, node, is_incomplete);
+    }
     let expected_gpus = node.map_or(0, |node| fleet.expected_gpus(node));
     let machine_checks_digest =
         node.map_or(0, |node| machine_checks::settings(&call.api, &fleet, node).digest);
@@ -82,6 +79,41 @@ pub(crate) async fn register_node(
         secret_accepted,
     };
     Ok(Answer { message, index: committed.index })
+}
+
+/// Checks that an agent with a join credential gets a node secret, because the credential permits
+/// no call other than the registration.
+fn require_storable_secret(
+    fleet: &FleetState,
+    request: &RegisterNodeRequest,
+) -> Result<(), Status> {
+    if request.secret_hash.is_empty() {
+        return Err(Status::invalid_argument(
+            "a join credential is valid for only one registration: start the agent with \
+             --state-dir so that it can store a node secret",
+        ));
+    }
+    if !stores_whole_registration(fleet) {
+        return Err(Status::failed_precondition(
+            "a join credential needs feature level 1, which stores node secrets; the agent will \
+             retry, and `navarch replica level` shows when the level rises",
+        ));
+    }
+    Ok(())
+}
+
+/// Omits the boot ID at feature level 0, because replicas that run 0.1.0 would drop it from the log
+/// entry. Returns whether a higher level would store more: the boot ID or the node's secret.
+fn omit_unstorable(call: &Call, fleet: &FleetState, request: &mut RegisterNodeRequest) -> bool {
+    if stores_whole_registration(fleet) {
+        return false;
+    }
+    let boot_id = request.metadata.as_mut().map(|metadata| std::mem::take(&mut metadata.boot_id));
+    boot_id.is_some_and(|id| !id.is_empty()) || offers_secret(call, request)
+}
+
+fn offers_secret(call: &Call, request: &RegisterNodeRequest) -> bool {
+    call.context.principal.role().is_none() && !request.secret_hash.is_empty()
 }
 
 /// Prevents a node that joined a pool with a pool-scoped token from moving itself to another pool.
@@ -133,8 +165,7 @@ fn accepts_secret(
         let last = liveness.of(node.number);
         return Err(lacks_secret(node.id.as_str(), fleet.settings(), last, now_ms));
     }
-    let is_agent = principal.role().is_none();
-    Ok(is_agent && fleet.level() > 0 && !request.secret_hash.is_empty())
+    Ok(stores_whole_registration(fleet) && offers_secret(call, request))
 }
 
 /// Returns the error for an agent that lacks the secret of a live node. Its retry delay is the time

@@ -4,13 +4,15 @@ use super::{
     deliveries::DeliveryRecorder, registration_limiter::RegistrationLimiter, waiters::Waiters,
     watchers::Watchers,
 };
+use crate::agent::incomplete_registrations::IncompleteRegistrations;
 
-/// A replica's in-memory state for agents' long polls, event streams, delivered commands and the
-/// rate limit on node registrations.
+/// A replica's in-memory state for agents' long polls, event streams, delivered commands and node
+/// registrations.
 #[derive(Default)]
 pub(crate) struct DispatchState {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) watchers: Arc<Watchers>,
     pub(crate) deliveries: DeliveryRecorder,
     pub(crate) registration_limiter: RegistrationLimiter,
+    pub(crate) incomplete_registrations: IncompleteRegistrations,
 }
