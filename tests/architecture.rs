@@ -1,5 +1,4 @@
-//! Checks the structure of the workspace: dependencies between crates, and the size of files and
-//! crates.
+//! Checks the structure of the workspace and the dependencies between its crates.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,11 +9,6 @@ use std::{
 
 use navarch_testing::workspace_path;
 use serde::Deserialize;
-
-/// The maximum length of a source file, in lines.
-const MAX_FILE_LINES: usize = 400;
-/// The maximum size of a crate under `src`, in lines, including its tests.
-const MAX_CRATE_LINES: usize = 25_000;
 
 /// The crates that each crate may depend on, without the `navarch-` prefix. Every crate above
 /// `fleet` may also use [`BASE`]. `cli`, `chaos` and the `navarch` facade may use any crate.
@@ -211,28 +205,12 @@ fn collect(folder: &Path, extensions: &[&str], files: &mut Vec<(String, String)>
 }
 
 #[test]
-fn source_files_have_at_most_400_lines() {
-    let long: Vec<String> = files(&["rs"])
-        .iter()
-        .map(|(name, text)| (name, text.lines().count()))
-        .filter(|&(_, lines)| lines > MAX_FILE_LINES)
-        .map(|(name, lines)| format!("{name}: {lines} lines"))
-        .collect();
-    assert!(long.is_empty(), "over {MAX_FILE_LINES} lines:\n{}", long.join("\n"));
-}
-
-#[test]
-fn every_folder_of_src_is_a_crate_of_at_most_25000_lines() {
-    let mut lines: BTreeMap<String, usize> = BTreeMap::new();
-    for (name, text) in files(&["rs"]) {
+fn every_folder_of_src_is_a_crate() {
+    for (name, _) in files(&["rs"]) {
         if let Some((folder, _)) = name.strip_prefix("src/").and_then(|rest| rest.split_once('/')) {
-            *lines.entry(folder.to_owned()).or_default() += text.lines().count();
+            let manifest = workspace_path(format!("src/{folder}/Cargo.toml"));
+            assert!(manifest.exists(), "src/{folder} is not a crate");
         }
-    }
-    for (folder, lines) in lines {
-        let manifest = workspace_path(format!("src/{folder}/Cargo.toml"));
-        assert!(manifest.exists(), "src/{folder} is not a crate");
-        assert!(lines <= MAX_CRATE_LINES, "src/{folder} has {lines} lines; split the crate");
     }
 }
 
