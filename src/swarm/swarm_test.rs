@@ -19,9 +19,11 @@ const REGRESSIONS_WITH_SITE: &[u64] = &[
     7707, 7808, 7981, 8271, 8687, 8847, 8909, 9202, 9406, 9616,
 ];
 
-/// The number of seeds to test, chosen so that this file's tests take three minutes in a debug
-/// build.
+/// The number of seeds to test, including those that only `tests/run.sh --slow` runs.
 const FIRST_SEEDS: u64 = 160;
+
+/// The number of those seeds that `tests/run.sh` runs.
+const QUICK_SEEDS: u64 = 20;
 
 /// Seeds that reproduce known bugs in the repair logic of release 0.2.0, used at feature level 1.
 const RELEASED_BUGS: &[(u64, Invariant, &str)] = &[
@@ -65,7 +67,15 @@ fn random_scenarios_from_regression_seeds_violate_no_invariant() {
 #[test]
 fn random_scenarios_from_a_fixed_range_of_seeds_violate_no_invariant() {
     assert_eq!(
-        violations((0..FIRST_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
+        violations((0..QUICK_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
+        [""; 0]
+    );
+}
+
+#[test]
+fn random_scenarios_from_further_seeds_violate_no_invariant() {
+    assert_eq!(
+        violations((QUICK_SEEDS..FIRST_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
         [""; 0]
     );
 }
