@@ -17,7 +17,6 @@
 //! enforces. This lets a test cover a day in a second, and a simulation run a whole group on one
 //! deterministic thread.
 
-mod bounded_read;
 mod clock;
 mod deep_stack;
 mod environment;
@@ -50,8 +49,7 @@ pub use unvectored::Unvectored;
 
 #[doc(hidden)]
 pub use self::{
-    bounded_read::read_at_most, environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex,
-    open_files::raise_open_files,
+    environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex, open_files::raise_open_files,
 };
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]

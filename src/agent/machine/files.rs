@@ -3,9 +3,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     ffi::OsString,
-    fmt,
-    fs::{self, File},
-    io,
+    fmt, fs, io,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError, Weak,
@@ -14,15 +12,13 @@ use std::{
     time::Duration,
 };
 
-use navarch_host::Spawner;
+use navarch_host::{FileLimit, Spawner};
 
 /// The timeout for one file access.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of hung threads. At this limit, nothing is read until one of them returns.
 const MAX_HUNG: usize = 16;
-/// The maximum file size in MiB. A larger file is an error and is not truncated, because the
-/// entries at its end would appear to be missing.
-const MAX_MIB: u64 = 16;
+const FILE_LIMIT: FileLimit = FileLimit::mib(16, "check --sys-dir and --proc-dir");
 
 /// The reason why a file could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,9 +63,7 @@ fn reading<T>(result: io::Result<T>) -> Reading<T> {
 }
 
 fn read_text(path: &Path) -> io::Result<String> {
-    let bytes = navarch_host::read_at_most(File::open(path)?, MAX_MIB << 20)?.ok_or_else(|| {
-        io::Error::other(format!("it is larger than {MAX_MIB} MiB; check --sys-dir and --proc-dir"))
-    })?;
+    let bytes = FILE_LIMIT.read(path)?;
     Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
 }
 

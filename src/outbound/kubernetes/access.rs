@@ -1,11 +1,10 @@
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Path, PathBuf},
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use navarch_host::{Clock, Environment};
+use navarch_host::{Clock, Environment, FileLimit};
 use rustls::{
     RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
@@ -95,7 +94,7 @@ impl Token {
             Self::None => Ok(None),
             Self::Fixed(token) => Ok(Some(token.clone())),
             Self::File(path) => {
-                let text = fs::read_to_string(path).map_err(|error| {
+                let text = FileLimit::DEFAULT.read_text(path).map_err(|error| {
                     format!("cannot read token file {}: {error}", path.display())
                 })?;
                 Ok(Some(SecretString::from(text.trim())))
@@ -190,7 +189,7 @@ impl Access {
             server: format!("https://{host}:{port}"),
             trust: Trust::Only(ca_roots),
             token: Token::File(folder.join("token")),
-            namespace: fs::read_to_string(folder.join("namespace")).unwrap_or_default(),
+            namespace: FileLimit::DEFAULT.read_text(folder.join("namespace")).unwrap_or_default(),
         })
     }
 
@@ -242,7 +241,8 @@ impl Access {
 /// Returns the cluster information to pass to a credential plugin. Source: "Client Authentication
 /// (v1)", Kubernetes reference.
 fn cluster_info(cluster: &Cluster, folder: &Path) -> Value {
-    let file = || fs::read(folder.join(cluster.certificate_authority.as_ref()?)).ok();
+    let file =
+        || FileLimit::DEFAULT.read(folder.join(cluster.certificate_authority.as_ref()?)).ok();
     let ca = cluster.certificate_authority_data.clone().or_else(|| Some(STANDARD.encode(file()?)));
     let extensions = cluster.other.get("extensions").and_then(Value::as_array);
     let mut extensions = extensions.into_iter().flatten();
@@ -285,7 +285,7 @@ fn find<T>(entries: Vec<Named<T>>, what: &str, name: &str) -> Result<T, String> 
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|error| format!("{}: {error}", path.display()))
+    FileLimit::DEFAULT.read(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 fn ca_roots(pem: &[u8]) -> Result<RootCertStore, String> {
@@ -334,8 +334,8 @@ users:
     async fn kubeconfig_context_selects_server_namespace_and_token() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config");
-        fs::write(&path, CONFIG).unwrap();
-        fs::write(folder.path().join("token"), "secret\n").unwrap();
+        std::fs::write(&path, CONFIG).unwrap();
+        std::fs::write(folder.path().join("token"), "secret\n").unwrap();
         let access = Access::of_file(&path, "").unwrap();
         assert_eq!(
             (access.server.as_str(), access.namespace.as_str()),
@@ -349,7 +349,7 @@ users:
             let refused = Access::of_file(&path, context).err().unwrap();
             assert!(refused.contains(expected), "{refused}");
         }
-        fs::write(&path, "token: very-secret").unwrap();
+        std::fs::write(&path, "token: very-secret").unwrap();
         let refused = Access::of_file(&path, "").err().unwrap();
         assert!(
             refused.contains("not a valid kubeconfig") && !refused.contains("very"),
@@ -369,7 +369,7 @@ users:
             ("p", "args: [eks]", "interactiveMode: Always", &["exec.interactiveMode"]),
             ("p", "args: [eks]", "provideClusterInfo: null, retries: 3", &["exec.retries"]),
         ] {
-            fs::write(&path, CONFIG.replace(after, &format!("{after}, {added}"))).unwrap();
+            std::fs::write(&path, CONFIG.replace(after, &format!("{after}, {added}"))).unwrap();
             let mut ignored = IgnoredKeys::default();
             assert_eq!(Access::load(&path, context, &mut ignored).err(), None, "{added}");
             assert_eq!(ignored.names(), expected);

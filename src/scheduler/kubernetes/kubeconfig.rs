@@ -4,7 +4,7 @@
 //! variables, prefers `token` to `tokenFile`, and runs credential plugins without a time limit on
 //! the caller's thread.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::Uri;
@@ -12,6 +12,7 @@ use kube::{
     Config,
     config::{AuthInfo, Cluster, ExecAuthCluster, Kubeconfig, KubeconfigError},
 };
+use navarch_host::FileLimit;
 use navarch_outbound::kubernetes::{
     Access, CredentialProgram, IgnoredKeys, POD_FILES, Token, check_client_certificate,
     unsupported_key,
@@ -57,7 +58,7 @@ impl Settings {
         ignored: &mut IgnoredKeys,
     ) -> Result<Self, String> {
         let mut digest = Context::new(&SHA256);
-        let text = fs::read(path).map_err(|error| {
+        let text = FileLimit::DEFAULT.read(path).map_err(|error| {
             format!("{}: {error}; every replica needs this kubeconfig", path.display())
         })?;
         digest.update(&text);
@@ -236,7 +237,8 @@ fn check_identity(user: &AuthInfo, digest: &mut Context) -> Result<bool, String>
             (Some(data), _) => STANDARD
                 .decode(data)
                 .map_err(|_| format!("`{key}-data` in the kubeconfig is not base64; correct it")),
-            (None, Some(path)) => fs::read(path)
+            (None, Some(path)) => FileLimit::DEFAULT
+                .read(path)
                 .map_err(|error| format!("{path}: {error}; correct `{key}` in the kubeconfig")),
             (None, None) => return Ok(None),
         };

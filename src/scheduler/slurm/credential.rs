@@ -1,7 +1,7 @@
-use std::{fs, path::PathBuf};
+use std::path::PathBuf;
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use navarch_host::Environment;
+use navarch_host::{Environment, FileLimit};
 use ring::hmac;
 use secrecy::{SecretString, zeroize::Zeroizing};
 use serde_json::json;
@@ -29,7 +29,7 @@ impl SlurmCredential {
     ) -> Result<SecretString, String> {
         match self {
             Self::KeyFile(path) => {
-                let key = fs::read(path).map(Zeroizing::new).map_err(|error| {
+                let key = FileLimit::DEFAULT.read(path).map(Zeroizing::new).map_err(|error| {
                     let path = path.display();
                     format!(
                         "cannot read the key {path}: {error}; copy the file that `jwt_key` \
