@@ -83,6 +83,25 @@ fn current(context: &Context, running: &Running) -> Leadership {
     Leadership { term, leader: leader.map(ReplicaId), local, just_elected, cut_off }
 }
 
+/// Returns whether this replica may be about to serve as the leader, although `published` does not
+/// say so yet.
+///
+/// A follower can learn of the new leader before that leader's own watch task has run, and even
+/// before Raft has reported the election's result. So this reads Raft's state too, in which a
+/// candidate may already have won.
+pub(crate) fn is_taking_office(context: &Context, published: &Leadership) -> bool {
+    let Some(running) = context.running().filter(|_| !published.local) else { return false };
+    let (state, term) = {
+        let metrics = running.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        (metrics.state, metrics.vote.leader_id.term)
+    };
+    let has_lost_quorum = published.cut_off && published.term == term;
+    matches!(state, ServerState::Candidate | ServerState::Leader)
+        && !has_lost_quorum
+        && !*context.handing_over.borrow()
+}
+
 /// Returns whether this replica is the leader and a quorum acknowledged a message sent within
 /// `age`.
 pub(crate) fn quorum_acknowledged_within(running: &Running, age: Duration) -> bool {

@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use navarch_host::Instant;
 use openraft::{
-    ChangeMembers, Precondition, ReadPolicy,
+    ChangeMembers, Instant as _, Precondition, ReadPolicy,
     async_runtime::watch::WatchReceiver as _,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
     raft::ClientWriteResponse,
@@ -30,6 +30,8 @@ pub(crate) const FIRST_ADDED_ID: u64 = crate::config::MAX_INITIAL_REPLICAS as u6
 const CAUGHT_UP_ENTRIES: u64 = 256;
 /// The interval between checks of a learner's replication progress.
 const PROGRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How many leader leases a change of the voters waits for the remaining voters to respond.
+const MAJORITY_WAIT_LEASES: u32 = 4;
 /// The interval between checks for an unfinished voter change (a Raft joint configuration) left by
 /// a former leader. A normal voter change takes milliseconds.
 const SETTLE_AFTER: Duration = Duration::from_secs(2);
@@ -120,6 +122,8 @@ impl Membership {
             return Ok(());
         }
         self.wait_caught_up(running, id, deadline).await?;
+        let voters = stored.voter_ids().chain([id.0]).collect();
+        self.require_majority(running, &voters, deadline).await?;
         let change = ChangeMembers::AddVoterIds([id.0].into());
         self.change(&stored, change, deadline).await
     }
@@ -140,6 +144,10 @@ impl Membership {
         let voters: BTreeSet<u64> = stored.voter_ids().collect();
         if voters.len() == 1 && voters.contains(&id.0) {
             return Err(MembershipError::LastVoter { id });
+        }
+        if voters.contains(&id.0) {
+            let remaining = voters.iter().copied().filter(|voter| *voter != id.0).collect();
+            self.require_majority(running, &remaining, deadline).await?;
         }
         if id.0 == running.identity.replica_id {
             drop(turn);
@@ -277,6 +285,44 @@ impl Membership {
         }
     }
 
+    /// Waits until a majority of `voters` has caught up and has answered a message that was sent
+    /// after this call began. A change of the voters takes effect before it is committed, so a group
+    /// without that majority could not even undo it. etcd makes a similar check:
+    /// <https://github.com/etcd-io/etcd/pull/6156>.
+    async fn require_majority(
+        &self,
+        running: &Running,
+        voters: &BTreeSet<u64>,
+        deadline: Instant,
+    ) -> Result<(), MembershipError> {
+        let clock = &self.context.clock;
+        let began = clock.now();
+        let deadline = deadline.min(began + MAJORITY_WAIT_LEASES * self.context.lease());
+        loop {
+            let waited = clock.now().since(began);
+            let is_live = |id: u64| {
+                id == running.identity.replica_id
+                    || progress_of(running, id).is_some_and(|progress| {
+                        progress.lag <= CAUGHT_UP_ENTRIES
+                            && progress.last_contact.is_some_and(|ago| ago < waited)
+                    })
+            };
+            let missing: Vec<_> = voters.iter().filter(|id| !is_live(**id)).collect();
+            let (voters, live) = (voters.len(), voters.len() - missing.len());
+            if 2 * live > voters {
+                return Ok(());
+            }
+            self.leading()?;
+            if deadline <= clock.now() + PROGRESS_POLL_INTERVAL {
+                let stored = stored(running);
+                let names = missing.into_iter().filter_map(|id| stored.get_node(id));
+                let missing = names.map(|info| &*info.name).collect::<Vec<_>>().join(", ");
+                return Err(MembershipError::NoMajority { voters, live, missing });
+            }
+            clock.sleep(PROGRESS_POLL_INTERVAL).await;
+        }
+    }
+
     /// Applies `change` if the membership still equals `stored`. The change continues if the caller
     /// cancels, because a voter change has two steps and must not stop after the first.
     async fn change(
@@ -354,6 +400,8 @@ fn stored(running: &Running) -> Arc<StoredMembership> {
 struct Progress {
     matched: Option<u64>,
     lag: u64,
+    /// How long ago the leader sent the last message that the replica answered.
+    last_contact: Option<Duration>,
 }
 
 fn progress_of(running: &Running, id: u64) -> Option<Progress> {
@@ -361,7 +409,9 @@ fn progress_of(running: &Running, id: u64) -> Option<Progress> {
     let metrics = metrics.borrow_watched();
     let matched = metrics.replication.as_ref()?.get(&id)?.map(|matched| matched.index);
     let after = |index: Option<u64>| index.map_or(0, |index| index + 1);
-    Some(Progress { matched, lag: after(metrics.last_log_index).saturating_sub(after(matched)) })
+    let lag = after(metrics.last_log_index).saturating_sub(after(matched));
+    let answered = metrics.heartbeat.as_ref().and_then(|all| all.get(&id).copied().flatten());
+    Some(Progress { matched, lag, last_contact: answered.map(|at| at.elapsed()) })
 }
 
 fn is_settled_voter(stored: &StoredMembership, id: u64) -> bool {

@@ -228,6 +228,19 @@ pub enum MembershipError {
         /// The requested replica ID.
         id: ReplicaId,
     },
+    /// After the change, the voters that respond would not be a majority.
+    #[error(
+        "after this change, only {live} of {voters} voters would be live, so the group could not \
+         accept writes; first restart or remove {missing}"
+    )]
+    NoMajority {
+        /// The number of voters after the change.
+        voters: usize,
+        /// How many of them respond to the leader and have caught up.
+        live: usize,
+        /// The names of the others.
+        missing: String,
+    },
     /// The learner did not catch up before the deadline.
     #[error("replica {id} is {lag} entries behind and did not catch up in time; try again later")]
     Behind {

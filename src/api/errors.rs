@@ -93,6 +93,7 @@ pub(super) fn from_membership(error: &MembershipError) -> Status {
         MembershipError::Unreachable { .. }
         | MembershipError::Refused { .. }
         | MembershipError::LastVoter { .. }
+        | MembershipError::NoMajority { .. }
         | MembershipError::Behind { .. }
         | MembershipError::BadTarget { .. } => Status::failed_precondition(message),
         MembershipError::InProgress => Status::aborted(message),

@@ -9,7 +9,7 @@ use super::{
     RelayHandler,
     batch::{BODY_BYTES_MAX, CALLS_PER_BATCH, fit},
 };
-use crate::{context::Context, replica_id::ReplicaId};
+use crate::{context::Context, leader_watch::is_taking_office, replica_id::ReplicaId};
 
 /// Serves one follower's relay stream. Its calls run concurrently, up to a limit.
 pub(crate) async fn serve(
@@ -67,11 +67,12 @@ impl Follower {
     /// full retry backoff, because no further leader change would wake the follower.
     async fn wait_for_first_quorum(&self) {
         let mut leadership = self.context.leadership.subscribe();
-        if leadership.borrow().just_elected {
-            let answered = leadership.wait_for(|leadership| !leadership.just_elected);
-            // If no quorum acknowledges the new leader in time, the forwarded calls are rejected.
-            let _ = self.context.clock.timeout(self.context.lease(), answered).await;
+        if !is_taking_office(&self.context, &leadership.borrow()) {
+            return;
         }
+        let answered = leadership.wait_for(|published| !is_taking_office(&self.context, published));
+        // If no quorum acknowledges the new leader in time, the forwarded calls are rejected.
+        let _ = self.context.clock.timeout(self.context.lease(), answered).await;
     }
 
     /// Starts handling a batch of calls that a follower has forwarded.

@@ -1,7 +1,7 @@
 //! An in-process test harness with real loopback TCP, real files and a simple state machine.
 //! Killing a replica drops all its tasks immediately, like killing a process.
 
-#![allow(dead_code, unreachable_pub, reason = "each test file uses only part of this module")]
+#![allow(unreachable_pub, reason = "the whole binary may use these helpers")]
 #![allow(clippy::unwrap_used, reason = "a panic in a helper fails the test")]
 
 use std::{
@@ -21,7 +21,7 @@ use navarch_cluster::{
     ApplyFault, FatalHook, InitialReplica, InstallError, RelayHandler, Replica, ReplicaConfig,
     ReplicaId, ReplicaParts, StartError, StateMachine, StateSnapshot, StoreError,
 };
-use navarch_host::{Clock, Instant, Network, Spawner, SystemNetwork, SystemSpawner, TaskHandle};
+use navarch_host::{Clock, Instant, Network, Spawner, SystemNetwork, TaskHandle};
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
@@ -94,11 +94,23 @@ impl Machine {
 }
 
 /// A spawner that runs all tasks on one [`Machine`].
-struct OnMachine(Arc<Machine>);
+struct OnMachine {
+    machine: Arc<Machine>,
+    starved_task: Option<&'static str>,
+}
+
+/// Runs a task as a busy machine does, which schedules it long after it was woken.
+async fn starve(mut task: BoxFuture<'static, ()>) {
+    while futures::poll!(&mut task).is_pending() {
+        futures::pending!();
+        Clock::system().sleep(Duration::from_millis(20)).await;
+    }
+}
 
 impl Spawner for OnMachine {
-    fn spawn_boxed(&self, _name: &'static str, task: BoxFuture<'static, ()>) -> TaskHandle {
-        match self.0.runtime.lock().unwrap().as_ref() {
+    fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) -> TaskHandle {
+        let task = if self.starved_task == Some(name) { Box::pin(starve(task)) } else { task };
+        match self.machine.runtime.lock().unwrap().as_ref() {
             Some(runtime) => runtime.handle().spawn(task).into(),
             None => tokio::spawn(async {}).into(),
         }
@@ -109,7 +121,7 @@ impl Spawner for OnMachine {
     }
 
     fn runtime(&self, _name: &str) -> io::Result<Arc<dyn Spawner>> {
-        Ok(Arc::new(OnMachine(Arc::clone(&self.0))))
+        Ok(Arc::new(OnMachine { machine: Arc::clone(&self.machine), ..*self }))
     }
 }
 
@@ -135,6 +147,8 @@ pub struct ReplicaSetup {
     pub dir: TempDir,
     pub network: Arc<dyn Network>,
     pub initial_replicas: Vec<InitialReplica>,
+    /// The name of a task that runs late.
+    pub starved_task: Option<&'static str>,
 }
 
 impl ReplicaSetup {
@@ -145,6 +159,7 @@ impl ReplicaSetup {
             dir: TempDir::new_in(navarch_testing::quiet_temp_dir()).unwrap(),
             network: SystemNetwork::shared(),
             initial_replicas: Vec::new(),
+            starved_task: None,
         }
     }
 
@@ -195,7 +210,10 @@ impl ReplicaSetup {
             relay_handler: Arc::new(Echo),
             clock: clock.clone(),
             timers: Clock::system(),
-            spawner: Arc::new(OnMachine(Arc::clone(&machine))),
+            spawner: Arc::new(OnMachine {
+                machine: Arc::clone(&machine),
+                starved_task: self.starved_task,
+            }),
             fatal: FatalHook::new(|fault| eprintln!("fatal: {fault}")),
         };
         let replica = Replica::start(config, parts).await;
@@ -299,9 +317,4 @@ pub fn wipe(dir: &Path) {
             std::fs::remove_file(path).unwrap();
         }
     }
-}
-
-/// Returns a spawner for the test's runtime.
-pub fn here() -> Arc<dyn Spawner> {
-    SystemSpawner::current()
 }

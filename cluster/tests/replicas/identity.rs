@@ -1,10 +1,8 @@
 //! Tests that peers with the wrong cluster ID, data directory ID or certificate are rejected.
 
-mod common;
-
 use std::time::Duration;
 
-use common::{ReplicaSetup, leader, setups, start_all};
+use crate::common::{ReplicaSetup, leader, setups, start_all};
 use navarch_cluster::{InitialReplica, TlsFiles, TlsInitReport, init_tls};
 use navarch_proto::peer::{self, peer_service_client::PeerServiceClient};
 use tonic::{Code, Status};

@@ -2,11 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod common;
-
 use std::{fs, path::Path, time::Duration};
 
-use common::{PayloadLog, ReplicaSetup, leader, setups, start_all, wipe, within};
+use crate::common::{PayloadLog, ReplicaSetup, leader, setups, start_all, wipe, within};
 use futures::StreamExt as _;
 use navarch_cluster::{
     ExportError, RestoreError, SavedSnapshot, SavedSnapshotError, StateMachine as _, probe_peers,
@@ -14,7 +12,7 @@ use navarch_cluster::{
 };
 use navarch_host::Clock;
 
-async fn export(live: &common::TestReplica, path: &Path) {
+async fn export(live: &crate::common::TestReplica, path: &Path) {
     let chunks = live.replica.export_snapshot(live.default_deadline()).await.unwrap();
     let mut chunks = std::pin::pin!(chunks);
     let mut bytes = Vec::new();

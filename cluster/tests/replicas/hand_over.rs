@@ -1,7 +1,5 @@
 //! Tests a new leader's behavior before its first commit.
 
-mod common;
-
 use std::{
     io,
     net::SocketAddr,
@@ -12,8 +10,8 @@ use std::{
     time::Duration,
 };
 
+use crate::common::{TestReplica, leader, setups, start_all, within};
 use bytes::Bytes;
-use common::{TestReplica, leader, setups, start_all, within};
 use futures::{FutureExt as _, future::BoxFuture};
 use navarch_cluster::RelayError;
 use navarch_host::{Network, ServerSocket, Stream, SystemNetwork};
@@ -94,7 +92,9 @@ async fn new_leader_skips_log_probing_for_voters_whose_logs_match_its_own() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_leader_accepts_forwarded_calls_before_a_quorum_has_acknowledged_its_leadership() {
-    let setups = setups(&["a", "b", "c"]);
+    let mut setups = setups(&["a", "b", "c"]);
+    // The followers learn that this replica leads before its own view of the leadership changes.
+    setups[1].starved_task = Some("leadership");
     let replicas = start_all(&setups).await;
     let mut answered = 0;
     for _ in 0..30 {
@@ -112,8 +112,11 @@ async fn new_leader_accepts_forwarded_calls_before_a_quorum_has_acknowledged_its
             old.clock.sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let now = *new.replica.leadership().borrow();
-        let still_leads = now.is_elected() && now.term == term;
+        // The new leader's own view may lag behind.
+        let mut leadership = new.replica.leadership();
+        let seen = leadership.wait_for(|now| now.term > term || now.term == term && now.local);
+        let seen = new.clock.timeout_at(new.default_deadline(), seen).await;
+        let still_leads = seen.is_ok_and(|now| now.unwrap().term == term);
         assert!(
             !still_leads || answer != Err(RelayError::NotLeader),
             "the leader rejected a relayed call in term {term}"

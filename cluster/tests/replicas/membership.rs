@@ -1,7 +1,5 @@
 //! Tests adding and removing replicas while writes continue.
 
-mod common;
-
 use std::{
     sync::{
         Arc,
@@ -10,8 +8,8 @@ use std::{
     time::Duration,
 };
 
+use crate::common::{ReplicaSetup, TestReplica, leader, setups, start_all, within};
 use bytes::Bytes;
-use common::{ReplicaSetup, TestReplica, leader, setups, start_all, within};
 use navarch_cluster::{MembershipError, ReplicaId, Role, StopReason};
 use tokio::task::JoinHandle;
 
@@ -106,7 +104,7 @@ async fn invalid_membership_changes_are_rejected() {
     assert_eq!(replica.remove(unknown, solo.default_deadline()).await, not_found);
     assert_eq!(replica.promote(unknown, solo.default_deadline()).await, not_found);
     let unreachable =
-        replica.add_learner("x", &common::fresh_address(), solo.default_deadline()).await;
+        replica.add_learner("x", &crate::common::fresh_address(), solo.default_deadline()).await;
     assert!(matches!(unreachable, Err(MembershipError::Unreachable { .. })), "{unreachable:?}");
     let exposed = replica.add_learner("x", "10.1.2.3:7000", solo.default_deadline()).await;
     assert!(matches!(exposed, Err(MembershipError::Refused { .. })), "{exposed:?}");
@@ -190,7 +188,7 @@ async fn snapshot_is_triggered_by_total_log_size_even_if_the_log_has_few_entries
         solo.write(&entry).await;
     }
     let has_snapshot = async || (solo.replica.status().snapshot > 0).then_some(());
-    common::within(Duration::from_secs(60), "a snapshot after 128 MiB", has_snapshot).await;
+    crate::common::within(Duration::from_secs(60), "a snapshot after 128 MiB", has_snapshot).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -202,7 +200,7 @@ async fn replica_added_again_at_a_new_address_keeps_its_id_and_remains_a_voter()
     old.read().await;
     let id = old.id();
     old.kill();
-    (setup.address, setup.initial_replicas) = (common::fresh_address(), Vec::new());
+    (setup.address, setup.initial_replicas) = (crate::common::fresh_address(), Vec::new());
     let moved = setup.restart_with(setup.config()).await;
     let leading = replicas.remove(leader(&replicas).await);
     let added =
@@ -281,4 +279,56 @@ async fn leader_treats_a_follower_restarted_from_an_outdated_data_directory_as_u
     })
     .await;
     leading.write("the leader still works").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removal_is_refused_if_the_remaining_live_voters_would_be_no_majority() {
+    let setups = setups(&["a", "b", "c"]);
+    let mut replicas = start_all(&setups).await;
+    let first = leader(&replicas).await;
+    replicas[first].write("one").await;
+    let dead = replicas.remove((first + 1) % 3);
+    let (dead_id, dead_name) = (dead.id(), &setups[(first + 1) % 3].name);
+    dead.kill();
+    // The leader has not yet had time to notice the failure.
+    for live in &replicas {
+        let refused = remove(&replicas, live.id()).await.unwrap_err();
+        let missing = dead_name.clone();
+        assert_eq!(refused, MembershipError::NoMajority { voters: 2, live: 1, missing });
+    }
+    remove(&replicas, dead_id).await.unwrap();
+    replicas[leader(&replicas).await].write("two").await;
+}
+
+/// Removes a replica as a client does, which follows the leader.
+async fn remove(replicas: &[TestReplica], id: ReplicaId) -> Result<(), MembershipError> {
+    within(Duration::from_secs(20), "no leader answered", async || {
+        let leading = &replicas[leader(replicas).await];
+        let result = leading.replica.remove(id, leading.default_deadline()).await;
+        (!matches!(result, Err(MembershipError::NotLeader { .. }))).then_some(result)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn learner_that_died_after_it_caught_up_is_not_promoted() {
+    let setup = ReplicaSetup::new("solo");
+    let mut config = setup.config();
+    config.bootstrap = true;
+    let solo = setup.start_with(config).await.unwrap();
+    leader(std::slice::from_ref(&solo)).await;
+    let late = ReplicaSetup::new("late");
+    let learner = late.start().await;
+    let deadline = solo.default_deadline();
+    let id = solo.replica.add_learner(&late.name, &late.address, deadline).await.unwrap();
+    let index = solo.write("one").await;
+    within(Duration::from_secs(5), "the learner did not catch up", async || {
+        let replicas = solo.replica.status().replicas;
+        replicas.iter().any(|one| one.id == id && one.matched >= Some(index)).then_some(())
+    })
+    .await;
+    learner.kill();
+    let refused = solo.replica.promote(id, solo.default_deadline()).await.unwrap_err();
+    assert!(matches!(refused, MembershipError::NoMajority { voters: 2, live: 1, .. }), "{refused}");
+    solo.write("two").await;
 }

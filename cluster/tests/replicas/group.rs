@@ -1,11 +1,9 @@
 //! Tests writes, reads, failover and leadership transfer in a group of three replicas.
 
-mod common;
-
 use std::{sync::Arc, time::Duration};
 
+use crate::common::{ReplicaSetup, leader, setups, start_all, within};
 use bytes::Bytes;
-use common::{ReplicaSetup, leader, setups, start_all, within};
 use navarch_cluster::{ProposeError, RelayError, ReplicaId};
 use navarch_host::{Clock, FakeClock};
 

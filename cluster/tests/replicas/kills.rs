@@ -2,8 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a poisoned lock fails the test anyway")]
 
-mod common;
-
 use std::{
     collections::HashMap,
     sync::{
@@ -13,8 +11,8 @@ use std::{
     time::Duration,
 };
 
+use crate::common::{TestReplica, setups, start_all, within};
 use bytes::Bytes;
-use common::{TestReplica, setups, start_all, within};
 use navarch_cluster::{ProposeError, ReadError, Replica};
 use navarch_host::Clock;
 
@@ -40,7 +38,7 @@ async fn leader_kills_never_lose_or_duplicate_acknowledged_writes() {
     let writers: Vec<_> = (0..WRITERS).map(|writer| tokio::spawn(start(writer))).collect();
     for _ in 0..KILLS {
         await_writes(&acknowledged).await;
-        let first = common::leader(&replicas).await;
+        let first = crate::common::leader(&replicas).await;
         slots.lock().unwrap()[first] = None;
         replicas.remove(first).kill();
         let back = setups[first].start().await;

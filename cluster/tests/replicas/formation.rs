@@ -1,10 +1,8 @@
 //! Tests group formation, including kills during formation and replicas that must not join.
 
-mod common;
-
 use std::{collections::BTreeSet, time::Duration};
 
-use common::{ReplicaSetup, TestReplica, leader, setups, start_all, wipe, within};
+use crate::common::{ReplicaSetup, TestReplica, leader, setups, start_all, wipe, within};
 use navarch_cluster::{InitialReplica, MemoryDisk, StartError, StorageKind};
 
 /// The number of times that the test forms a group while killing replicas.
