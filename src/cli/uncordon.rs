@@ -62,7 +62,13 @@ impl UncordonArguments {
                 let lasting = after.as_ref().map(|after| consequences(before, after));
                 overridden(before) + lasting.unwrap_or_default().as_str()
             });
-            let text = format!("node {} {}{faults}", line.name, outcome(after.as_ref()));
+            let field = |name: &str| line.value[name].as_str().unwrap_or_default();
+            let outcome = match (field("left_rollout_id"), field("command_id")) {
+                ("", _) => outcome(after.as_ref()),
+                (id, "") => format!("is removed from rollout {id}, in which it was waiting"),
+                (id, _) => format!("{}; it is removed from rollout {id}", outcome(after.as_ref())),
+            };
+            let text = format!("node {} {outcome}{faults}", line.name);
             line.text = one_line_of(&text);
             if !shows_text && !faults.is_empty() {
                 message(&line.text);

@@ -106,6 +106,7 @@ impl ControlPlaneService for Replica {
         let mut issued = self.issued.lock().unwrap();
         issued.push(request);
         Ok(Response::new(api::IssueCommandResponse {
+            left_rollout_id: String::new(),
             command_id: format!("c-{}", issued.len()),
             issued_at: None,
         }))

@@ -42,6 +42,7 @@ mod steps;
 mod tls;
 mod topology_ui;
 mod verbs;
+mod waiting_repairs;
 mod web_ui;
 mod wire;
 mod workloads;

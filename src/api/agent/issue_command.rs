@@ -1,12 +1,18 @@
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use navarch_fleet::{LIFECYCLE_LEVEL, LogTime};
+use navarch_fleet::{
+    FleetState, LIFECYCLE_LEVEL, LogTime, MemberState, Rollout, RolloutId, SchedulingState, Step,
+};
 use navarch_proto::{
     api::{IssueCommandRequest, IssueCommandResponse, NodeCommandType},
-    fleet::{CordonNode, DrainNode, QueueCommand, UncordonNode, proposal::Kind},
+    fleet::{
+        AdvanceRollout, CordonNode, DrainNode, QueueCommand, UncordonNode, advance_rollout::Skip,
+        proposal::Kind,
+    },
     frame,
 };
+use navarch_store::Author;
 use tonic::{Code, Status};
 
 use super::drain_outcome::DrainOutcome;
@@ -29,6 +35,15 @@ pub(crate) async fn issue_command(
     let outcome = DrainOutcome::of(&call, &node_id);
     let kind = proposal(request, call.api.new_id(), now_ms)?;
     let is_drain = matches!(kind, Kind::DrainNode(_));
+    let turn = waiting_turn(&call.api.store.view().fleet, &kind, &author.actor);
+    let left_rollout_id = turn.as_ref().map(|turn| turn.rollout.to_string()).unwrap_or_default();
+    let kind = match turn {
+        Some(turn) if turn.is_in_service => turn.skip,
+        Some(turn) => {
+            call.propose(turn.skip, &Author::caller(&author.actor)).await.map(|_| kind)?
+        }
+        None => kind,
+    };
     let committed = call.propose(kind, &author).await.map_err(|status| match status.code() {
         Code::NotFound => unknown_node(&node_id),
         _ => status,
@@ -39,8 +54,47 @@ pub(crate) async fn issue_command(
     let message = IssueCommandResponse {
         command_id: committed.accepted.command_id,
         issued_at: Some(LogTime::from_ms(committed.accepted.log_time_ms).to_timestamp()),
+        left_rollout_id,
     };
     Ok(Answer { message, index: committed.index })
+}
+
+/// A node's turn in a rollout, which an uncordon cancels before the rollout has changed the node.
+struct WaitingTurn {
+    rollout: RolloutId,
+    /// The proposal that cancels the turn.
+    skip: Kind,
+    /// Whether the uncordon has nothing else to do.
+    is_in_service: bool,
+}
+
+/// Returns the turn that `kind` cancels, if it is an uncordon. A node that returns from maintenance
+/// keeps its turn in planned work, but not in a repair, which waits for no maintenance window.
+fn waiting_turn(fleet: &FleetState, kind: &Kind, actor: &str) -> Option<WaitingTurn> {
+    let Kind::UncordonNode(UncordonNode { node_id, keep_verdict: false, .. }) = kind else {
+        return None;
+    };
+    let node = fleet.node(node_id)?;
+    let is_in_service = node.operator_hold().is_none()
+        && !node.health.latched
+        && (node.administrative == SchedulingState::Active || node.spare_since.is_some());
+    let is_canceled = |rollout: &&Arc<Rollout>| {
+        let is_repair = rollout.spec.ignores_pool_windows
+            && rollout.spec.windows.is_empty()
+            && rollout.goal() != Step::Run;
+        match rollout.member(node_id).map(|one| one.state) {
+            Some(MemberState::Pending) => rollout.is_open() && (is_in_service || is_repair),
+            Some(MemberState::InProgress) => {
+                is_in_service && node.operation().is_some_and(|one| !one.has_acted())
+            }
+            _ => false,
+        }
+    };
+    let rollout = fleet.rollouts().find(is_canceled)?.id;
+    let skip =
+        vec![Skip { node_id: node_id.clone(), reason: format!("{actor} uncordoned the node") }];
+    let skip = AdvanceRollout { rollout_id: rollout.0, skip, ..AdvanceRollout::default() };
+    Some(WaitingTurn { rollout, skip: Kind::AdvanceRollout(skip), is_in_service })
 }
 
 /// Returns the feature level that a command needs. A leader of an earlier release would ignore a
