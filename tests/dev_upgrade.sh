@@ -67,7 +67,8 @@ for replica in $(printf 'r1\nr2\nr3\n' | grep -vx "$leader") "$leader"; do
     progress "$replica runs $(navarch version --output name)"
 done
 navarch replica list
-navarch replica level --raise >"$dir/output" 2>&1 || fail "the level is not raised"
+# Each command raises the level by one, and does nothing at the highest.
+for _ in 1 2 3; do navarch replica level --raise >"$dir/output" 2>&1 || fail "the level is not raised"; done
 navarch pool pause training --for 1h >"$dir/output" 2>&1 || fail "a feature of level 1 is refused"
 # `dev` writes the configuration that it runs, with the address of its fake cloud, to each replica's file.
 { cat "$dir/navarch-dev/r1.yaml" && echo 'instance_manager: {boot_timeout: 1h}'; } >"$dir/level-2.yaml"

@@ -120,7 +120,8 @@ fn commands_refuse_a_huge_or_endless_file_and_name_the_file_and_the_limit() {
 #[test]
 fn scenario_reads_its_configuration_from_a_pipe() {
     let folder = tempfile::tempdir().unwrap();
-    let scenario = "name: a\nduration: 1h\nconfig: /dev/stdin\n";
+    let scenario = "name: a\nduration: 1h\nconfig: /dev/stdin\n\
+                    assertions: [{name: empty, at: 0s, pool: {name: p, size: 0}}]\n";
     fs::write(folder.path().join("a.yaml"), scenario).unwrap();
     let mut command = navarch(folder.path(), "sim validate a.yaml");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

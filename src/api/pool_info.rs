@@ -18,7 +18,7 @@ const CURRENT_FOR_MS: u64 = 60_000;
 /// a custom one.
 pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> PoolInfo {
     let (name, info) = (pool.name.as_str(), fleet.pool_info(pool));
-    let healthy = fleet.nodes_in_pool(name).filter(|node| fleet.counts_as_healthy(node));
+    let healthy = fleet.nodes_in_pool(name).filter(|node| fleet.is_serving(node));
     let drifted = Drift::current(fleet, name).map_or(0, |drift| drift.instances().len());
     let author = pool.decision.as_ref().and_then(|last| Autoscalers::author(&last.reason));
     PoolInfo {

@@ -69,7 +69,7 @@ pub(crate) fn cost_warnings(fleet: &FleetState) -> Vec<String> {
         }
         // No price can help a machine whose market is not recorded, such as an adopted one.
         let lacks_market_price = fleet.billed_in_pool(name).any(|one| {
-            !navarch_fleet::market_of(&one.market, &one.reservation).is_empty()
+            !one.billed_as().1.is_empty()
                 && fleet.price_of(one).is_some_and(|price| price.is_upper_bound)
         });
         if lacks_market_price {

@@ -4,7 +4,8 @@
 use std::collections::HashMap;
 
 use navarch_fleet::{
-    BreakerCounts, BreakerKey, BreakerScope, FleetState, Liveness as Heartbeat, LogTime, Node,
+    BreakerCounts, BreakerKey, BreakerScope, Feature, FleetState, Liveness as Heartbeat, LogTime,
+    Node,
 };
 use navarch_proto::fleet::Settings;
 
@@ -173,7 +174,7 @@ impl<'a> FailureRatios<'a> {
                 .or_insert_with(new)
                 .count(fleet, &one, now);
             failure_ratios.whole.count(fleet, &one, now);
-            if fleet.has_operations() && one.node.nearest_domain().is_some() {
+            if fleet.supports(Feature::Topology) && one.node.nearest_domain().is_some() {
                 let is_closed =
                     failure_ratios.wider_groups(one.node).any(|group| group.forced_closed);
                 domains::count(&mut failure_ratios.domains, fleet, one, is_closed, now);

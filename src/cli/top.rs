@@ -105,14 +105,10 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
     let pool = |pool: &api::PoolInfo| -> Vec<Cell> {
         let cost = costs_of.get(pool.name.as_str());
         let why = if pool.held_reason.is_empty() { &pool.reason } else { &pool.held_reason };
+        let wanted = pool.target + pool.spares.as_ref().map_or(0, |spares| spares.wanted);
         vec![
             pool.name.as_str().into(),
-            format!(
-                "{} of {}",
-                pool.size,
-                pool.target + pool.spares.as_ref().map_or(0, |spares| spares.wanted)
-            )
-            .into(),
+            format!("{} of {wanted}", pool.size).into(),
             active.get(&pool.name).unwrap_or(&0).to_string().into(),
             pool.healthy_nodes.to_string().into(),
             cost.and_then(|one| Some(cost_amount(one, one.dollars_an_hour?)))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use navarch_proto::fleet::FailureKind;
 
 use crate::{
+    feature::Feature,
     model::{Backoff, BackoffKey, Instance, InstanceState, Offering},
     state::FleetState,
     time::LogTime,
@@ -23,7 +24,7 @@ impl Instance {
 impl FleetState {
     /// Returns the offering (instance type, location and market) in an instance's launch request.
     pub fn offering_of(&self, instance: &Instance) -> Offering {
-        if !self.has_operations() {
+        if !self.supports(Feature::Markets) {
             return instance.backoff_key().into();
         }
         let place = instance.launch_place();
@@ -62,7 +63,7 @@ impl FleetState {
                 && (key.region.is_empty() || key.region == closed.key.region);
             match backoff.bad_gpu {
                 true => is_alike,
-                false if self.has_operations() => closed.covers(offering),
+                false if self.supports(Feature::Markets) => closed.covers(offering),
                 false => closed.key == *key,
             }
         };

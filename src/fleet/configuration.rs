@@ -8,7 +8,7 @@ use navarch_proto::{
 };
 use prost::Message as _;
 
-use crate::{ids::PoolName, state::FleetState};
+use crate::{feature::Feature, ids::PoolName, state::FleetState};
 
 /// Maximum number of revisions in the configuration history.
 const MAX_REVISIONS: usize = 50;
@@ -23,7 +23,7 @@ impl FleetState {
     /// Adds the current configuration to the history.
     pub(crate) fn remember_spec(&mut self, info: ConfigRevision, request_id: &str) {
         let (revision, spec) = (self.spec_revision, self.spec.as_deref().cloned());
-        if !self.has_operations() || spec.is_none() {
+        if !self.supports(Feature::ConfigHistory) || spec.is_none() {
             return;
         }
         let (info, request_id) = (Some(ConfigRevision { revision, ..info }), request_id.to_owned());

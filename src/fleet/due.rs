@@ -1,8 +1,10 @@
 //! Computes when the leader must next expire node commands or delete old records.
 
 use crate::{
+    feature::Feature,
+    lifecycle::Cause,
     limits::{LONGEST_BACKOFF_MS, RETAIN_COMMANDS_MS, RETAIN_RULE_REMARKS_MS},
-    model::{Liveness, PoolMetrics},
+    model::{Liveness, Node, PoolMetrics},
     state::FleetState,
     time::LogTime,
 };
@@ -27,11 +29,7 @@ impl FleetState {
         let history = self.histories.next_expiry();
         let gpu_record = self.gpu_records.next_expiry();
         let remark = self.rule_remarks.values().map(|made| made.at.plus_ms(RETAIN_RULE_REMARKS_MS));
-        let lost = self.nodes.inactive().filter_map(|node| match &node.liveness {
-            Liveness::Lost(loss) if node.instance_id.is_none() => Some(loss.at.plus_ms(retain_ms)),
-            Liveness::Lost(_) | Liveness::Beating => None,
-        });
-        let lost = lost.min().filter(|_| self.level() > 0);
+        let lost = self.nodes.inactive().filter_map(|node| self.drop_time(node)).min();
         [
             instance,
             command,
@@ -48,5 +46,32 @@ impl FleetState {
         .into_iter()
         .flatten()
         .min()
+    }
+
+    /// Returns when `DropExpired` deletes the record of a lost standalone node, if it ever does.
+    pub(crate) fn drop_time(&self, node: &Node) -> Option<LogTime> {
+        let Liveness::Lost(loss) = &node.liveness else { return None };
+        let is_kept = node.instance_id.is_some()
+            || !self.supports(Feature::LostNodeExpiry)
+            || (self.supports(Feature::LastingHolds) && node.must_stay_out());
+        (!is_kept).then(|| loss.at.plus_ms(self.settings.retain_terminated_ms))
+    }
+
+    /// Returns whether `DropExpired` would delete a node's cordon or fault at the time `at`, as it
+    /// does below the level of [`Feature::LastingHolds`].
+    #[doc(hidden)]
+    pub fn would_drop_hold(&self, at: LogTime) -> bool {
+        let mut held = self.nodes.inactive().filter(|node| node.must_stay_out());
+        held.any(|node| self.drop_time(node).is_some_and(|due| due <= at))
+    }
+}
+
+impl Node {
+    /// Returns whether the node has an operator's cordon, drain or repair, or a fault that was not
+    /// repaired. Without its record, the node would return to service.
+    fn must_stay_out(&self) -> bool {
+        self.operator_hold().is_some()
+            || self.operation().is_some_and(|one| one.cause == Cause::Operator)
+            || self.faults().next().is_some()
     }
 }

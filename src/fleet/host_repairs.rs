@@ -7,6 +7,7 @@ use std::sync::Arc;
 use navarch_proto::{api::GpuIncidentKind, fleet::PoolProvider};
 
 use crate::{
+    feature::Feature,
     limits::REPAIR_HOLDS_MS,
     model::{Node, NodeCommand},
     repairs::{RepairAction, repaired_gpu},
@@ -31,7 +32,7 @@ impl FleetState {
             let by_market = matches!(entry.market.as_str(), "reserved" | "reservation-bound");
             entry.name == instance.provider.as_str() && (by_market || !entry.reservation.is_empty())
         };
-        self.level() > 0
+        self.supports(Feature::Repairs)
             && RepairAction::RepairHost.is_made_by(spec)
             && (!spec.repair.is_empty() || spec.providers.iter().any(reserves))
             // The node must report a boot ID, because only a new boot ID shows that the host repair
@@ -64,6 +65,7 @@ impl FleetState {
         &'a self,
         node: &str,
     ) -> impl Iterator<Item = &'a Arc<NodeCommand>> + use<'a> {
-        self.open_commands_of(node).filter(|command| self.level() == 0 || !command.is_host_repair())
+        self.open_commands_of(node)
+            .filter(|command| !self.supports(Feature::Repairs) || !command.is_host_repair())
     }
 }

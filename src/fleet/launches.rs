@@ -6,6 +6,7 @@ use std::sync::Arc;
 use navarch_proto::fleet::PoolSpec;
 
 use crate::{
+    feature::Feature,
     limits::LEAST_REPURCHASES,
     model::{Instance, InstanceState, LaunchFailures, LaunchPlace, Pool},
     state::FleetState,
@@ -81,7 +82,8 @@ impl FleetState {
     /// Returns how many instances a pool may launch now: those needed for an increase of its
     /// desired size, plus what is left of its hourly limit on replacing lost machines.
     pub fn orders_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
-        let Some(pool) = self.pool(&spec.name).filter(|_| self.level() > 0) else {
+        let Some(pool) = self.pool(&spec.name).filter(|_| self.supports(Feature::RelaunchLimit))
+        else {
             return u32::MAX;
         };
         let growth = self.wanted_size(pool).saturating_sub(pool.grown_to);
@@ -91,7 +93,8 @@ impl FleetState {
     /// Returns how many more instances a pool may launch to replace lost ones within its hourly
     /// limit.
     pub fn repurchases_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
-        let Some(pool) = self.pool(&spec.name).filter(|_| self.level() > 0) else {
+        let Some(pool) = self.pool(&spec.name).filter(|_| self.supports(Feature::RelaunchLimit))
+        else {
             return u32::MAX;
         };
         let used = u32::try_from(pool.repurchases(now)).unwrap_or(u32::MAX);

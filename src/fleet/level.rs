@@ -3,8 +3,8 @@
 //! Builds differ in which proposals they know and how they apply them. Replicas of different builds
 //! stay identical because the log selects the rules: [`FleetState::level`] changes with a
 //! `SetLevel` entry, at the same index on every replica. Write a changed rule as
-//! `if state.level() >= N { new } else { old }`. Each release has one level, which covers
-//! everything new in that release.
+//! `if state.supports(Feature::Name) { new } else { old }`. Each release has one level, which
+//! covers everything new in that release.
 
 use navarch_proto::fleet::{
     ApplyFleetSpec, Autoscaling, BreakerScope::Domain, FailureKind, PoolProvider, PoolSpec,
@@ -18,7 +18,7 @@ use crate::state::FleetState;
 /// The lowest feature level that this build can apply.
 pub const LOWEST_LEVEL: u32 = 0;
 /// The highest feature level that this build can apply, which is the level of its release.
-pub const HIGHEST_LEVEL: u32 = 2;
+pub const HIGHEST_LEVEL: u32 = 3;
 
 /// Returns the feature level that the group needs before `kind` may be proposed.
 ///
@@ -28,6 +28,7 @@ pub const HIGHEST_LEVEL: u32 = 2;
 #[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
+        Kind::RecordSchedulerNodes(seen) if !seen.joined.is_empty() => 3,
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
         Kind::CreateToken(create) if create.sign_in.is_some() => 2,
         Kind::ApplyFleetSpec(apply) if apply.if_unchanged || !apply.reason.is_empty() => 2,

@@ -27,7 +27,8 @@
 //! | `gpu_driver` | expected GPU count of a node whose driver reports none |
 //! | `journal` | the event log |
 //! | `event` | [`EventKind`], the kinds of fleet event |
-//! | `level` | [`required_level`], each proposal's feature level |
+//! | `level`, `feature` | [`required_level`], each proposal's feature level; the rules that each level adds |
+//! | `readiness` | whether a node is serving: healthy, and usable by its scheduler |
 //! | `inspection` | checks of private state, for the tests in `tests/fleet` |
 //! | `outcome` | [`Applied`], [`ApplyFault`] |
 //! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
@@ -42,6 +43,7 @@ mod codec;
 mod configuration;
 mod due;
 mod event;
+mod feature;
 mod forecast;
 mod gpu_driver;
 mod host_repairs;
@@ -82,6 +84,8 @@ use navarch_wording as wording;
 pub use audit::is_audited;
 pub use codec::{ENVELOPE_FORMAT, SNAPSHOT_FORMAT, SnapshotError};
 pub use event::EventKind;
+#[doc(hidden)]
+pub use feature::Feature;
 pub use gpu_driver::{EARLIER_GPUS_LABEL, GPU_DRIVER_CHECK, REPAIR_WAIT_LABEL};
 pub use ids::{
     CommandId, IdError, InstanceId, NodeId, NodeNumber, PoolName, ProviderName, ProviderRef,

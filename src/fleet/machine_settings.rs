@@ -7,7 +7,7 @@ use navarch_proto::fleet::{
     BootDisk, FleetSpec, MachineSettings, PoolProvider, PoolSpec, ProviderSpec,
 };
 
-use crate::{model::Instance, state::FleetState};
+use crate::{feature::Feature, model::Instance, state::FleetState};
 
 /// The options that a provider, a pool and a pool's entry for a provider can all set.
 pub const LAUNCH_OPTIONS: [&str; 9] = [
@@ -110,7 +110,9 @@ impl FleetState {
 
     /// Saves the current settings of each machine that the configuration `next` would change.
     pub(crate) fn remember_machine_settings(&mut self, next: &FleetSpec) {
-        let Some(spec) = self.spec.clone().filter(|_| self.has_operations()) else { return };
+        let Some(spec) = self.spec.clone().filter(|_| self.supports(Feature::Drift)) else {
+            return;
+        };
         let is_changed =
             |pool: &&PoolSpec| spec.providers != next.providers || !next.pools.contains(pool);
         let pools = spec.pools.iter().filter(is_changed);

@@ -3,7 +3,7 @@
 //!
 //! A machine without its own price counts at the on-demand price, as an upper bound. The leader
 //! records that price at launch, so that the cost outlives the machine. The record does not show
-//! which price it has, so these queries compare it with the configuration. Apply must not call them.
+//! which price it has, so these queries compare it with the configuration.
 
 use std::collections::BTreeSet;
 
@@ -57,18 +57,29 @@ pub fn price_or_on_demand(spec: &ProviderSpec, instance_type: &str, market: &str
         .or_else(|| configured_price(spec, instance_type, ""))
 }
 
+impl Instance {
+    /// Returns the provider's instance type and the market under which the machine is billed. The
+    /// recorded type of a spot machine ends with its market, which older records have nowhere else.
+    #[doc(hidden)]
+    pub fn billed_as(&self) -> (&str, &str) {
+        match self.instance_type.strip_suffix(":spot") {
+            Some(instance_type) => (instance_type, "spot"),
+            None => (&self.instance_type, market_of(&self.market, &self.reservation)),
+        }
+    }
+}
+
 impl FleetState {
     /// Returns the instance's recorded price. If it has none and is still billed, returns the price
     /// that is configured now. `None` means unknown.
     pub fn price_of(&self, instance: &Instance) -> Option<Price> {
-        let (recorded, market) =
-            (instance.price_per_hour, market_of(&instance.market, &instance.reservation));
+        let (recorded, (instance_type, market)) = (instance.price_per_hour, instance.billed_as());
         // The market of an adopted machine is not recorded.
         if recorded > 0.0 && market.is_empty() && !instance.adopted {
             return Some(Price { per_hour: recorded, is_upper_bound: false });
         }
         let spec = self.provider_spec(instance.provider.as_str());
-        let configured = |market: &str| configured_price(spec?, &instance.instance_type, market);
+        let configured = |market: &str| configured_price(spec?, instance_type, market);
         let own = if market.is_empty() { None } else { configured(market) };
         let on_demand = configured("");
         if recorded > 0.0 {

@@ -10,6 +10,7 @@ use navarch_proto::{
 };
 
 use crate::{
+    feature::Feature,
     lifecycle::Operation,
     limits::REPAIR_HOLDS_MS,
     model::{CommandState, Drain, Health, Node, NodeCommand, SchedulingState},
@@ -116,7 +117,7 @@ impl FleetState {
         }
         let latched_at = node.health.latched_at.filter(|_| node.has_unhealthy_verdict())?;
         let instance = self.instance_of(node);
-        if self.level() == 0 || instance.is_some_and(|one| one.is_being_replaced()) {
+        if !self.supports(Feature::Repairs) || instance.is_some_and(|one| one.is_being_replaced()) {
             return None;
         }
         let requested = requested(&node.health)
@@ -192,7 +193,8 @@ impl FleetState {
     /// on, the key is the node ID while another live node reports the same GPU, so that a false
     /// report cannot harm the other node's GPU.
     pub(crate) fn gpu_record_key(&self, node: &Node, gpu: Arc<str>) -> Arc<str> {
-        let is_shared = self.level() > 0 && self.nodes.is_gpu_shared(&node.id, &gpu);
+        let is_shared =
+            self.supports(Feature::GpuRecords) && self.nodes.is_gpu_shared(&node.id, &gpu);
         if is_shared { Arc::from(node.id.as_str()) } else { gpu }
     }
 

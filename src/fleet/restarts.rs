@@ -1,6 +1,7 @@
 //! Restart of a machine through its provider, used when the agent is unreachable.
 
 use crate::{
+    feature::Feature,
     model::{Liveness, Node, NodeCommand},
     repairs::{RepairAction, RepairStep},
     state::FleetState,
@@ -25,7 +26,7 @@ impl FleetState {
         let instance = self.instance_of(node)?;
         let spec = self.pool_spec(instance.pool.as_str())?;
         let made = RepairAction::Reboot.is_made_by(spec);
-        if self.level() == 0 || !made || instance.is_being_replaced() {
+        if !self.supports(Feature::Repairs) || !made || instance.is_being_replaced() {
             return None;
         }
         let commands = self.commands_of(node.id.as_str());

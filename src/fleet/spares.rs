@@ -9,6 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use navarch_proto::api::{NodeStatus, SparesInfo};
 
 use crate::{
+    feature::Feature,
     model::{Instance, InstanceState, Node, Pool, cost_by_day},
     state::FleetState,
     time::LogTime,
@@ -17,12 +18,10 @@ use crate::{
 impl Node {
     /// Returns whether the node is a spare that can be activated immediately.
     pub fn is_ready_spare(&self) -> bool {
-        let is_held = self.scheduler.as_ref().is_some_and(|status| {
-            !status.cordoned_by_others.is_empty() || status.not_ready.is_some()
-        });
         self.spare_since.is_some()
             && self.status() == NodeStatus::Cordoned
-            && !is_held
+            && !self.is_cordoned_by_others()
+            && self.unusable().is_none()
             && self.operation().is_none_or(|operation| operation.rollout.is_none())
     }
 
@@ -78,6 +77,7 @@ impl FleetState {
             };
             !node.wants_attention()
                 && !self.is_in_outage(node)
+                && (!self.needs_cover(node) || is_joining(node))
                 && lacking.as_ref().is_none_or(is_lacking)
         }
     }
@@ -110,13 +110,31 @@ impl FleetState {
 
     /// How many nodes of a pool should become spares now.
     pub fn spares_to_reserve(&self, pool: &Pool) -> u32 {
+        self.surplus_for_spares(pool, 0)
+    }
+
+    /// Returns whether an active node of the pool should become a spare now. A new node does so
+    /// before it has joined its scheduler, so that no job ever starts on it.
+    pub(crate) fn should_become_spare(&self, pool: &Pool, node: &Node) -> bool {
+        self.surplus_for_spares(pool, self.needs_cover(node).into()) > 0
+            && self.may_become_spare(pool.name.as_str())(node)
+    }
+
+    /// Returns whether the node is active, but its pool needs a spare in its place because its
+    /// scheduler starts no jobs on it.
+    fn needs_cover(&self, node: &Node) -> bool {
+        self.supports(Feature::Serving) && node.is_withheld()
+    }
+
+    /// Returns how many nodes should become spares once `joining` more nodes are in service.
+    fn surplus_for_spares(&self, pool: &Pool, joining: u32) -> u32 {
         let name = pool.name.as_str();
         let wanted = self.wanted_spares(name, pool.target);
         if wanted == 0 {
             return 0;
         }
         let lacking = wanted.saturating_sub(count(self.ready_spares(name)));
-        lacking.min(self.in_service(name).saturating_sub(pool.target))
+        lacking.min((self.in_service(name) + joining).saturating_sub(pool.target))
     }
 
     /// Returns the pool that can lend `pool` a spare, and the instance that it receives in
@@ -207,15 +225,15 @@ impl FleetState {
     /// Returns the nodes of a pool's running instances that accept no work. Nodes that are cordoned
     /// only for an active check are left out, because the check is brief and needs no spare.
     pub fn out_of_service<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
-        let is_out = |node: &Node| {
+        let is_out = move |node: &Node| {
             let is_only_checked = node.is_being_checked()
                 && node.spare_since.is_none()
                 && node.status() == NodeStatus::Cordoned;
-            node.wants_attention() && !is_only_checked
+            (node.wants_attention() && !is_only_checked) || self.needs_cover(node)
         };
         let unreachable = self.nodes_in_outage(pool).into_iter().map(|(node, _)| node);
-        let inactive =
-            self.inactive_in(pool).map(|(node, _)| node).filter(move |node| is_out(node));
+        let inactive = self.running_in(pool, self.inactive_nodes().chain(self.nodes.withheld()));
+        let inactive = inactive.map(|(node, _)| node).filter(move |node| is_out(node));
         inactive.chain(unreachable.filter(move |node| !is_out(node)))
     }
 
@@ -225,13 +243,27 @@ impl FleetState {
         &'a self,
         pool: &str,
     ) -> impl Iterator<Item = (&'a Arc<Node>, &'a Arc<Instance>)> {
-        self.inactive_nodes()
+        self.running_in(pool, self.inactive_nodes())
+    }
+
+    /// Returns those of `nodes` that are on a pool's running instances.
+    fn running_in<'a>(
+        &'a self,
+        pool: &str,
+        nodes: impl Iterator<Item = &'a Arc<Node>>,
+    ) -> impl Iterator<Item = (&'a Arc<Node>, &'a Arc<Instance>)> {
+        nodes
             .filter(move |node| {
                 !node.is_gone() && node.pool.as_ref().is_some_and(|own| own.as_str() == pool)
             })
             .filter_map(|node| Some((node, self.instance_of(node)?)))
             .filter(|(_, instance)| instance.state == InstanceState::Running)
     }
+}
+
+/// Returns whether the node is new, and its scheduler may still start to use it.
+fn is_joining(node: &Node) -> bool {
+    node.unusable().is_some_and(|one| one.is_joining) && node.unusable_for_good().is_none()
 }
 
 /// Formats a one-line summary of the cost and benefit of a pool's spares.

@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
+    feature::Feature,
     model::{Instance, SpendingKey, cost_by_day},
     state::FleetState,
     time::LogTime,
@@ -21,11 +22,11 @@ impl FleetState {
     /// Records the instance's final cost, up to the provider's `ended_ms` if set, or else up to the
     /// current time on the replicated clock. Does nothing at feature level 0.
     pub(crate) fn record_final_cost(&mut self, instance: &Instance, ended_ms: u64) {
-        if self.level == 0 || instance.provider_ref.is_none() {
+        if !self.supports(Feature::Costs) || instance.provider_ref.is_none() {
             return;
         }
         let ended = LogTime::optional(ended_ms).unwrap_or(self.log_time).min(self.log_time);
-        for (day, nano_dollars) in cost(instance, instance.price_per_hour, 0, ended) {
+        for (day, nano_dollars) in cost(instance, self.applied_price(instance), 0, ended) {
             let key = key_of(instance, day);
             let before = self.spending.get(&key).copied().unwrap_or_default();
             self.spending.insert(key, before.saturating_add(nano_dollars));
@@ -45,8 +46,8 @@ impl FleetState {
         self.spending_at(Self::counted_price, days, now)
     }
 
-    /// Returns the part of [`FleetState::spending`] that is due to prices in instance records.
-    /// Unlike the rest, it is kept when an instance terminates.
+    /// Returns the part of [`FleetState::spending`] that is due to prices in instance records,
+    /// which a change of the configured prices does not affect.
     pub fn recorded_spending(&self, days: (u32, u32), now: LogTime) -> BTreeMap<SpendingKey, u64> {
         self.spending_at(Self::recorded_price, days, now)
     }
@@ -111,10 +112,9 @@ impl FleetState {
         self.is_held_at(Self::counted_price, pool, now)
     }
 
-    /// Returns whether the recorded prices alone spend a cost budget that stops the pool's growth.
-    /// This is the rule of apply at feature level 2, which is released.
-    pub(crate) fn is_held_by_recorded_cost(&self, pool: &str, now: LogTime) -> bool {
-        self.is_held_at(Self::recorded_price, pool, now)
+    /// Returns [`FleetState::is_held_by_cost`] according to the rules of the group's feature level.
+    pub(crate) fn is_held_by_applied_cost(&self, pool: &str, now: LogTime) -> bool {
+        self.is_held_at(Self::applied_price, pool, now)
     }
 
     fn is_held_at(&self, price: Pricing, pool: &str, now: LogTime) -> bool {
@@ -126,6 +126,14 @@ impl FleetState {
 
     fn recorded_price(&self, instance: &Instance) -> f64 {
         instance.price_per_hour
+    }
+
+    /// Returns the price that the state machine counts at the group's feature level.
+    fn applied_price(&self, instance: &Instance) -> f64 {
+        match self.supports(Feature::ConfiguredPrices) {
+            true => self.counted_price(instance),
+            false => self.recorded_price(instance),
+        }
     }
 
     fn counted_price(&self, instance: &Instance) -> f64 {

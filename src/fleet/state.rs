@@ -13,6 +13,7 @@ use crate::{
     audit::Audit,
     codec::{CheckedEnvelope, check_envelope},
     event::Context,
+    feature::Feature,
     idempotency_table::{IdempotencyTable, Lookup, RequestId, StoredOutcome},
     ids::{CommandId, PoolName, SessionId},
     journal::Journal,
@@ -326,7 +327,7 @@ impl FleetState {
     }
 
     fn log_event(&mut self, mut event: FleetEvent) -> Arc<FleetEvent> {
-        if self.level == 0 {
+        if !self.supports(Feature::AuditLog) {
             event.pool.clear();
             return self.journal.append(event);
         }

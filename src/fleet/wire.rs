@@ -6,6 +6,7 @@ use navarch_proto::{
 };
 
 use crate::{
+    feature::Feature,
     lifecycle::Gate,
     model::{
         CommandState, Drain, GpuIncident, Instance, InstanceState, LastSeen, Node, NodeCommand,
@@ -187,20 +188,9 @@ impl FleetState {
             price_per_hour: price.map_or(0.0, |price| price.per_hour),
             price_is_upper_bound: price.is_some_and(|price| price.is_upper_bound),
             labels: labels.unwrap_or_default().into_iter().collect(),
-            observed: self.level() >= crate::LIFECYCLE_LEVEL && self.is_observed(instance),
+            observed: self.supports(Feature::ObserveMode) && self.is_observed(instance),
             ..instance.to_info()
         }
-    }
-
-    /// Returns whether the node is reachable, fault-free, not terminated and ready in its
-    /// scheduler.
-    #[doc(hidden)]
-    pub fn counts_as_healthy(&self, node: &Node) -> bool {
-        !matches!(node.status(), api::NodeStatus::Unhealthy | api::NodeStatus::Terminated)
-            && !self.is_in_outage(node)
-            && !node.health.latched
-            && !node.is_lost()
-            && self.not_ready(node).is_none()
     }
 
     /// Returns a pool's API message. This scans the pool's nodes.
@@ -208,7 +198,7 @@ impl FleetState {
         let name = pool.name.as_str();
         let spec = self.pool_spec(name).cloned().unwrap_or_default();
         let counts = self.pool_counts(name);
-        let healthy = self.nodes_in_pool(name).filter(|node| self.counts_as_healthy(node)).count();
+        let healthy = self.nodes_in_pool(name).filter(|node| self.is_serving(node)).count();
         api::PoolInfo {
             name: name.to_owned(),
             target: pool.target,

@@ -1,6 +1,6 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
-use navarch_fleet::{FleetState, LogTime, Node};
+use navarch_fleet::{Feature, FleetState, LogTime, Node};
 use navarch_proto::{api::ReportHealthRequest, fleet::RecordVerdict};
 
 use super::{
@@ -85,7 +85,7 @@ impl HealthEvaluator {
         let past = ReportContext { history, now: now.max(fleet.log_time()), request_id };
         let policy = self.compiled(fleet).policy;
         let mut report_evaluation = ReportEvaluation::begin(&policy.rules, report, past)?;
-        if fleet.level() >= 2 {
+        if fleet.supports(Feature::Operations) {
             report_evaluation.observe()?;
         }
         let (max_cost_us, mut spent_us) = (policy.max_cost_us(), 0);

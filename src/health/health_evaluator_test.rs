@@ -1,21 +1,16 @@
 use navarch_proto::{
     api::{HealthCheckResult, HealthEvent, HealthEventType, HealthStatus},
-    fleet::{ApplyFleetSpec, Envelope, FleetSpec, Proposal, proposal::Kind},
+    fleet::{ApplyFleetSpec, FleetSpec, proposal::Kind},
 };
 
 use super::*;
 
 /// Returns a fleet state with a policy that this binary rejects.
 fn skewed() -> FleetState {
-    let mut fleet = FleetState::default();
     let spec =
         FleetSpec { policy_yaml: "version: v9\nrules: []\n".to_owned(), ..FleetSpec::default() };
     let apply = ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() };
-    let proposal = Some(Proposal { kind: Some(Kind::ApplyFleetSpec(apply)) });
-    let format = navarch_fleet::ENVELOPE_FORMAT;
-    let envelope = Envelope { format, log_time_ms: 5, proposal, ..Envelope::default() };
-    fleet.apply(1, &prost::Message::encode_to_vec(&envelope)).expect("known");
-    fleet
+    crate::testing::fleet_after(navarch_fleet::HIGHEST_LEVEL, Kind::ApplyFleetSpec(apply))
 }
 
 fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {

@@ -45,6 +45,8 @@ mod position;
 mod references;
 mod report_evaluation;
 mod rule;
+#[cfg(test)]
+mod testing;
 mod verdict;
 mod xid;
 

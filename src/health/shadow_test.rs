@@ -1,7 +1,6 @@
 //! Tests that shadow (dry-run) rules and rules with evaluation errors are reported, but do not
 //! determine the node's health.
 
-use navarch_fleet::FleetState;
 use navarch_proto::{
     api::{HealthEvent, HealthEventType, HealthStatus, ReportHealthRequest},
     fleet::RuleRemarkKind,
@@ -51,24 +50,14 @@ fn match_of_health_rule_in_shadow_mode_is_reported_but_does_not_change_node_heal
 
 #[test]
 fn raft_proposal_for_health_result_lists_rule_errors_and_matches_of_shadow_mode_rules() {
-    let mut fleet = FleetState::default();
-    let register = navarch_proto::fleet::Envelope {
-        format: navarch_fleet::ENVELOPE_FORMAT,
-        log_time_ms: 5,
-        proposal: Some(navarch_proto::fleet::Proposal {
-            kind: Some(navarch_proto::fleet::proposal::Kind::RegisterNode(
-                navarch_proto::fleet::RegisterNode {
-                    request: Some(navarch_proto::api::RegisterNodeRequest {
-                        node_id: "n".to_owned(),
-                        ..Default::default()
-                    }),
-                    ..Default::default()
-                },
-            )),
-        }),
-        ..Default::default()
+    use navarch_proto::{
+        api::RegisterNodeRequest,
+        fleet::{RegisterNode, proposal::Kind},
     };
-    fleet.apply(1, &prost::Message::encode_to_vec(&register)).expect("known");
+
+    let request = Some(RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() });
+    let register = Kind::RegisterNode(RegisterNode { request, ..Default::default() });
+    let fleet = crate::testing::fleet_after(navarch_fleet::HIGHEST_LEVEL, register);
     let verdict = judge(
         "  - {name: trial, condition: 'true', result: unhealthy, shadow: true}\n  \
            - {name: failing, condition: 'event.metrics.absent > 1', result: degraded}\n",

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_fleet::{FleetState, Node, RememberedEvent, RuleNoticeKey};
+use navarch_fleet::{Feature, FleetState, Node, RememberedEvent, RuleNoticeKey};
 use navarch_proto::{
     api::{DecidingEvent, HealthCheckResult, HealthStatus},
     fleet::{HealthFinding, RecordVerdict, ReportedEvent, RuleRemark, RuleRemarkKind},
@@ -51,7 +51,7 @@ impl Verdict {
         request_id: String,
     ) -> RecordVerdict {
         let remarks = self.remarks(fleet, node);
-        if fleet.level() == 0 {
+        if !fleet.supports(Feature::Repairs) {
             // At feature level 0, clear each event's repair action and interruption time, because
             // replicas of 0.1.0 do not store them.
             let others = self.also.iter_mut().filter_map(|finding| finding.event.as_mut());

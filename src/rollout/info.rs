@@ -93,6 +93,15 @@ fn replacement_wait(fleet: &FleetState, member: &Member, now: LogTime) -> String
     let pool = member.pool.as_ref().and_then(|pool| fleet.pool(pool.as_str()));
     let successor = member.successor.as_ref().filter(|_| !fleet.lacks_successor(member, now));
     match (successor, pool.map_or("", |pool| &pool.held_reason)) {
+        (Some(id), _)
+            if let Some(unusable) =
+                fleet.node_of_instance(id.as_str()).and_then(|new| new.unusable()) =>
+        {
+            format!(
+                "machine terminated; its replacement {id} cannot run jobs yet: {}",
+                unusable.reason
+            )
+        }
         (Some(id), _) => {
             format!("machine terminated; waiting for its replacement {id} to report its health")
         }

@@ -51,7 +51,7 @@ impl<'a> Queue<'a> {
                 }
             }
         }
-        // Retried nodes go first, because they are already out of service. Idle nodes go before
+        // Retried and unusable nodes go first, because they are already out of service. Idle nodes go before
         // busy ones, which occupy a rollout slot until their jobs end.
         let rank = |node: &Node| match is_busy(node) {
             Some(false) => 1,
@@ -66,7 +66,7 @@ impl<'a> Queue<'a> {
         queue.ready.sort_by_cached_key(|node| {
             let domain = node.nearest_domain();
             let is_new = domain.is_some_and(|domain| !begun.contains(&domain));
-            (!is_retry(rollout, node), is_new, domain, rank(node))
+            (!is_retry(rollout, node), node.unusable().is_none(), is_new, domain, rank(node))
         });
         queue
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use navarch_fleet::{FleetState, LogTime, Node, Rollout, Step, StepResult};
+use navarch_fleet::{FleetState, LogTime, Node, NodeId, Rollout, Step, StepResult};
 use navarch_proto::api::{PlannedNode, RolloutPlan};
 
 use crate::{IsBusy, count, next::Queue, nodes, windows::window_wait};
@@ -81,6 +81,12 @@ fn concurrency(
 ) -> (usize, Vec<String>) {
     let (load, limit) = (fleet.rollout_load(rollout), rollout.spec.max_unavailable as usize);
     let (mut free, mut notes) = (limit.saturating_sub(load.total()), Vec::new());
+    // A node that its scheduler cannot use goes first, and does not count against itself.
+    let is_own =
+        |id: &NodeId| expected.iter().any(|node| node.id == *id && node.unusable().is_some());
+    if load.total() == limit && load.others.iter().any(is_own) {
+        free = 1;
+    }
     if free == 0 {
         notes.push(format!(
             "no node can be updated yet, because --max-unavailable is {limit}, with {}",

@@ -52,7 +52,7 @@ mod throttled_views;
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{Feature, FleetState, LogTime};
 use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::{Accepted, Envelope, Outcome, Proposal, outcome, proposal};
 use prost::Message as _;
@@ -141,7 +141,9 @@ impl FleetStore {
         }
         // Caller details are omitted at feature level 0, because older releases would drop the
         // unknown fields.
-        let caller = Some(caller).filter(|_| self.view().fleet.level() > 0).unwrap_or_default();
+        let caller = Some(caller)
+            .filter(|_| self.view().fleet.supports(Feature::AuditLog))
+            .unwrap_or_default();
         let envelope = Envelope {
             format: navarch_fleet::ENVELOPE_FORMAT,
             log_time_ms: now_ms,

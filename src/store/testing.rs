@@ -4,8 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
 use navarch_cluster::ReplicaId;
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_host::{Clock, FakeClock};
-use navarch_proto::fleet::{OpenSession, proposal::Kind};
+use navarch_proto::fleet::{OpenSession, SetLevel, proposal::Kind};
 use tokio::sync::watch;
 
 use super::{
@@ -24,6 +25,8 @@ pub struct TestGroup {
     /// The underlying group, for elections and fault injection.
     pub group: LocalGroup,
     views: watch::Receiver<View>,
+    /// The feature level to which [`Self::leading`] raises the group.
+    level: u32,
 }
 
 impl Default for TestGroup {
@@ -38,12 +41,17 @@ impl TestGroup {
         Self::on(FakeClock::new(START_MS))
     }
 
+    /// Creates a group that stays at an earlier feature level, for a test of that level's rules.
+    pub fn at_level(level: u32) -> Self {
+        Self { level, ..Self::new() }
+    }
+
     /// Creates a group that runs on the given fake clock.
     pub fn on(time: Arc<FakeClock>) -> Self {
         let clock = Clock::fake(Arc::clone(&time));
         let (machine, views) = FleetMachine::new();
         let group = LocalGroup::new(Box::new(machine), 2, clock.clone());
-        Self { time, clock, group, views }
+        Self { time, clock, group, views, level: HIGHEST_LEVEL }
     }
 
     /// Returns a store for replica `id`.
@@ -52,6 +60,7 @@ impl TestGroup {
     }
 
     /// Elects replica `id`, opens a session, and returns the replica's store and the session ID.
+    /// The first leader raises the feature level, by default to the highest.
     pub fn leading(&self, id: u64) -> (FleetStore, u64) {
         self.group.elect(Some(ReplicaId(id)));
         let store = self.store(id);
@@ -64,12 +73,20 @@ impl TestGroup {
         let session = opened.accepted.session;
         store.session_clock().open(opened.accepted.log_time_ms);
         store.set_leadership_state(LeadershipState::Leading { session });
+        raise_level_to(&store, self.level);
         (store, session)
     }
 
     /// Advances the fake clock.
     pub async fn advance(&self, seconds: u64) {
         self.time.advance(Duration::from_secs(seconds)).await;
+    }
+}
+
+/// Raises the feature level, one step at a time, until it is at least `level`.
+pub fn raise_level_to(store: &FleetStore, level: u32) {
+    for level in store.view().fleet.level() + 1..=level {
+        propose(store, Kind::SetLevel(SetLevel { level }), &Author::caller("operator")).unwrap();
     }
 }
 

@@ -101,10 +101,11 @@ impl Scenario {
         }
         let is_upgrade = level > 1 && dice.chance(15);
         if is_upgrade {
-            // The feature level is raised shortly after an event, while Navarch is still handling
-            // that event.
+            // The feature level is raised from 1 shortly after an event, while Navarch is still
+            // handling that event.
             let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
-            events.push(Event { at, target: 0, action: Action::Command(Command::RaiseLevel) });
+            let raise = |_| Event { at, target: 0, action: Action::Command(Command::RaiseLevel) };
+            events.extend((1..level).map(raise));
         }
         if level > 1 && dice.chance(10) {
             let (at, target) = (dice.between(WARM_UP, duration - calm), dice.0.below(40));
@@ -135,7 +136,7 @@ impl Scenario {
             events.extend(dice.chance(70).then(|| dark_rack(&dice, duration - calm)));
         }
         events.sort_by_key(|event| event.at);
-        Self { seed, level: level - u32::from(is_upgrade), duration, setup, events }
+        Self { seed, level: if is_upgrade { 1 } else { level }, duration, setup, events }
     }
 }
 

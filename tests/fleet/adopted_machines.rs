@@ -1,12 +1,12 @@
 //! Tests of machines that may already be running jobs when Navarch records them: machines that an
 //! operator adopts, and machines found after a restore.
 
-use navarch_fleet::{FleetState, InstanceState, LogTime, required_level};
+use navarch_fleet::{FleetState, HIGHEST_LEVEL, InstanceState, LogTime, required_level};
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
     fleet::{
         AdoptMachine, BeginAdoption, DeclareLost, DrainNode, EndAdoption, FailureKind, FleetSpec,
-        PausePool, PoolSpec, RecordBoot, ScalePool, SetLevel, proposal::Kind,
+        PausePool, PoolSpec, RecordBoot, ScalePool, proposal::Kind,
     },
 };
 
@@ -20,10 +20,7 @@ use super::{
 
 /// Builds a fleet at `level` whose pool `a` has `target` and the running machines `m0`, `m1`, ...
 fn fleet_of(level: u32, pool: PoolSpec, target: u32, machines: u32) -> Fleet {
-    let mut fleet = Fleet::configured();
-    for level in 1..=level {
-        fleet.accept(Kind::SetLevel(SetLevel { level }));
-    }
+    let mut fleet = Fleet::at_level(level);
     let providers = vec![provider_spec("cloud"), provider_spec("twin")];
     fleet.accept(apply_spec(FleetSpec { providers, pools: vec![pool], ..FleetSpec::default() }));
     fleet.accept(scale(machines));
@@ -74,7 +71,8 @@ fn importing_a_machine_raises_the_pools_target_size_only_if_the_pool_would_excee
     let table =
         [(0, 0, 0, 1), (0, 2, 2, 3), (0, 3, 1, 3), (1, 2, 3, 3), (1, 2, 2, 3), (2, 2, 1, 2)];
     for row @ (spares, target, machines, expected) in table {
-        let mut fleet = fleet_of(2, PoolSpec { spares, ..pool_spec("a", 0, 4) }, target, machines);
+        let mut fleet =
+            fleet_of(HIGHEST_LEVEL, PoolSpec { spares, ..pool_spec("a", 0, 4) }, target, machines);
         let missing = |fleet: &Fleet| {
             let wanted = fleet.state.wanted_size(fleet.state.pool("a").unwrap());
             i64::from(wanted) - i64::from(fleet.state.pool_counts("a").size())
@@ -92,7 +90,7 @@ fn importing_a_machine_raises_the_pools_target_size_only_if_the_pool_would_excee
 
 #[test]
 fn importing_a_machine_starts_the_scale_down_cooldown_and_does_not_resume_a_paused_pool() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
+    let mut fleet = fleet_of(HIGHEST_LEVEL, pool_spec("a", 0, 4), 1, 1);
     let (pool, hold_until_ms) = ("a".to_owned(), fleet.now_ms + 9_000);
     let hold = ScalePool { pool: pool.clone(), target: 1, hold_until_ms, ..ScalePool::default() };
     fleet.accept(Kind::ScalePool(hold));
@@ -119,7 +117,7 @@ fn full_pool_refuses_to_import_an_existing_machine() {
     for ((target, machines), part) in
         [((4, 4), "pool a is full"), ((1, 2), "wait for the scale-down")]
     {
-        let mut fleet = fleet_of(2, pool_spec("a", 0, 4), target, machines);
+        let mut fleet = fleet_of(HIGHEST_LEVEL, pool_spec("a", 0, 4), target, machines);
         fleet.accept(register_plain("own"));
         assert_refused(&mut fleet, machine("own"), part);
     }
@@ -127,7 +125,7 @@ fn full_pool_refuses_to_import_an_existing_machine() {
 
 #[test]
 fn machine_import_is_refused_if_machine_is_already_an_instance_of_any_provider() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 2, 1);
+    let mut fleet = fleet_of(HIGHEST_LEVEL, pool_spec("a", 0, 4), 2, 1);
     fleet.accept(launch_request("booting", "a"));
     fleet.accept(launch_result("booting", "m9"));
     for provider in ["cloud", "twin"] {
@@ -140,7 +138,7 @@ fn machine_import_is_refused_if_machine_is_already_an_instance_of_any_provider()
 
 #[test]
 fn machine_import_is_refused_for_unregistered_lost_unhealthy_or_draining_node() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 0, 0);
+    let mut fleet = fleet_of(HIGHEST_LEVEL, pool_spec("a", 0, 4), 0, 0);
     for node in ["lost", "ill", "draining"] {
         fleet.accept(register_plain(node));
     }
@@ -166,7 +164,7 @@ fn machine_import_is_refused_for_unregistered_lost_unhealthy_or_draining_node() 
 
 #[test]
 fn machine_import_is_refused_if_the_machine_has_a_quarantined_gpu() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
+    let mut fleet = fleet_of(HIGHEST_LEVEL, pool_spec("a", 0, 4), 1, 1);
     fail_for_node(&mut fleet, "i0", FailureKind::NodeUnhealthy);
     fleet.accept(super::instances::terminate("i0"));
     fleet.accept(super::instances::gone("i0"));
@@ -176,7 +174,7 @@ fn machine_import_is_refused_if_the_machine_has_a_quarantined_gpu() {
 
 #[test]
 fn imported_machine_skips_the_preflight_check_and_never_counts_as_a_failed_launch() {
-    let mut fleet = fleet_of(2, with_preflight(), 0, 0);
+    let mut fleet = fleet_of(HIGHEST_LEVEL, with_preflight(), 0, 0);
     fleet.accept(register_plain("own"));
     fleet.accept(adopt("own"));
     assert_eq!(fleet.status("own"), NodeStatus::Active);
@@ -189,7 +187,7 @@ fn imported_machine_skips_the_preflight_check_and_never_counts_as_a_failed_launc
 
 #[test]
 fn machines_launched_before_a_restore_skip_the_preflight_check_from_feature_level_2() {
-    for (level, expected) in [(1, NodeStatus::Cordoned), (2, NodeStatus::Active)] {
+    for (level, expected) in [(1, NodeStatus::Cordoned), (HIGHEST_LEVEL, NodeStatus::Active)] {
         let mut fleet = fleet_of(level, with_preflight(), 4, 0);
         for id in ["early", "late"] {
             fleet.accept(launch_request(id, "a"));
@@ -212,7 +210,7 @@ fn machines_launched_before_a_restore_skip_the_preflight_check_from_feature_leve
 
 #[test]
 fn registration_timeout_of_a_booted_machine_restarts_when_recovery_from_a_backup_ends() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 0);
+    let mut fleet = fleet_of(HIGHEST_LEVEL, pool_spec("a", 0, 4), 1, 0);
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_result("i1", "m1"));
     fleet.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{FleetState, InstanceState};
+use navarch_fleet::{FleetState, HIGHEST_LEVEL, InstanceState};
 use navarch_proto::fleet::{
     AdoptMachine, BeginAdoption, ClearLost, DeclareLost, EndAdoption, FailInstance, FailureKind,
     RecordOrphan, RecordTermination, RejectionCode, ScalePool, SetPoolTarget, TerminateInstance,
@@ -56,7 +56,11 @@ fn state_of(fleet: &Fleet, id: &str) -> InstanceState {
 /// Returns a restored fleet whose pool `a` has a running, a provisioning and a terminating
 /// instance.
 fn restored() -> Fleet {
-    let mut fleet = Fleet::configured();
+    restored_at(HIGHEST_LEVEL)
+}
+
+fn restored_at(level: u32) -> Fleet {
+    let mut fleet = Fleet::at_level(level);
     for id in ["i1", "i2", "i3"] {
         fleet.accept(launch_request(id, "a"));
     }
@@ -249,9 +253,11 @@ fn snapshot_preserves_the_cluster_id_and_an_unfinished_recovery_from_a_backup() 
         let at = bytes.iter().position(|byte| *byte == 0x08).unwrap();
         (bytes[at + 1], FleetState::read_snapshot(&mut bytes.as_slice()).unwrap())
     };
-    let (number, read) = format(&fleet.state);
-    assert_eq!((number, read.hash()), (2, fleet.state.hash()));
-    assert_eq!(read.adoption(), fleet.state.adoption());
+    for (fleet, expected) in [(&restored_at(0), 2), (&fleet, 3)] {
+        let (number, read) = format(&fleet.state);
+        assert_eq!((number, read.hash()), (expected, fleet.state.hash()));
+        assert_eq!(read.adoption(), fleet.state.adoption());
+    }
     fleet.accept(end());
     // A second restore keeps the cluster ID with which the machines are already labeled.
     fleet.accept(Kind::BeginAdoption(BeginAdoption {
@@ -261,5 +267,5 @@ fn snapshot_preserves_the_cluster_id_and_an_unfinished_recovery_from_a_backup() 
     let (_, read) = format(&fleet.state);
     assert_eq!(read.cluster_id("group-3"), "cluster-1");
     assert_eq!(Fleet::configured().state.cluster_id("group-3"), "group-3");
-    assert_eq!(format(&Fleet::configured().state).0, 1);
+    assert_eq!(format(&Fleet::at_level(0).state).0, 1);
 }

@@ -1,7 +1,7 @@
 //! Tests of the replicated record of the newest successful backup.
 
 use navarch_fleet::{FleetState, required_level};
-use navarch_proto::fleet::{RecordBackup, RejectionCode, SetLevel, proposal::Kind};
+use navarch_proto::fleet::{RecordBackup, RejectionCode, proposal::Kind};
 
 use super::harness::Fleet;
 
@@ -22,7 +22,6 @@ fn newest_backup_is_recorded_and_survives_a_snapshot() {
         "a level 0 replica cannot apply this proposal"
     );
     let mut fleet = Fleet::configured();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     assert_eq!(fleet.state.last_backup(), None);
     for (taken_ms, path) in [(2, "/b/2"), (1, "/b/1")] {
         fleet.accept(backup(taken_ms, path));

@@ -6,7 +6,7 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::{
     BreakerCounts, BreakerForce, BreakerScope, DeclareLost, DropExpired, FailInstance, FailureKind,
-    OverrideBreaker, RecordBreaker, RejectionCode, RequestInstance, SetLevel, proposal::Kind,
+    OverrideBreaker, RecordBreaker, RejectionCode, RequestInstance, proposal::Kind,
 };
 
 use super::{
@@ -83,6 +83,8 @@ fn node_loss_and_replacement_proposals_are_rejected_while_a_circuit_breaker_is_o
         (BreakerScope::Zone, "cloud/eu/eu-1"),
     ] {
         let mut fleet = fleet_with_machine();
+        // The loss of a new machine would count as a launch failure.
+        fleet.advance(HOUR_MS);
         let loss = loss(&fleet);
         let replacement = match launch_request("i2", "a") {
             Kind::RequestInstance(order) => RequestInstance { replaces: "i1".to_owned(), ..order },
@@ -112,7 +114,6 @@ fn node_loss_and_replacement_proposals_are_rejected_while_a_circuit_breaker_is_o
 #[test]
 fn instance_of_terminated_machine_can_be_marked_failed_while_circuit_breaker_is_open() {
     let mut fleet = fleet_with_machine();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let open = record(&fleet, BreakerScope::Fleet, "", true);
     fleet.accept(Kind::RecordBreaker(open));
     assert_eq!(fleet.reject(fail(FailureKind::Vanished)), RejectionCode::Precondition);
@@ -181,10 +182,10 @@ fn circuit_breaker_override_requires_valid_target_duration_and_reason() {
     let open = BreakerForce::Open;
     for (bad, code, expected) in [
         (force(pool, "aa", open, 1), RejectionCode::NotFound, "no pool \"aa\"; pools: a, b"),
-        (force(zone, "eu-1", open, 1), RejectionCode::NotFound, "of nodes: cloud/eu/eu-1"),
+        (force(zone, "eu-1", open, 1), RejectionCode::NotFound, "zones with nodes: cloud/eu/eu-1"),
         (force(whole, "a", open, 1), RejectionCode::Invalid, "has no name"),
         (force(pool, "a", open, 0), RejectionCode::Invalid, "more than 0"),
-        (force(pool, "a", open, LONGEST_OVERRIDE_MS + 1), RejectionCode::Invalid, "a week"),
+        (force(pool, "a", open, LONGEST_OVERRIDE_MS + 1), RejectionCode::Invalid, "one week"),
     ] {
         let refused = fleet.rejection(bad.clone());
         assert_eq!(refused.code(), code, "{bad:?}");

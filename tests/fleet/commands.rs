@@ -141,7 +141,7 @@ fn numbers_of_unfinished_and_finished_commands_are_bounded_per_node() {
     }
     let rejection = fleet.rejection(queue("more"));
     assert_eq!(rejection.code(), RejectionCode::Exhausted);
-    assert!(rejection.message.contains("100 commands"), "{}", rejection.message);
+    assert!(rejection.message.contains("100 pending commands"), "{}", rejection.message);
     // Of 150 finished commands, only the last 100 are retained.
     for number in 0..MAX_OPEN_COMMANDS {
         let id = number.to_string();

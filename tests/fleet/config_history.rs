@@ -1,23 +1,15 @@
 //! Tests of the configuration history, and of user sign-in sessions across configuration changes.
 
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{FleetState, HIGHEST_LEVEL, LogTime};
 use navarch_proto::{
     api::TokenRole,
     fleet::{
-        ApplyFleetSpec, CreateToken, FleetSpec, Issuer, RejectionCode, RevokeToken, SetLevel,
-        SignInProof, proposal::Kind,
+        ApplyFleetSpec, CreateToken, FleetSpec, Issuer, RejectionCode, RevokeToken, SignInProof,
+        proposal::Kind,
     },
 };
 
 use super::harness::Fleet;
-
-fn fleet(levels: u32) -> Fleet {
-    let mut fleet = Fleet::configured();
-    for level in 1..=levels {
-        fleet.accept(Kind::SetLevel(SetLevel { level }));
-    }
-    fleet
-}
 
 fn change(fleet: &Fleet, edit: impl FnOnce(&mut FleetSpec)) -> Kind {
     let mut spec = FleetSpec::clone(fleet.state.spec().unwrap());
@@ -74,8 +66,8 @@ fn open_sessions(fleet: &Fleet) -> Vec<String> {
 
 #[test]
 fn config_history_is_recorded_from_feature_level_2_and_keeps_the_last_50_revisions() {
-    for (level, changes, expected) in [(1, 1, 0..0), (2, 1, 1..3), (2, 60, 12..62)] {
-        let mut fleet = fleet(level);
+    for (level, changes, expected) in [(1, 1, 0..0), (2, 1, 1..3), (HIGHEST_LEVEL, 60, 12..62)] {
+        let mut fleet = Fleet::at_level(level);
         for _ in 0..changes {
             fleet.accept(grow(&fleet));
         }
@@ -85,7 +77,7 @@ fn config_history_is_recorded_from_feature_level_2_and_keeps_the_last_50_revisio
 
 #[test]
 fn config_change_or_sign_in_based_on_an_outdated_configuration_is_rejected_as_stale() {
-    let mut fleet = fleet(2);
+    let mut fleet = Fleet::configured();
     let late = [grow(&fleet), sign_in(&fleet, "a")];
     set_issuer(&mut fleet, "navarch");
     for kind in late {
@@ -95,7 +87,7 @@ fn config_change_or_sign_in_based_on_an_outdated_configuration_is_rejected_as_st
 
 #[test]
 fn user_sessions_end_on_revocation_or_issuer_change_and_id_tokens_cannot_be_reused() {
-    let mut fleet = fleet(2);
+    let mut fleet = Fleet::configured();
     set_issuer(&mut fleet, "navarch");
     for id in ["a", "b"] {
         fleet.accept(sign_in(&fleet, id));

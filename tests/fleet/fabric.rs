@@ -4,8 +4,8 @@ use navarch_fleet::{ACTIVE_CHECKS_LABEL, FleetState, PROGRAMS_LABEL, TOPOLOGY_LA
 use navarch_proto::{
     api::{ActiveCheck, CheckRun, NodeStatus, SweepState, SweepTrigger},
     fleet::{
-        AdvanceSweep, RecordJobResults, RecordLocations, RejectionCode, SetLevel, StartSweep,
-        proposal::Kind, record_job_results, record_locations,
+        AdvanceSweep, RecordJobResults, RecordLocations, RejectionCode, StartSweep, proposal::Kind,
+        record_job_results, record_locations,
     },
 };
 
@@ -13,10 +13,10 @@ use super::harness::*;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Returns a fleet at feature level 2 whose nodes `n1` to `n3` registered before the level was
-/// raised. Only `n1` has a valid switch path.
+/// Returns a fleet whose nodes `n1` to `n3` registered before the feature level was raised.
+/// Only `n1` has a valid switch path.
 fn fleet() -> Fleet {
-    let mut fleet = Fleet::configured();
+    let mut fleet = Fleet::at_level(0);
     for (id, path) in [("n1", "s/own"), ("n2", ""), ("n3", "not a path")] {
         let labels = [
             ("pool", "a"),
@@ -27,9 +27,7 @@ fn fleet() -> Fleet {
         fleet.accept(register(node_request(id, &labels), id));
     }
     assert_eq!(fleet.state.node("n1").unwrap().location(), None);
-    for level in [1, 2] {
-        fleet.accept(Kind::SetLevel(SetLevel { level }));
-    }
+    fleet.raise_level_to(navarch_fleet::HIGHEST_LEVEL);
     fleet
 }
 

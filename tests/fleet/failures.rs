@@ -55,6 +55,13 @@ fn repeated_invalid_instance_state_transition_is_logged_once() {
 #[test]
 fn launches_are_rejected_when_pool_instance_count_reaches_max_nodes() {
     let mut fleet = Fleet::configured();
+    // Ends the pause that follows a failed launch.
+    let retry = || {
+        Kind::RetryPool(navarch_proto::fleet::RetryPool {
+            pool: "a".to_owned(),
+            ..Default::default()
+        })
+    };
     for id in ["i1", "i2", "i3"] {
         fleet.accept(launch_request(id, "a"));
     }
@@ -71,12 +78,15 @@ fn launches_are_rejected_when_pool_instance_count_reaches_max_nodes() {
     fleet.accept(terminate("i1"));
     assert_eq!(fleet.reject(launch_request("i4", "a")), RejectionCode::Exhausted, "terminating");
     fleet.accept(gone("i1"));
+    fleet.accept(retry());
     fleet.accept(launch_request("i4", "a"));
     fleet.accept(fail("i2", FailureKind::LaunchTimeout));
+    fleet.accept(retry());
     fleet.accept(launch_request("i5", "a"));
     fleet.accept(launch_result("i3", "m3"));
     fleet.accept(fail("i3", FailureKind::Vanished));
     assert_eq!(fleet.reject(terminate("i3")), RejectionCode::Precondition, "nothing to terminate");
+    fleet.accept(retry());
     fleet.accept(launch_request("i6", "a"));
     // Lowering the pool's `max_nodes` blocks launches immediately.
     let lowered = navarch_proto::fleet::FleetSpec { pools: vec![pool_spec("a", 0, 1)], ..spec() };
@@ -126,9 +136,6 @@ fn launch_failure_blocks_only_the_affected_zone_or_reservation_from_feature_leve
     ] {
         for (offering, is_closed) in offerings.into_iter().zip(closed) {
             let mut fleet = Fleet::configured();
-            for level in [1, 2] {
-                fleet.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));
-            }
             fleet.accept(request("i1", offerings[refused]));
             fleet.accept(fail("i1", kind));
             match is_closed {
@@ -144,9 +151,6 @@ fn launch_failure_blocks_only_the_affected_zone_or_reservation_from_feature_leve
 #[test]
 fn invalid_launch_request_blocks_launches_only_in_its_own_pool_from_feature_level_2() {
     let mut fleet = Fleet::configured();
-    for level in [1, 2] {
-        fleet.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));
-    }
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(fail("i1", FailureKind::Invalid));
     fleet.accept(launch_request("i2", "b"));

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{Applied, ENVELOPE_FORMAT, FleetState};
+use navarch_fleet::{Applied, ENVELOPE_FORMAT, FleetState, HIGHEST_LEVEL};
 use navarch_proto::{
     api::{GpuInfo, HealthStatus, NodeMetadata, RegisterNodeRequest},
     fleet::{
         Accepted, ApplyFleetSpec, Envelope, FleetSpec, OpenSession, PoolProvider, PoolSpec,
         Proposal, ProviderSpec, RecordPurchase, RecordVerdict, RegisterNode, Rejection,
-        RequestInstance, RequestKey, outcome::Result as OutcomeResult, proposal::Kind,
+        RequestInstance, RequestKey, SetLevel, outcome::Result as OutcomeResult, proposal::Kind,
     },
 };
 use prost::Message as _;
@@ -31,13 +31,26 @@ impl Fleet {
         Self { state: FleetState::default(), index: 0, now_ms: START_MS }
     }
 
-    /// Returns a fleet with an open session and pools `a` (1 to 3 nodes) and `b` (0 to 2) on
-    /// provider `cloud`.
+    /// Returns a fleet at the highest feature level, with an open session and pools `a` (1 to 3
+    /// nodes) and `b` (0 to 2) on provider `cloud`.
     pub(crate) fn configured() -> Self {
+        Self::at_level(HIGHEST_LEVEL)
+    }
+
+    /// Like [`Self::configured`], for a test of an earlier feature level's rules.
+    pub(crate) fn at_level(level: u32) -> Self {
         let mut fleet = Self::empty();
         fleet.accept(open_session());
+        fleet.raise_level_to(level);
         fleet.accept(apply_spec(spec()));
         fleet
+    }
+
+    /// Raises the feature level, one step at a time, until it is at least `level`.
+    pub(crate) fn raise_level_to(&mut self, level: u32) {
+        for level in self.state.level() + 1..=level {
+            self.accept(Kind::SetLevel(SetLevel { level }));
+        }
     }
 
     /// Wraps a proposal in the envelope for the next log entry.

@@ -139,13 +139,19 @@ fn node_with_a_wrong_instance_label_is_unlinked_once_the_provider_returns_the_ma
 }
 
 #[test]
-fn instance_is_never_linked_to_a_second_node_or_to_a_node_from_another_provider() {
+fn instance_is_never_linked_to_a_second_node() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));
     fleet.accept(register(node_request("m2", &[("navarch.instance", "i1")]), ""));
     assert_eq!(instance_of(&fleet, "m2"), None);
     fleet.accept(launch_result("i1", "m1"));
+    assert_eq!(instance_of(&fleet, "m2"), None);
+}
+
+#[test]
+fn instance_is_not_linked_to_a_node_from_another_provider_at_feature_level_0() {
+    let mut fleet = Fleet::at_level(0);
     let mut other_cloud = node_request("m3", &[]);
     other_cloud.provider = "other".to_owned();
     fleet.accept(launch_request("i3", "a"));

@@ -1,11 +1,11 @@
 //! Tests of nodes that register with a join token and then authenticate with a per-node secret.
 
-use navarch_fleet::{FleetState, JoinTerms};
+use navarch_fleet::{FleetState, HIGHEST_LEVEL, JoinTerms};
 use navarch_proto::{
     api::{RegisterNodeRequest, TokenRole},
     fleet::{
         CreateToken, Envelope, ForgetNodeSecret, RejectionCode, RenewNodeSecret, RevokeToken,
-        SetLevel, proposal::Kind,
+        proposal::Kind,
     },
 };
 
@@ -14,8 +14,11 @@ use super::harness::{
 };
 
 fn fleet(uses: u32) -> Fleet {
-    let mut fleet = Fleet::configured();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
+    fleet_at(HIGHEST_LEVEL, uses)
+}
+
+fn fleet_at(level: u32, uses: u32) -> Fleet {
+    let mut fleet = Fleet::at_level(level);
     fleet.accept(Kind::CreateToken(CreateToken {
         id: "rack".to_owned(),
         name: "rack-a".to_owned(),
@@ -74,25 +77,31 @@ fn join_token_enforces_name_pattern_pool_and_use_limit() {
 
 #[test]
 fn node_secret_survives_reregistration_and_snapshots_until_it_is_explicitly_reset() {
-    let mut fleet = fleet(0);
-    join(&mut fleet, request("rack-a-1", 7)).unwrap();
-    fleet.accept(register(node_request("rack-a-1", &[]), ""));
-    assert!(
-        fleet.state.node("rack-a-1").unwrap().secret.is_some(),
-        "registering without a secret must keep the stored secret"
-    );
-    let mut bytes = Vec::new();
-    fleet.state.write_snapshot(&mut bytes).unwrap();
-    let restored = FleetState::read_snapshot(&mut &*bytes).unwrap();
-    assert_eq!(restored.node("rack-a-1"), fleet.state.node("rack-a-1"));
-    let reset = || {
-        let node_id = "rack-a-1".to_owned();
-        Kind::ForgetNodeSecret(ForgetNodeSecret { node_id, reason: "new disk".to_owned() })
-    };
-    fleet.accept(reset());
-    assert_eq!(fleet.reject(reset()), RejectionCode::Precondition);
-    assert!(fleet.state.node("rack-a-1").unwrap().secret.is_none());
-    assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Ok(()), "a reset node may rejoin");
+    for level in [2, HIGHEST_LEVEL] {
+        let mut fleet = fleet_at(level, 0);
+        join(&mut fleet, request("rack-a-1", 7)).unwrap();
+        fleet.accept(register(node_request("rack-a-1", &[("pool", "a")]), ""));
+        assert!(
+            fleet.state.node("rack-a-1").unwrap().secret.is_some(),
+            "registering without a secret must keep the stored secret"
+        );
+        let mut bytes = Vec::new();
+        fleet.state.write_snapshot(&mut bytes).unwrap();
+        let restored = FleetState::read_snapshot(&mut &*bytes).unwrap();
+        assert_eq!(restored.node("rack-a-1"), fleet.state.node("rack-a-1"));
+        let reset = || {
+            let node_id = "rack-a-1".to_owned();
+            Kind::ForgetNodeSecret(ForgetNodeSecret { node_id, reason: "new disk".to_owned() })
+        };
+        fleet.accept(reset());
+        if level == 2 {
+            assert_eq!(fleet.reject(reset()), RejectionCode::Precondition);
+        } else {
+            fleet.accept(reset());
+        }
+        assert!(fleet.state.node("rack-a-1").unwrap().secret.is_none());
+        assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Ok(()), "a reset node may rejoin");
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use navarch_fleet::{LaunchFailures, LogTime, limits::LONGEST_LAUNCH_BACKOFF};
 use navarch_proto::{
     api::HealthStatus,
-    fleet::{FailureKind, RejectionCode, RetryPool, ScalePool, SetLevel, proposal::Kind},
+    fleet::{FailureKind, RejectionCode, RetryPool, ScalePool, proposal::Kind},
 };
 
 use super::{
@@ -17,10 +17,9 @@ use super::{
 const FIRST_PAUSE_MS: u64 = 120_000;
 const MIN_READY_MS: u64 = 300_000;
 
-/// Returns a level 1 fleet whose pool `a` allows up to 50 machines.
+/// Returns a fleet whose pool `a` allows up to 50 machines.
 fn fleet() -> Fleet {
     let mut fleet = Fleet::configured();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let mut large = spec();
     large.pools[1] = pool_spec("a", 1, 50);
     fleet.accept(apply_spec(large));

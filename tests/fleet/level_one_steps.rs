@@ -34,6 +34,7 @@ pub(super) fn kind(
             of_end: two > 2,
         }),
         4 => Kind::RecordSchedulerNodes(RecordSchedulerNodes {
+            joined: Vec::new(),
             nodes: vec![SchedulerNodeRecord {
                 not_ready: None,
                 node_id,

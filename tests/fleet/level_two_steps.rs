@@ -84,7 +84,7 @@ fn scheduler_kind([one, two, three]: [u8; 3], node_id: String) -> Kind {
         ..NotReady::default()
     });
     let record = SchedulerNodeRecord { node_id, not_ready, ..SchedulerNodeRecord::default() };
-    Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record] })
+    Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record], joined: Vec::new() })
 }
 
 /// Builds a proposal for the newest rollout, or one that starts a rollout of all nodes.

@@ -23,7 +23,7 @@ fn pause(until_ms: u64) -> Kind {
 
 #[test]
 fn feature_level_increases_by_one_and_never_decreases() {
-    let mut fleet = Fleet::configured();
+    let mut fleet = Fleet::at_level(0);
     assert_eq!(fleet.state.level(), 0);
     fleet.accept(raise(1));
     assert_eq!(fleet.state.level(), 1);
@@ -34,7 +34,7 @@ fn feature_level_increases_by_one_and_never_decreases() {
 
 #[test]
 fn log_entry_that_sets_an_unsupported_feature_level_fails_to_apply() {
-    let mut fleet = Fleet::configured();
+    let mut fleet = Fleet::at_level(0);
     let envelope = fleet.envelope(raise(HIGHEST_LEVEL + 1));
     let applied = fleet.state.apply(fleet.index, &envelope.encode_to_vec());
     assert_eq!(applied, Err(ApplyFault::UnknownProposal { index: fleet.index }));
@@ -42,7 +42,7 @@ fn log_entry_that_sets_an_unsupported_feature_level_fails_to_apply() {
 
 #[test]
 fn snapshot_uses_the_oldest_format_that_represents_the_state() {
-    let mut fleet = Fleet::configured();
+    let mut fleet = Fleet::at_level(0);
     let format = |state: &FleetState| {
         let mut bytes = Vec::new();
         state.write_snapshot(&mut bytes).unwrap();
@@ -79,7 +79,7 @@ fn proposals_with_new_fields_require_a_higher_feature_level() {
 
 #[test]
 fn pool_pause_records_its_end_time_and_an_outdated_resume_request_is_rejected() {
-    let mut fleet = Fleet::configured();
+    let mut fleet = Fleet::at_level(0);
     let until_ms = fleet.now_ms + 1_000;
     fleet.accept(pause(until_ms));
     let paused = fleet.state.pool("a").unwrap().clone();
@@ -99,7 +99,7 @@ fn pool_pause_records_its_end_time_and_an_outdated_resume_request_is_rejected() 
 #[test]
 fn cordon_cancels_a_drain_from_feature_level_1() {
     for (level, expected) in [(0, "draining"), (1, "cordoned")] {
-        let mut fleet = Fleet::configured();
+        let mut fleet = Fleet::at_level(0);
         fleet.accept(register_plain("n"));
         if level == 1 {
             fleet.accept(raise(1));
@@ -114,7 +114,7 @@ fn cordon_cancels_a_drain_from_feature_level_1() {
 
 #[test]
 fn event_for_an_applied_configuration_includes_the_diff_unless_the_diff_is_outdated() {
-    let mut fleet = Fleet::configured();
+    let mut fleet = Fleet::at_level(0);
     fleet.accept(raise(1));
     let mut apply = |max_nodes: u32, compared_revision: u64| {
         let mut spec = (**fleet.state.spec().unwrap()).clone();
@@ -149,7 +149,7 @@ fn setting_a_boot_timeout_or_recording_a_machine_boot_requires_feature_level_2()
 
 #[test]
 fn rejection_message_keeps_the_previous_releases_wording_below_feature_level_2() {
-    let mut fleet = Fleet::configured();
+    let mut fleet = Fleet::at_level(0);
     let report = RecordPoolMetrics { pool: "a".to_owned(), ..RecordPoolMetrics::default() };
     let released =
         "the report on pool a holds no figure; give pending_jobs, queue_depth or utilization";

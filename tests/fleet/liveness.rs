@@ -1,13 +1,13 @@
 //! Tests of recording heartbeats in batches, and of marking nodes as lost or recovered.
 
-use navarch_fleet::Liveness;
+use navarch_fleet::{HIGHEST_LEVEL, Liveness};
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
-    fleet::{ClearLost, ForgetNode, RecordDigest, RejectionCode, SetLevel, proposal::Kind},
+    fleet::{ClearLost, ForgetNode, RecordDigest, RejectionCode, proposal::Kind},
 };
 
 use super::{
-    harness::{Fleet, START_MS},
+    harness::{Fleet, START_MS, register_plain},
     nodes::{cordon, declare_lost, fleet_with_node},
 };
 
@@ -33,7 +33,7 @@ fn heartbeat_batch_never_moves_last_seen_time_backward_and_ignores_unknown_nodes
     fleet.accept(digest(START_MS + 9000, &[1], &[2000], &[50]));
     assert_eq!(seen(&fleet), Some((8000, Some(40))));
     fleet.accept(digest(START_MS + 99_000, &[1], &[0], &[255]));
-    assert_eq!(seen(&fleet), Some((10_000, Some(40))), "a future heartbeat time must be clamped");
+    assert_eq!(seen(&fleet), Some((10_000, None)), "a future heartbeat time must be clamped");
     assert_eq!(fleet.state.last_seen(navarch_fleet::NodeNumber(77)), None);
     for bad in [
         digest(START_MS, &[1, 1], &[0, 0], &[]),
@@ -91,11 +91,9 @@ fn lost_node_recovers_only_on_a_newer_heartbeat() {
 
 #[test]
 fn unknown_gpu_utilization_overwrites_the_last_known_value_from_feature_level_2() {
-    for (level, expected) in [(1, Some(0)), (2, None)] {
-        let mut fleet = fleet_with_node();
-        for level in 1..=level {
-            fleet.accept(Kind::SetLevel(SetLevel { level }));
-        }
+    for (level, expected) in [(1, Some(0)), (2, None), (HIGHEST_LEVEL, None)] {
+        let mut fleet = Fleet::at_level(level);
+        fleet.accept(register_plain("n"));
         fleet.advance(10_000);
         fleet.accept(digest(START_MS + 8000, &[1], &[0], &[0]));
         fleet.accept(digest(START_MS + 9000, &[1], &[0], &[255]));

@@ -1,9 +1,9 @@
 //! Tests of how nodes are matched to machines from level 1 on.
 
-use navarch_fleet::{GPU_DRIVER_CHECK, InstanceState};
+use navarch_fleet::{GPU_DRIVER_CHECK, HIGHEST_LEVEL, InstanceState};
 use navarch_proto::{
     api::{DecidingEvent, GpuIncidentKind, HealthStatus, NodeStatus},
-    fleet::{FailureKind, RecordPurchase, RecordVerdict, RegisterNode, SetLevel, proposal::Kind},
+    fleet::{FailureKind, RecordPurchase, RecordVerdict, RegisterNode, proposal::Kind},
 };
 
 use super::{
@@ -15,10 +15,7 @@ use super::{
 };
 
 fn fleet(level: u32) -> Fleet {
-    let mut fleet = Fleet::configured();
-    if level > 0 {
-        fleet.accept(Kind::SetLevel(SetLevel { level }));
-    }
+    let mut fleet = Fleet::at_level(level);
     let mut large = spec();
     large.pools[1] = pool_spec("a", 5, 50);
     fleet.accept(apply_spec(large));
@@ -34,7 +31,7 @@ fn register_at(node: &str, provider: &str, gpus: usize) -> Kind {
 
 #[test]
 fn node_is_linked_to_its_instance_despite_a_wrong_provider_name_from_feature_level_1() {
-    for (level, expected) in [(0, None), (1, Some("i1".to_owned()))] {
+    for (level, expected) in [(0, None), (1, Some("i1")), (HIGHEST_LEVEL, Some("i1"))] {
         for launched_first in [true, false] {
             let mut fleet = fleet(level);
             fleet.accept(launch_request("i1", "a"));
@@ -43,7 +40,7 @@ fn node_is_linked_to_its_instance_despite_a_wrong_provider_name_from_feature_lev
                 steps.reverse();
             }
             steps.into_iter().for_each(|step| drop(fleet.accept(step)));
-            assert_eq!(instance_of(&fleet, "m1"), expected, "level {level}");
+            assert_eq!(instance_of(&fleet, "m1").as_deref(), expected, "level {level}");
             fleet.check_indexes();
         }
     }
@@ -51,7 +48,7 @@ fn node_is_linked_to_its_instance_despite_a_wrong_provider_name_from_feature_lev
 
 #[test]
 fn reused_machine_id_registers_as_a_new_node() {
-    let mut fleet = fleet(1);
+    let mut fleet = fleet(HIGHEST_LEVEL);
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_result("i1", "rack-1"));
     fleet.accept(register_at("rack-1", "cloud", 8));
@@ -71,7 +68,7 @@ fn reused_machine_id_registers_as_a_new_node() {
 #[test]
 fn machine_with_fewer_gpus_than_expected_is_unhealthy() {
     for (found, unhealthy) in [(8, false), (7, true), (0, false)] {
-        let mut fleet = fleet(1);
+        let mut fleet = fleet(HIGHEST_LEVEL);
         fleet.accept(launch_request("i1", "a"));
         fleet.accept(Kind::RecordPurchase(RecordPurchase {
             instance_id: "i1".to_owned(),
@@ -91,12 +88,9 @@ fn machine_with_fewer_gpus_than_expected_is_unhealthy() {
 #[test]
 fn gpu_driver_failure_quarantines_no_gpus_from_feature_level_2() {
     for (level, rule, quarantined) in
-        [(1, GPU_DRIVER_CHECK, 8), (2, GPU_DRIVER_CHECK, 0), (2, "boot", 8)]
+        [(1, GPU_DRIVER_CHECK, 8), (HIGHEST_LEVEL, GPU_DRIVER_CHECK, 0), (HIGHEST_LEVEL, "boot", 8)]
     {
-        let mut fleet = fleet(1);
-        if level > 1 {
-            fleet.accept(Kind::SetLevel(SetLevel { level }));
-        }
+        let mut fleet = fleet(level);
         fleet.accept(launch_request("i1", "a"));
         fleet.accept(launch_result("i1", "m1"));
         fleet.accept(register_plain("m1"));
@@ -110,7 +104,11 @@ fn gpu_driver_failure_quarantines_no_gpus_from_feature_level_2() {
 /// Some agents report made-up UUIDs. One broken node must not block all new machines for a week.
 #[test]
 fn gpu_uuid_shared_by_several_nodes_is_not_quarantined_from_feature_level_1() {
-    for (level, expected) in [(0, InstanceState::Failed), (1, InstanceState::Running)] {
+    for (level, expected) in [
+        (0, InstanceState::Failed),
+        (1, InstanceState::Running),
+        (HIGHEST_LEVEL, InstanceState::Running),
+    ] {
         let mut fleet = fleet(level);
         for id in ["i1", "i2", "i3"] {
             fleet.accept(launch_request(id, "a"));
@@ -128,7 +126,7 @@ fn gpu_uuid_shared_by_several_nodes_is_not_quarantined_from_feature_level_1() {
 
 #[test]
 fn node_that_reports_another_nodes_gpu_uuid_cannot_get_that_gpu_quarantined() {
-    let mut fleet = fleet(1);
+    let mut fleet = fleet(HIGHEST_LEVEL);
     let named = |node: &str| {
         let mut request = node_request(node, &[]);
         request.gpus.truncate(1);

@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
-use navarch_fleet::{Applied, ApplyFault, FleetState};
+use navarch_fleet::{Applied, ApplyFault, FleetState, HIGHEST_LEVEL};
 use navarch_fuzz::Target;
 use navarch_proto::fleet::{SetLevel, proposal::Kind};
 use proptest::{prelude::*, strategy::ValueTree as _, test_runner::TestRunner};
@@ -22,16 +22,18 @@ struct Log {
     entries: Vec<Bytes>,
 }
 
-/// Generates logs of random entries that follow a fixed setup. Every other log is at feature level
-/// 1.
-fn logs(count: usize, steps: usize) -> Vec<(Log, FleetState)> {
+/// Generates logs of random entries that follow a fixed setup. Every other log is at the highest
+/// feature level, and the rest take the earlier levels in turn.
+fn logs(count: u32, steps: usize) -> Vec<(Log, FleetState)> {
     let mut runner = TestRunner::deterministic();
     let history = prop::collection::vec(step(), steps);
-    let log = |number: usize| {
+    let log = |number: u32| {
         let history: Vec<Step> = history.new_tree(&mut runner).unwrap().current();
         let (mut fleet, mut log) = (Fleet::empty(), Log::default());
-        let raise = number.is_multiple_of(2).then_some(Kind::SetLevel(SetLevel { level: 1 }));
-        for kind in [open_session(), apply_spec(spec())].into_iter().chain(raise) {
+        let level =
+            if number.is_multiple_of(2) { HIGHEST_LEVEL } else { number / 2 % HIGHEST_LEVEL };
+        let raises = (1..=level).map(|level| Kind::SetLevel(SetLevel { level }));
+        for kind in [open_session(), apply_spec(spec())].into_iter().chain(raises) {
             let envelope = fleet.envelope(kind);
             log.entries.push(envelope.encode_to_vec().into());
             fleet.apply_envelope(&envelope);

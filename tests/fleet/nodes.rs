@@ -1,5 +1,6 @@
 //! Tests of node registration, scheduling state, health and liveness.
 
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
     fleet::{
@@ -63,25 +64,30 @@ fn reregistration_keeps_scheduling_state_health_and_liveness() {
 
 #[test]
 fn uncordon_clears_cordon_drain_and_unhealthy_status() {
-    let mut fleet = fleet_with_node();
-    assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
-    for step in [cordon(), drain()] {
-        fleet.accept(step);
+    use HealthStatus::{Unhealthy, Unknown};
+    // From feature level 2 on, only an unhealthy event outlasts a healthy report.
+    for (level, checks, events) in [(1, Unhealthy, Unknown), (HIGHEST_LEVEL, Unknown, Unhealthy)] {
+        let mut fleet = Fleet::at_level(level);
+        fleet.accept(register_plain("n"));
+        assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
+        for step in [cordon(), drain()] {
+            fleet.accept(step);
+            fleet.accept(uncordon());
+            assert_eq!(fleet.status("n"), NodeStatus::Active);
+        }
+        fleet.accept(cordon());
+        fleet.accept(record_verdict(checks, events));
+        assert_eq!(fleet.status("n"), NodeStatus::Unhealthy);
+        fleet.accept(record_verdict(HealthStatus::Healthy, HealthStatus::Healthy));
+        assert_eq!(fleet.status("n"), NodeStatus::Unhealthy, "latched");
         fleet.accept(uncordon());
-        assert_eq!(fleet.status("n"), NodeStatus::Active);
+        let node = fleet.state.node("n").unwrap();
+        assert_eq!(node.status(), NodeStatus::Active);
+        assert_eq!(node.health, navarch_fleet::Health::default());
+        // Uncordon is rejected for a lost node that is neither cordoned nor marked unhealthy.
+        fleet.accept(Kind::DeclareLost(declare_lost(&fleet)));
+        assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
     }
-    fleet.accept(cordon());
-    fleet.accept(record_verdict(HealthStatus::Unhealthy, HealthStatus::Unknown));
-    assert_eq!(fleet.status("n"), NodeStatus::Unhealthy);
-    fleet.accept(record_verdict(HealthStatus::Healthy, HealthStatus::Healthy));
-    assert_eq!(fleet.status("n"), NodeStatus::Unhealthy, "latched");
-    fleet.accept(uncordon());
-    let node = fleet.state.node("n").unwrap();
-    assert_eq!(node.status(), NodeStatus::Active);
-    assert_eq!(node.health, navarch_fleet::Health::default());
-    // Uncordon is rejected for a lost node that is neither cordoned nor marked unhealthy.
-    fleet.accept(Kind::DeclareLost(declare_lost(&fleet)));
-    assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn each_pool_metric_is_updated_independently() {
 fn invalid_pool_metrics_are_rejected() {
     let mut fleet = Fleet::configured();
     for (report, expected) in [
-        (empty_report("a"), "holds no figure"),
+        (empty_report("a"), "contains no metrics"),
         (
             RecordPoolMetrics { utilization: Some(f64::NAN), ..empty_report("a") },
             "utilization is NaN",
@@ -59,7 +59,7 @@ fn invalid_pool_metrics_are_rejected() {
         (RecordPoolMetrics { utilization: Some(f64::INFINITY), ..empty_report("a") }, "is inf"),
         (
             RecordPoolMetrics { pending_jobs: Some(3), queue_depth: Some(2), ..empty_report("a") },
-            "queue_depth, 2, is below pending_jobs, 3",
+            "queue_depth (2) is less than pending_jobs (3)",
         ),
         (
             RecordPoolMetrics {

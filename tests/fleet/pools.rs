@@ -187,7 +187,7 @@ fn invalid_pool_rejects_the_whole_configuration() {
         refused(&mut fleet, FleetSpec { pools, ..spec() }, expected);
     };
     wrong(|pool| pool.name.clear(), "pool name is empty");
-    wrong(|pool| pool.name = "z".to_owned(), "comes twice");
+    wrong(|pool| pool.name = "z".to_owned(), "defined more than once");
     wrong(|pool| pool.max_nodes = 0, "max_nodes is 0");
     wrong(|pool| pool.max_nodes = 200_001, "200000");
     wrong(|pool| pool.min_nodes = 4, "above max_nodes");

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{Applied, FleetState, Instance, LogTime, Node};
+use navarch_fleet::{Applied, FleetState, HIGHEST_LEVEL, Instance, LogTime, Node};
 use navarch_proto::api::HealthStatus;
 use navarch_proto::fleet::{
     Envelope, RecordVerdict, RefreshNodes, SetLevel, outcome::Result as OutcomeResult,
@@ -157,19 +157,20 @@ fn run(fleet: &mut Fleet, step: &Step) -> Applied {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn random_proposal_sequences_keep_invariants_across_snapshot_and_feature_level_change(
         steps in prop::collection::vec(step(), 1..160),
         cut in 0..160_usize,
-        raised_at in prop_oneof![Just(0), 0..200_usize],
-        raised_again_after in prop_oneof![Just(0), 0..200_usize],
+        steps_at_level in prop::collection::vec(prop_oneof![3 => Just(0), 2 => 0..160_usize], HIGHEST_LEVEL as usize),
     ) {
-        let mut fleet = Fleet::configured();
+        let mut fleet = Fleet::at_level(0);
         let mut restored: Option<Fleet> = None;
         for (position, step) in steps.iter().enumerate() {
-            for (level, at) in [(1, raised_at), (2, raised_at + raised_again_after)] {
+            let mut at = 0;
+            for (level, count) in (1..).zip(&steps_at_level) {
+                at += count;
                 for fleet in std::iter::once(&mut fleet).chain(&mut restored).filter(|_| position == at) {
                     fleet.accept(Kind::SetLevel(SetLevel { level }));
                 }

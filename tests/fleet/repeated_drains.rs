@@ -1,17 +1,12 @@
 //! Tests of an operator's drain of a node that is already drained.
 
 use navarch_fleet::SchedulingState;
-use navarch_proto::fleet::{
-    DrainNode, FinishDrain, NotifierSpec, RefuseDrain, SetLevel, proposal::Kind,
-};
+use navarch_proto::fleet::{DrainNode, FinishDrain, NotifierSpec, RefuseDrain, proposal::Kind};
 
 use super::harness::{Fleet, apply_spec, node_request, register, spec};
 
 fn drained_twice(notifier: &str) -> Fleet {
     let (mut fleet, mut spec) = (Fleet::configured(), spec());
-    for level in 1..=2 {
-        fleet.accept(Kind::SetLevel(SetLevel { level }));
-    }
     spec.pools[1].notifier =
         Some(NotifierSpec { r#type: notifier.to_owned(), ..Default::default() });
     fleet.accept(apply_spec(spec));

@@ -5,7 +5,7 @@ use navarch_proto::{
     api::RegisterNodeRequest,
     fleet::{
         FailureKind, ForgiveGpu, KeepInstance, RecordOrphan, RejectionCode, RequestInstance,
-        ScalePool, SetLevel, proposal::Kind,
+        ScalePool, proposal::Kind,
     },
 };
 
@@ -39,6 +39,15 @@ fn come_up(fleet: &mut Fleet, id: &str, uuid: &str) {
     let node = format!("m-{id}");
     fleet.accept(launch_result(id, &node));
     fleet.accept(register(with_gpu(&node, uuid), ""));
+}
+
+/// Runs the instance `i1` until it is no longer new, and then terminates it for a fault of its GPU.
+fn quarantine(fleet: &mut Fleet, uuid: &str) {
+    running(fleet, "i1", uuid);
+    fleet.advance(3_600_000);
+    fail_for_node(fleet, "i1", FailureKind::NodeUnhealthy);
+    fleet.accept(terminate("i1"));
+    fleet.accept(gone("i1"));
 }
 
 fn size_and_occupancy(fleet: &Fleet) -> (u32, u32) {
@@ -134,8 +143,7 @@ fn failed_or_canceled_replacement_keeps_the_original_instance() {
 fn machine_with_quarantined_gpu_is_rejected_for_a_week() {
     const DAY_MS: u64 = 24 * 3_600_000;
     let mut fleet = Fleet::configured();
-    running(&mut fleet, "i1", "bad");
-    fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
+    quarantine(&mut fleet, "bad");
     running(&mut fleet, "i2", "good");
     assert_eq!(state_of(&fleet, "i2"), InstanceState::Running);
     running(&mut fleet, "i3", "bad");
@@ -148,10 +156,8 @@ fn machine_with_quarantined_gpu_is_rejected_for_a_week() {
     let restored = navarch_fleet::FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
     assert_eq!(restored.hash(), fleet.state.hash(), "a snapshot keeps the quarantine");
     fleet.advance(7 * DAY_MS);
-    for id in ["i1", "i3"] {
-        fleet.accept(terminate(id));
-        fleet.accept(gone(id));
-    }
+    fleet.accept(terminate("i3"));
+    fleet.accept(gone("i3"));
     running(&mut fleet, "i4", "bad");
     assert_eq!(state_of(&fleet, "i4"), InstanceState::Running);
 }
@@ -161,8 +167,7 @@ fn machine_with_quarantined_gpu_is_rejected_for_a_week() {
 fn launch_backoff_doubles_each_time_a_launched_machine_has_a_quarantined_gpu() {
     for requested_region in ["eu", ""] {
         let mut fleet = Fleet::configured();
-        running(&mut fleet, "i1", "bad");
-        fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
+        quarantine(&mut fleet, "bad");
         let launch = |fleet: &mut Fleet, id: &str, uuid: &str| {
             let Kind::RequestInstance(order) = launch_request(id, "b") else {
                 unreachable!("expected a launch request")
@@ -198,8 +203,7 @@ fn launch_backoff_doubles_each_time_a_launched_machine_has_a_quarantined_gpu() {
 #[test]
 fn instance_with_a_quarantined_gpu_fails_even_if_it_registers_before_the_launch_response() {
     let mut fleet = Fleet::configured();
-    running(&mut fleet, "i1", "bad");
-    fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
+    quarantine(&mut fleet, "bad");
     fleet.accept(launch_request("i2", "a"));
     let mut early = with_gpu("m-i2", "bad");
     let labels = &mut early.metadata.get_or_insert_default().labels;
@@ -301,13 +305,9 @@ fn provider_machine_without_a_record_is_recorded_as_a_terminating_instance() {
 #[test]
 fn old_instance_counts_toward_pool_size_if_its_replacement_has_a_quarantined_gpu() {
     let mut fleet = Fleet::configured();
-    running(&mut fleet, "i1", "bad");
-    fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
-    fleet.accept(terminate("i1"));
-    fleet.accept(gone("i1"));
+    quarantine(&mut fleet, "bad");
     running(&mut fleet, "i2", "good");
     fleet.accept(replacement("i3", "i2"));
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     come_up(&mut fleet, "i3", "bad");
     assert_eq!(state_of(&fleet, "i3"), InstanceState::Failed);
     assert_eq!(size_and_occupancy(&fleet), (1, 2));

@@ -1,9 +1,10 @@
 //! Tests of record retention.
 
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_fleet::limits::RETAIN_REQUESTS_MS;
 use navarch_proto::fleet::{
-    DeclareLost, DropExpired, FailInstance, FailureKind, RecordTermination, SetLevel,
-    TerminateInstance, proposal::Kind,
+    DeclareLost, DropExpired, FailInstance, FailureKind, RecordTermination, TerminateInstance,
+    proposal::Kind,
 };
 
 use super::{
@@ -67,11 +68,8 @@ fn expired_idempotency_records_and_launch_backoffs_are_deleted() {
 
 #[test]
 fn lost_node_without_an_instance_is_deleted_after_a_day_from_feature_level_1() {
-    for (level, left) in [(0, 2), (1, 1)] {
-        let mut fleet = Fleet::configured();
-        if level > 0 {
-            fleet.accept(Kind::SetLevel(SetLevel { level }));
-        }
+    for (level, left) in [(0, 2), (1, 1), (HIGHEST_LEVEL, 1)] {
+        let mut fleet = Fleet::at_level(level);
         for id in ["gone", "there"] {
             fleet.accept(register_plain(id));
         }

@@ -107,8 +107,7 @@ fn pool_being_removed_rejects_scaling_and_launches() {
     for kind in [Kind::ScalePool(scale), Kind::SetPoolTarget(decide), launch_request("i2", "b")] {
         let rejection = fleet.rejection(kind);
         assert_eq!(rejection.code(), RejectionCode::Precondition);
-        let expected =
-            "pool b is being removed, 1 of its machines are left; apply a file that has it";
+        let expected = "pool b is being removed and has 1 machines left; to keep the pool, apply a";
         assert!(rejection.message.contains(expected), "{}", rejection.message);
     }
     assert_eq!(fleet.reject(remove("a")), RejectionCode::Precondition, "pool a is not retiring");
@@ -123,7 +122,10 @@ fn adding_a_pool_back_to_the_configuration_cancels_its_removal() {
     fleet.accept(apply_spec(FleetSpec { pools, ..spec() }));
     assert_eq!(fleet.kinds_since(before), ["fleet-spec-applied", "pool-changed"]);
     let pool = fleet.state.pool("b").unwrap();
-    assert_eq!((pool.target, &*pool.reason), (1, "operator took it back into the configuration"));
+    assert_eq!(
+        (pool.target, &*pool.reason),
+        (1, "operator added the pool back to the configuration")
+    );
     assert_eq!(fleet.state.pool_spec("b"), Some(&wanted));
     let scale =
         ScalePool { pool: "b".to_owned(), target: 2, hold_until_ms: 0, ..Default::default() };

@@ -1,5 +1,6 @@
 //! Tests of clearing all verdicts of one health rule.
 
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus, NodeStatus},
     fleet::{
@@ -20,8 +21,8 @@ fn clear(rule: &str, pool: &str) -> Kind {
 
 /// Returns nodes `n0` to `n4`, alternating between pools `a` and `b`. Rule `xid` marks `n0` to `n2`
 /// unhealthy, and `nvml` marks `n3`.
-fn unhealthy_fleet() -> Fleet {
-    let mut fleet = Fleet::configured();
+fn unhealthy_fleet(level: u32) -> Fleet {
+    let mut fleet = Fleet::at_level(level);
     for number in 0..5 {
         let (id, pool) = (format!("n{number}"), ["a", "b"][number % 2]);
         fleet.accept(register(node_request(&id, &[("pool", pool)]), ""));
@@ -36,32 +37,34 @@ fn unhealthy_fleet() -> Fleet {
 
 #[test]
 fn clearing_a_health_rule_resets_the_nodes_it_marked_unhealthy_in_one_pool_or_all_pools() {
-    let mut fleet = unhealthy_fleet();
-    assert_eq!(fleet.accept(clear("xid", "b")).count, 1);
-    assert_eq!(fleet.status("n1"), NodeStatus::Active);
-    assert_eq!(fleet.status("n0"), NodeStatus::Unhealthy, "n0 is in another pool");
-    let events = fleet.state.last_event_index();
-    assert_eq!(fleet.accept(clear("xid", "")).count, 2);
-    assert_eq!(fleet.kinds_since(events), ["node-health-changed", "node-health-changed"]);
-    let logged = fleet.state.events_since(events, 1).next().unwrap();
-    assert_eq!(
-        (logged.subject.as_str(), logged.reason.as_str()),
-        ("node/n0", "the rule was wrong")
-    );
-    assert_eq!(fleet.status("n3"), NodeStatus::Unhealthy, "another rule marked n3 unhealthy");
-    let health = &fleet.state.node("n0").unwrap().health;
-    assert_eq!(*health, navarch_fleet::Health::default());
-    fleet.check_indexes();
+    for (level, event) in [(1, "node-health-changed"), (HIGHEST_LEVEL, "node-uncordoned")] {
+        let mut fleet = unhealthy_fleet(level);
+        assert_eq!(fleet.accept(clear("xid", "b")).count, 1);
+        assert_eq!(fleet.status("n1"), NodeStatus::Active);
+        assert_eq!(fleet.status("n0"), NodeStatus::Unhealthy, "n0 is in another pool");
+        let events = fleet.state.last_event_index();
+        assert_eq!(fleet.accept(clear("xid", "")).count, 2);
+        assert_eq!(fleet.kinds_since(events), [event; 2]);
+        let logged = fleet.state.events_since(events, 1).next().unwrap();
+        assert_eq!(
+            (logged.subject.as_str(), logged.reason.as_str()),
+            ("node/n0", "the rule was wrong")
+        );
+        assert_eq!(fleet.status("n3"), NodeStatus::Unhealthy, "another rule marked n3 unhealthy");
+        let health = &fleet.state.node("n0").unwrap().health;
+        assert_eq!(*health, navarch_fleet::Health::default());
+        fleet.check_indexes();
+    }
 }
 
 #[test]
 fn clearing_a_health_rule_that_marked_no_node_unhealthy_fails_and_lists_active_rules() {
-    let mut fleet = unhealthy_fleet();
+    let mut fleet = unhealthy_fleet(HIGHEST_LEVEL);
     for (bad, code, fragment) in [
-        (clear("xis", ""), RejectionCode::NotFound, "by nvml (1 nodes), xid (3 nodes)"),
-        (clear("nvml", "a"), RejectionCode::NotFound, "verdict in pool a stands"),
+        (clear("xis", ""), RejectionCode::NotFound, "verdicts: nvml (1 nodes), xid (3 nodes)"),
+        (clear("nvml", "a"), RejectionCode::NotFound, "no node in pool a has"),
         (clear("xid", "x"), RejectionCode::NotFound, "pool x is not configured"),
-        (clear("", ""), RejectionCode::Invalid, "name the rule"),
+        (clear("", ""), RejectionCode::Invalid, "the rule is empty"),
     ] {
         let refused = fleet.rejection(bad);
         assert_eq!(refused.code(), code);
@@ -70,8 +73,8 @@ fn clearing_a_health_rule_that_marked_no_node_unhealthy_fails_and_lists_active_r
 }
 
 #[test]
-fn clearing_a_health_rule_cancels_its_drains_but_keeps_operator_cordons_and_drains() {
-    let mut fleet = unhealthy_fleet();
+fn clearing_a_health_rule_cancels_its_drains_but_keeps_operator_cordons_and_drains_at_level_1() {
+    let mut fleet = unhealthy_fleet(1);
     let cordon = |node_id: &str| {
         let node_id = node_id.to_owned();
         Kind::CordonNode(CordonNode { node_id, ..CordonNode::default() })
@@ -129,8 +132,8 @@ fn clearing_a_health_rule_cancels_its_drains_but_keeps_operator_cordons_and_drai
 }
 
 #[test]
-fn node_stays_unhealthy_until_every_matching_health_rule_is_cleared() {
-    let mut fleet = unhealthy_fleet();
+fn node_stays_unhealthy_until_every_matching_health_rule_is_cleared_at_level_1() {
+    let mut fleet = unhealthy_fleet(1);
     let event = Some(DecidingEvent::default());
     let report = |rule: &str, also: &[&str]| {
         let report = verdict("n0", HealthStatus::Healthy, HealthStatus::Unhealthy);
@@ -187,8 +190,8 @@ fn node_stays_unhealthy_until_every_matching_health_rule_is_cleared() {
 /// If the unhealthy event were not cleared too, later health reports would count toward replacing
 /// the node for a verdict that was already cleared.
 #[test]
-fn clearing_an_event_based_health_verdict_resets_the_nodes_count_of_unhealthy_reports() {
-    let mut fleet = unhealthy_fleet();
+fn clearing_an_event_based_health_verdict_resets_the_nodes_count_of_unhealthy_reports_at_level_1() {
+    let mut fleet = unhealthy_fleet(1);
     let report = |checks, events, rule: &str, deciding_event| {
         let rule = rule.to_owned();
         Kind::RecordVerdict(RecordVerdict { rule, deciding_event, ..verdict("n4", checks, events) })
@@ -208,10 +211,37 @@ fn clearing_an_event_based_health_verdict_resets_the_nodes_count_of_unhealthy_re
 }
 
 #[test]
-fn health_triggered_drain_is_rejected_as_stale_if_node_is_not_marked_unhealthy() {
-    let mut fleet = unhealthy_fleet();
+fn health_triggered_drain_is_rejected_as_stale_if_node_is_not_marked_unhealthy_at_level_1() {
+    let mut fleet = unhealthy_fleet(1);
     let node_id = "n4".to_owned();
     let drain = DrainNode { node_id, for_verdict: true, ..DrainNode::default() };
     assert_eq!(fleet.rejection(Kind::DrainNode(drain)).code(), RejectionCode::Stale);
     assert_eq!(fleet.status("n4"), NodeStatus::Active);
+}
+
+#[test]
+fn clearing_a_health_rule_keeps_operator_cordons_and_drains() {
+    let mut fleet = unhealthy_fleet(HIGHEST_LEVEL);
+    fleet.accept(Kind::CordonNode(CordonNode { node_id: "n0".to_owned(), ..Default::default() }));
+    fleet.accept(Kind::DrainNode(DrainNode { node_id: "n2".to_owned(), ..Default::default() }));
+    assert_eq!(fleet.accept(clear("xid", "")).count, 3);
+    let expected = [NodeStatus::Cordoned, NodeStatus::Active, NodeStatus::Draining];
+    assert_eq!(["n0", "n1", "n2"].map(|id| fleet.status(id)), expected);
+    fleet.check_indexes();
+}
+
+#[test]
+fn node_stays_unhealthy_until_every_matching_health_rule_is_cleared() {
+    let mut fleet = unhealthy_fleet(HIGHEST_LEVEL);
+    for rule in ["thermal", "ecc"].map(str::to_owned) {
+        let report = verdict("n0", HealthStatus::Healthy, HealthStatus::Unhealthy);
+        fleet.accept(Kind::RecordVerdict(RecordVerdict { rule, ..report }));
+    }
+    for rule in ["thermal", "xid", "ecc"] {
+        assert_eq!(fleet.status("n0"), NodeStatus::Unhealthy, "before {rule} is cleared");
+        fleet.accept(clear(rule, "a"));
+    }
+    assert_eq!(fleet.status("n0"), NodeStatus::Active);
+    assert_eq!(fleet.state.node("n0").unwrap().health, navarch_fleet::Health::default());
+    fleet.check_indexes();
 }

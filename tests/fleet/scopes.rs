@@ -3,7 +3,7 @@
 use navarch_fleet::{BreakerKey, LogTime, Scope};
 use navarch_proto::fleet::{
     BreakerForce, BreakerScope, CordonNode, CreateToken, DropExpired, FailureKind, ForgiveGpu,
-    OverrideBreaker, RejectionCode, SetLevel, proposal::Kind,
+    OverrideBreaker, RejectionCode, proposal::Kind,
 };
 
 use super::{
@@ -26,7 +26,6 @@ fn token(role: i32, pools: &[&str]) -> Kind {
 /// `a`.
 fn fleet() -> (Fleet, Scope) {
     let mut fleet = Fleet::configured();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     for pool in ["a", "b"] {
         let (instance, machine) = (format!("i-{pool}"), format!("m-{pool}"));
         fleet.accept(launch_request(&instance, pool));
@@ -120,7 +119,6 @@ fn quarantined_gpu_stays_associated_with_its_pool_after_the_instance_record_is_d
     fleet.state.write_snapshot(&mut bytes).unwrap();
     let restored = navarch_fleet::FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
     let mut elsewhere = Fleet::configured();
-    elsewhere.accept(Kind::SetLevel(SetLevel { level: 1 }));
     elsewhere.accept(token(2, &["b"]));
     let other = elsewhere.state.token("t").unwrap().scope.clone();
     for state in [&fleet.state, &restored] {
@@ -150,7 +148,6 @@ fn pool_scoped_view_hides_launch_backoffs_caused_by_other_pools() {
 #[test]
 fn token_is_rejected_if_it_is_a_pool_scoped_admin_token_or_lists_too_many_pools() {
     let mut fleet = Fleet::configured();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     assert_eq!(fleet.reject(token(3, &["a"])), RejectionCode::Invalid);
     let many: Vec<String> =
         (0..=navarch_fleet::limits::MAX_TOKEN_POOLS).map(|one| one.to_string()).collect();

@@ -1,6 +1,6 @@
 //! Tests of snapshot round trips, corrupted snapshots and snapshot formats.
 
-use navarch_fleet::{FleetState, SnapshotError};
+use navarch_fleet::{FleetState, HIGHEST_LEVEL, SnapshotError};
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus},
     fleet::{
@@ -26,8 +26,8 @@ fn bytes(state: &FleetState) -> Vec<u8> {
 }
 
 /// Returns a fleet that uses every kind of record and every node field.
-fn full() -> Fleet {
-    let mut fleet = Fleet::configured();
+fn full(level: u32) -> Fleet {
+    let mut fleet = Fleet::at_level(level);
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_result("i1", "m1"));
     fleet.apply_request("id-1", 1, register(node_request("m1", &[("pool", "b")]), "r1"));
@@ -78,7 +78,7 @@ fn full() -> Fleet {
             ttl_ms: 1000,
         }));
     }
-    fleet.accept(launch_request("i2", "a"));
+    fleet.accept(launch_request("i2", "b"));
     fleet.accept(Kind::FailInstance(navarch_proto::fleet::FailInstance {
         instance_id: "i2".to_owned(),
         kind: FailureKind::Capacity.into(),
@@ -115,19 +115,21 @@ fn with_breakers(fleet: &mut Fleet) {
 
 #[test]
 fn restored_snapshot_has_same_hash_and_behavior_as_the_original_state() {
-    let mut fleet = full();
-    let snapshot = bytes(&fleet.state);
-    let restored = FleetState::read_snapshot(&mut snapshot.as_slice()).unwrap();
-    assert_eq!(restored.hash(), fleet.state.hash());
-    assert_eq!(blake3::hash(&snapshot).as_bytes(), &fleet.state.hash());
-    let mut other = Fleet { state: restored, ..fleet.clone() };
-    other.check_indexes();
-    for fleet in [&mut fleet, &mut other] {
-        let seen_ms = fleet.now_ms;
-        fleet.accept(Kind::ClearLost(ClearLost { node_id: "m2".to_owned(), seen_ms }));
-        fleet.accept(register_plain("m3"));
+    for level in 0..=HIGHEST_LEVEL {
+        let mut fleet = full(level);
+        let snapshot = bytes(&fleet.state);
+        let restored = FleetState::read_snapshot(&mut snapshot.as_slice()).unwrap();
+        assert_eq!(restored.hash(), fleet.state.hash());
+        assert_eq!(blake3::hash(&snapshot).as_bytes(), &fleet.state.hash());
+        let mut other = Fleet { state: restored, ..fleet.clone() };
+        other.check_indexes();
+        for fleet in [&mut fleet, &mut other] {
+            let seen_ms = fleet.now_ms;
+            fleet.accept(Kind::ClearLost(ClearLost { node_id: "m2".to_owned(), seen_ms }));
+            fleet.accept(register_plain("m3"));
+        }
+        assert_eq!(other.state.hash(), fleet.state.hash());
     }
-    assert_eq!(other.state.hash(), fleet.state.hash());
     let empty = FleetState::default();
     let restored = FleetState::read_snapshot(&mut bytes(&empty).as_slice()).unwrap();
     assert_eq!(restored.hash(), empty.hash());
@@ -135,7 +137,7 @@ fn restored_snapshot_has_same_hash_and_behavior_as_the_original_state() {
 
 #[test]
 fn truncated_snapshot_is_rejected_and_corruption_does_not_panic() {
-    let snapshot = bytes(&full().state);
+    let snapshot = bytes(&full(HIGHEST_LEVEL).state);
     for end in 0..snapshot.len() {
         let result = FleetState::read_snapshot(&mut &snapshot[..end]);
         assert!(matches!(result, Err(SnapshotError::CutOff { .. })), "{end}: {result:?}");

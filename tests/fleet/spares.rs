@@ -1,12 +1,12 @@
 //! Tests of spares under arbitrary proposal sequences, which stale leaders can produce.
 
-use navarch_fleet::{FleetState, InstanceState};
+use navarch_fleet::{FleetState, HIGHEST_LEVEL, InstanceState, REPAIR_LABEL};
 use navarch_proto::{
-    api::{HealthStatus, NodeStatus},
+    api::{DecidingEvent, HealthStatus, NodeStatus},
     fleet::{
-        ActivateSpare, ClearRuleVerdicts, CordonNode, DrainNode, PoolSpec, RecordTermination,
-        RefuseDrain, ReserveSpare, ScalePool, SetLevel, TerminateInstance, UncordonNode,
-        proposal::Kind,
+        ActivateSpare, AdvanceOperation, ClearRuleVerdicts, CordonNode, DrainNode, FinishDrain,
+        PoolSpec, RecordTermination, RecordVerdict, RefuseDrain, ReserveSpare, ScalePool,
+        TerminateInstance, UncordonNode, advance_operation::Change, proposal::Kind,
     },
 };
 use proptest::prelude::*;
@@ -21,14 +21,14 @@ const POOLS: [(&str, u32); 2] = [("a", 5), ("b", 2)];
 
 /// Pool `a` has `m0` and `m1` in service and the spares `m2` and `m3`. Pool `b` shares those
 /// spares, and is at its target size with `m4` and `m5`.
-fn fleet() -> Fleet {
+fn fleet(level: u32) -> Fleet {
     let mut fleet = Fleet::empty();
     fleet.accept(open_session());
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
+    fleet.raise_level_to(level);
     let mut spec = spec();
     spec.pools = vec![
-        PoolSpec { spares: 2, ..pool_spec("a", 2, 5) },
-        PoolSpec { spares_from: "a".to_owned(), ..pool_spec("b", 2, 2) },
+        PoolSpec { auto_replace: true, spares: 2, ..pool_spec("a", 2, 5) },
+        PoolSpec { auto_replace: true, spares_from: "a".to_owned(), ..pool_spec("b", 2, 2) },
     ];
     fleet.accept(apply_spec(spec));
     for kind in (0..6).flat_map(|machine| launch(machine, if machine < 4 { "a" } else { "b" })) {
@@ -53,6 +53,33 @@ fn fail(node: &str) -> Kind {
 
 fn uncordon(node: &str, keep_cordon: bool) -> Kind {
     Kind::UncordonNode(UncordonNode { node_id: node.to_owned(), keep_cordon, ..Default::default() })
+}
+
+/// Reports a fault that the node's agent can repair, and drains the node for the repair.
+fn drain_for_repair(fleet: &mut Fleet, node: &str) {
+    fleet.accept(register(node_request(node, &[(REPAIR_LABEL, "reset-gpu")]), ""));
+    fleet.accept(Kind::RecordVerdict(RecordVerdict {
+        node_incarnation: 2,
+        deciding_event: Some(DecidingEvent {
+            action: "reset-gpu".to_owned(),
+            ..Default::default()
+        }),
+        ..verdict(node, HealthStatus::Healthy, HealthStatus::Unhealthy)
+    }));
+    let operation_id = fleet.state.node(node).unwrap().operation().unwrap().id.0;
+    fleet.accept(Kind::AdvanceOperation(AdvanceOperation {
+        operation_id,
+        node_id: node.to_owned(),
+        step: "drain".to_owned(),
+        change: Change::Start.into(),
+        ..Default::default()
+    }));
+    fleet.accept(Kind::FinishDrain(FinishDrain { node_id: node.to_owned(), ..Default::default() }));
+}
+
+fn clear_rule() -> Kind {
+    let (rule, reason) = ("rule".to_owned(), "a wrong rule".to_owned());
+    Kind::ClearRuleVerdicts(ClearRuleVerdicts { rule, reason, ..Default::default() })
 }
 
 fn step((verb, machine, pool): (u8, u32, usize)) -> Vec<Kind> {
@@ -90,8 +117,12 @@ fn check(fleet: &mut Fleet, kind: &Kind) {
     let is_accepted = is_accepted(&fleet.apply(kind.clone()));
     let state = &fleet.state;
     assert!(is_accepted || records(state) == records(&before));
+    // A machine that turns up after its instance has ended counts until it is terminated.
+    let is_late = matches!(kind, Kind::RecordPurchase(launch)
+        if before.instance(&launch.instance_id).is_some_and(|one| !one.is_live()));
     for (pool, max) in POOLS {
-        assert!(state.pool_counts(pool).occupancy() <= max, "{pool} is above its maximum");
+        let limit = max.max(before.pool_counts(pool).occupancy() + u32::from(is_late));
+        assert!(state.pool_counts(pool).occupancy() <= limit, "{pool} is above its maximum");
     }
     for spare in before.nodes().filter(|node| node.is_ready_spare()) {
         let now = state.node(spare.id.as_str()).unwrap();
@@ -120,15 +151,15 @@ fn check(fleet: &mut Fleet, kind: &Kind) {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 128,
+        cases: 256,
         failure_persistence: None,
         rng_seed: proptest::test_runner::RngSeed::Fixed(25),
         ..ProptestConfig::default()
     })]
 
     #[test]
-    fn spare_node_is_activated_once_and_only_to_fill_a_missing_pool_slot(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120)) {
-        let mut fleet = fleet();
+    fn spare_node_is_activated_once_and_only_to_fill_a_missing_pool_slot(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120), level in prop::sample::select(vec![1, HIGHEST_LEVEL])) {
+        let mut fleet = fleet(level);
         for kind in steps.into_iter().flat_map(step) {
             fleet.advance(60_000);
             check(&mut fleet, &kind);
@@ -142,33 +173,39 @@ proptest! {
 
 #[test]
 fn repaired_node_becomes_a_spare_node_after_a_spare_node_has_replaced_it() {
-    let mut fleet = fleet();
-    fleet.accept(fail("m4"));
-    fleet.accept(activate("m2", "b"));
-    assert!(!is_accepted(&fleet.apply(activate("m3", "b"))));
-    fleet.advance(HOUR_MS);
-    fleet.accept(uncordon("m4", true));
-    let (state, now) = (&fleet.state, fleet.state.log_time());
-    let spares: Vec<_> = state.ready_spares("a").map(|node| node.id.as_str()).collect();
-    assert_eq!(spares, ["m3", "m4"]);
-    let info = state.spares_info(state.pool("a").unwrap(), now).unwrap();
-    let expected =
-        "2 of 2 ready at $5.00 per hour, $7.50 so far; 1 activated, covering 8.0 GPU-hours";
-    assert_eq!(navarch_fleet::spares_summary(&info), expected);
-    assert_eq!(
-        ["a", "b"].map(|pool| format!("{:.2}", state.spent_this_month(pool, now))),
-        ["20.00", "10.00"]
-    );
+    for level in [1, HIGHEST_LEVEL] {
+        let mut fleet = fleet(level);
+        if level == 1 {
+            fleet.accept(fail("m4"));
+        } else {
+            drain_for_repair(&mut fleet, "m4");
+        }
+        fleet.accept(activate("m2", "b"));
+        assert!(!is_accepted(&fleet.apply(activate("m3", "b"))));
+        fleet.advance(HOUR_MS);
+        fleet.accept(if level == 1 { uncordon("m4", true) } else { clear_rule() });
+        let (state, now) = (&fleet.state, fleet.state.log_time());
+        let spares: Vec<_> = state.ready_spares("a").map(|node| node.id.as_str()).collect();
+        assert_eq!(spares, ["m3", "m4"]);
+        let info = state.spares_info(state.pool("a").unwrap(), now).unwrap();
+        let expected =
+            "2 of 2 ready at $5.00 per hour, $7.50 so far; 1 activated, covering 8.0 GPU-hours";
+        assert_eq!(navarch_fleet::spares_summary(&info), expected);
+        assert_eq!(
+            ["a", "b"].map(|pool| format!("{:.2}", state.spent_this_month(pool, now))),
+            ["20.00", "10.00"]
+        );
+    }
 }
 
 #[test]
-fn spare_node_remains_in_reserve_when_its_drain_is_canceled() {
+fn spare_node_remains_in_reserve_when_its_drain_is_canceled_below_feature_level_2() {
     let node_id = "m2".to_owned();
     let drain = |for_verdict| {
         Kind::DrainNode(DrainNode { node_id: node_id.clone(), for_verdict, ..Default::default() })
     };
     for end in ["refused", "uncordoned", "cleared"] {
-        let mut fleet = fleet();
+        let mut fleet = fleet(1);
         if end == "cleared" {
             fleet.accept(fail("m2"));
         }
@@ -190,4 +227,13 @@ fn spare_node_remains_in_reserve_when_its_drain_is_canceled() {
         });
         assert!(fleet.state.node("m2").unwrap().is_ready_spare(), "{end}");
     }
+}
+
+#[test]
+fn spare_node_returns_to_reserve_when_the_fault_that_drained_it_is_cleared() {
+    let mut fleet = fleet(HIGHEST_LEVEL);
+    drain_for_repair(&mut fleet, "m2");
+    assert!(!fleet.state.node("m2").unwrap().is_ready_spare());
+    fleet.accept(clear_rule());
+    assert!(fleet.state.node("m2").unwrap().is_ready_spare());
 }

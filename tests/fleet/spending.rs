@@ -2,7 +2,7 @@
 
 use navarch_fleet::{FleetState, LogTime, dollars};
 use navarch_proto::fleet::{
-    RecordAlert, RecordPurchase, RecordTermination, SetLevel, proposal::Kind, record_alert::Step,
+    RecordAlert, RecordPurchase, RecordTermination, proposal::Kind, record_alert::Step,
 };
 
 use super::{
@@ -11,12 +11,6 @@ use super::{
 };
 
 const HOUR_MS: u64 = 3_600_000;
-
-fn fleet() -> Fleet {
-    let mut fleet = Fleet::configured();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
-    fleet
-}
 
 fn spent(fleet: &Fleet) -> f64 {
     let now = LogTime::from_ms(fleet.now_ms);
@@ -32,7 +26,7 @@ fn restored(fleet: &Fleet) -> FleetState {
 
 #[test]
 fn instance_cost_uses_provider_creation_and_termination_times() {
-    let mut fleet = fleet();
+    let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     let created_ms = fleet.now_ms;
     fleet.advance(60_000);
@@ -64,7 +58,7 @@ fn instance_cost_uses_provider_creation_and_termination_times() {
 
 #[test]
 fn alert_needs_one_notification_when_firing_and_one_when_resolved() {
-    let mut fleet = fleet();
+    let mut fleet = Fleet::configured();
     let step = |step: Step, of_end: bool| {
         Kind::RecordAlert(RecordAlert {
             key: "pool-short/a".to_owned(),

@@ -5,7 +5,7 @@ use navarch_proto::{
     api::TokenRole,
     fleet::{
         CreateToken, Envelope, HoldPool, RejectionCode, RevokeToken, RotateToken, ScalePool,
-        SetLevel, proposal::Kind,
+        proposal::Kind,
     },
 };
 
@@ -24,12 +24,6 @@ fn create(id: &str, name: &str, expires_ms: u64) -> Kind {
     })
 }
 
-fn fleet() -> Fleet {
-    let mut fleet = Fleet::configured();
-    fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
-    fleet
-}
-
 /// Returns the first byte of each currently valid secret hash.
 fn valid_secrets(fleet: &Fleet, id: &str) -> Vec<u8> {
     let now = LogTime::from_ms(fleet.now_ms);
@@ -39,7 +33,7 @@ fn valid_secrets(fleet: &Fleet, id: &str) -> Vec<u8> {
 
 #[test]
 fn rotated_token_accepts_the_old_secret_until_its_grace_period_ends() {
-    let mut fleet = fleet();
+    let mut fleet = Fleet::configured();
     let end = fleet.now_ms + 3 * HOUR_MS;
     fleet.accept(create("a", "ada", end));
     fleet.accept(Kind::RotateToken(RotateToken {
@@ -64,7 +58,7 @@ fn rotated_token_accepts_the_old_secret_until_its_grace_period_ends() {
 /// token again.
 #[test]
 fn proposal_with_a_revoked_token_is_rejected() {
-    let mut fleet = fleet();
+    let mut fleet = Fleet::configured();
     fleet.accept(create("a", "ada", 0));
     let scale_with_token = |fleet: &mut Fleet| {
         let kind =
@@ -88,7 +82,8 @@ fn proposal_with_a_revoked_token_is_rejected() {
 
 #[test]
 fn audit_events_are_kept_after_the_event_log_is_trimmed_and_survive_a_snapshot() {
-    let mut fleet = fleet();
+    let mut fleet = Fleet::at_level(0);
+    fleet.raise_level_to(navarch_fleet::HIGHEST_LEVEL);
     fleet.accept(create("a", "ada", 0));
     for number in 0..MAX_EVENTS + 100 {
         let reason = if number % 2 == 0 { "no machines".to_owned() } else { String::new() };
@@ -115,7 +110,7 @@ fn audit_events_are_kept_after_the_event_log_is_trimmed_and_survive_a_snapshot()
 
 #[test]
 fn token_rotation_can_renew_the_expiry_time_by_the_tokens_original_lifetime() {
-    let mut fleet = fleet();
+    let mut fleet = Fleet::configured();
     let end = fleet.now_ms + 3 * HOUR_MS;
     fleet.accept(create("a", "ada", end));
     fleet.accept(create("b", "bo", 0));
@@ -136,7 +131,7 @@ fn token_rotation_can_renew_the_expiry_time_by_the_tokens_original_lifetime() {
 
 #[test]
 fn token_names_must_be_unique_and_well_formed() {
-    let mut fleet = fleet();
+    let mut fleet = Fleet::configured();
     fleet.accept(create("a", "ada", 0));
     assert_eq!(fleet.reject(create("b", "ada", 0)), RejectionCode::AlreadyExists);
     for name in ["", "a b", "a\nb", "a/b", &"x".repeat(65)] {

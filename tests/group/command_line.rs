@@ -138,7 +138,7 @@ async fn cli_can_scale_a_pool_and_cordon_uncordon_and_terminate_its_machines() {
         .unwrap();
     };
     running(1).await;
-    expect_output("replica level --raise", "level 2");
+    expect_output("replica level --raise", &format!("level {}", navarch_fleet::HIGHEST_LEVEL));
     expect_output("pool scale batch --nodes 3 --reason exam", "its autoscaler is suspended until");
     running(3).await;
     expect_output("events --subject pool/batch", "scaled by operator: exam");

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use navarch::client::{
     CallOptions, Client,
-    rpc::{ListInstances, RegisterNode},
+    rpc::{GetLevel, ListInstances, RegisterNode, ResetNodeSecret},
 };
 use navarch_chaos::{
     proc::{CloudApi, FleetFile, Group, GroupOptions},
@@ -15,7 +15,10 @@ use tonic::Code;
 
 use crate::group::{
     LIMIT, Turn, group,
-    nodes::{AGENTS, OPERATORS, agent, client, healthy, report_fatal_xid, variables},
+    nodes::{
+        AGENTS, OPERATORS, agent, client, healthy, report_fatal_xid, start_with_tokens, variables,
+    },
+    roles::cli_output_as,
 };
 
 /// Starts a group that launches one machine, whose simulated agent never boots.
@@ -95,4 +98,37 @@ async fn join_token_cannot_register_another_machine_or_displace_a_connected_agen
         Some(Code::AlreadyExists),
         "registration must fail while the agent is connected"
     );
+}
+
+#[tokio::test]
+async fn join_token_readmits_a_node_only_after_a_reset_and_only_within_its_pools() {
+    let turn = Turn::take().await;
+    let group = start_with_tokens(&turn).await;
+    let (operator, options) = (client(&turn, &group, OPERATORS), CallOptions::default());
+    until(&turn.host, "the highest feature level", LIMIT, || async {
+        let level = operator.call::<GetLevel>(api::GetLevelRequest::default(), &options).await;
+        let level = level.map_err(|error| error.to_string())?.message.level;
+        (level == navarch_fleet::HIGHEST_LEVEL).then_some(()).ok_or(level.to_string())
+    })
+    .await
+    .unwrap();
+    let admin = group.directory().join("admin");
+    fs::write(&admin, OPERATORS).unwrap();
+    let joiner = |name: &str, options: &str| {
+        let file = group.directory().join(name);
+        let create = format!("token create {name} --role join --out {}{options}", file.display());
+        assert!(cli_output_as(&admin, &group.addresses()[0], &create).starts_with("0 "));
+        client(&turn, &group, fs::read_to_string(file).unwrap().trim())
+    };
+    let (plain, scoped) = (joiner("plain", ""), joiner("scoped", " --pool other"));
+    assert_eq!(register(&plain, "host", 1).await, None);
+    assert_eq!(register(&operator, "secretless", 1).await, None);
+    for node in ["host", "secretless"] {
+        assert_eq!(register(&plain, node, 2).await, Some(Code::AlreadyExists), "{node}");
+        let reset = api::ResetNodeSecretRequest { node_id: node.to_owned(), ..Default::default() };
+        operator.call::<ResetNodeSecret>(reset, &options).await.unwrap();
+        assert_eq!(register(&scoped, node, 2).await, Some(Code::AlreadyExists), "{node}");
+        assert_eq!(register(&plain, node, 2).await, None, "{node}");
+        assert_eq!(register(&plain, node, 3).await, Some(Code::AlreadyExists), "{node}");
+    }
 }

@@ -8,6 +8,7 @@ use navarch_chaos::{
     shim::{FaultSwitch, Shim},
     until,
 };
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::api::{GpuInfo, NodeMetadata, RegisterNodeRequest};
 
 use crate::group::{
@@ -20,7 +21,7 @@ const BINARY: &str = env!("CARGO_BIN_EXE_navarch");
 /// Starts a group with node `n7` in rack and zone 7, and node `n8` in rack and zone 8.
 async fn start(turn: &Turn) -> Group {
     let group = Group::start(&turn.host, group()).await.unwrap();
-    wait_for_status(turn, group.address(0), " 2\nCluster").await;
+    wait_for_status(turn, group.address(0), &format!(" {HIGHEST_LEVEL}\nCluster")).await;
     for rack in ["7", "8"] {
         let labels = [("rack", rack), ("navarch.agent", "0.3.0"), ("navarch.programs", "x")];
         let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
@@ -122,7 +123,11 @@ async fn status_command_reports_clock_skew_on_a_follower_and_on_the_leader() {
         Err(why) => return skip(&why),
     };
     let group = Group::start(&turn.host, GroupOptions { shim, ..group() }).await.unwrap();
-    assert!(!wait_for_status(&turn, group.address(0), " 2\nCluster").await.contains("Clocks"));
+    assert!(
+        !wait_for_status(&turn, group.address(0), &format!(" {HIGHEST_LEVEL}\nCluster"))
+            .await
+            .contains("Clocks")
+    );
     let leader = group.leader(LIMIT).await.unwrap();
     let follower = format!("the clock of {} is 1h", group.name((leader + 1) % 3));
     for (index, expected) in [((leader + 1) % 3, &*follower), (leader, "behind the clock of")] {

@@ -102,8 +102,16 @@ impl Fault for RaiseLevel {
         let options = CallOptions::within(LIMIT);
         let level = client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await;
         let level = level.map_err(ChaosError::call("read the feature level"))?.message.level;
-        let refused =
-            if level == 0 { pause(cluster).await } else { set_boot_timeout(cluster).await? };
+        let request = api::ChangeLevelRequest {
+            change: api::LevelChange::Raise.into(),
+            ..api::ChangeLevelRequest::default()
+        };
+        let refused = match level {
+            0 => pause(cluster).await,
+            1 => set_boot_timeout(cluster).await?,
+            // Level 3 changes rules, and adds no request that needs it.
+            _ => client.call::<ChangeLevel>(request.clone(), &options).await.map(drop),
+        };
         let name = cluster.group.name(last).to_owned();
         let names_replica = match &refused {
             Err(CallError::Refused { message, .. }) => message.contains(&format!("replica {name}")),
@@ -117,10 +125,6 @@ impl Fault for RaiseLevel {
             cluster.violations.push(what);
         }
         restart_from(cluster, last, &newer).await?;
-        let request = api::ChangeLevelRequest {
-            change: api::LevelChange::Raise.into(),
-            ..api::ChangeLevelRequest::default()
-        };
         // Each `ChangeLevel` call raises the feature level by one.
         for _ in level..navarch_fleet::HIGHEST_LEVEL {
             let raised =

@@ -1,4 +1,4 @@
-use navarch_fleet::limits::MAX_OUTPUT_BYTES;
+use navarch_fleet::{Feature, limits::MAX_OUTPUT_BYTES};
 use navarch_proto::{
     api::{AckCommandRequest, AckCommandResponse, CommandResult},
     fleet::{AcknowledgeCommand, proposal::Kind},
@@ -40,7 +40,7 @@ pub(crate) async fn ack_command(
 /// Returns whether a command failed because it could not run. Agents of earlier releases do not set
 /// `could_not_run`, so the error text and output are also examined.
 fn could_not_run(level: u32, request: &AckCommandRequest) -> bool {
-    level >= 2
+    Feature::CouldNotRun.is_in(level)
         && request.result() == CommandResult::Failed
         && (request.could_not_run
             || command_failure::could_not_run(&request.error, &request.output))

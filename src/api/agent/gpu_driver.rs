@@ -4,7 +4,7 @@
 //! replicas run an earlier release.
 
 use navarch_fleet::{
-    Drain, EARLIER_GPUS_LABEL, FleetState, GPU_DRIVER_CHECK, InstanceState, LogTime, Node,
+    Drain, EARLIER_GPUS_LABEL, Feature, FleetState, GPU_DRIVER_CHECK, InstanceState, LogTime, Node,
     SchedulingState, limits::MAX_LABELS,
 };
 use navarch_proto::{
@@ -44,7 +44,7 @@ pub(super) fn evaluate(
         return;
     }
     results.retain(|result| DriverReport::of(result).is_none());
-    if fleet.level() < 2 && grace_ends(node).is_some_and(|end| now < end) {
+    if !fleet.supports(Feature::GpuDriverFault) && grace_ends(node).is_some_and(|end| now < end) {
         // During the GPU driver's grace period, only the other failed checks stay in the health
         // report. If that leaves the report empty, it neither triggers a repair nor resets the
         // count of consecutive failures.
@@ -75,8 +75,9 @@ pub(super) fn recovery(
     node_id: &str,
     results: &[HealthCheckResult],
 ) -> Option<UncordonNode> {
-    let node =
-        fleet.node(node_id).filter(|node| fleet.level() < 2 && node.health.is_only_gpu_driver())?;
+    let node = fleet.node(node_id).filter(|node| {
+        !fleet.supports(Feature::GpuDriverFault) && node.health.is_only_gpu_driver()
+    })?;
     let runs = results.iter().find_map(DriverReport::of) == Some(DriverReport::Running);
     // Returning the node to service would also cancel a pending preflight check or a drain that the
     // driver fault did not cause, so a node with either stays unhealthy.

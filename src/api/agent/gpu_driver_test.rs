@@ -1,11 +1,11 @@
 use navarch_proto::{
     api::{GpuInfo, NodeMetadata},
-    fleet::{DrainNode, RecordVerdict, RegisterNode, SetLevel, proposal::Kind},
+    fleet::{DrainNode, RecordVerdict, RegisterNode, proposal::Kind},
 };
 use navarch_reports::driver_report::DriverDown;
 use navarch_store::{
     Author, FleetStore,
-    testing::{TestGroup, propose},
+    testing::{TestGroup, propose, raise_level_to},
 };
 
 use super::*;
@@ -71,8 +71,8 @@ async fn gpu_driver_failure_marks_a_node_unhealthy_only_if_the_node_had_gpus() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn gpu_driver_failure_marks_a_node_unhealthy_only_after_the_grace_period() {
-    let group = TestGroup::new();
+async fn gpu_driver_failure_marks_a_node_unhealthy_only_after_the_grace_period_below_level_2() {
+    let group = TestGroup::at_level(1);
     let (store, _) = group.leading(1);
     register(&store, 8);
     latch(&store, GPU_DRIVER_CHECK);
@@ -81,14 +81,14 @@ async fn gpu_driver_failure_marks_a_node_unhealthy_only_after_the_grace_period()
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn gpu_driver_recovery_does_not_clear_other_health_failures_or_an_operator_drain() {
+async fn gpu_driver_recovery_keeps_other_health_failures_and_operator_drains_below_level_2() {
     let drain = |store: &FleetStore| {
         accept(store, Kind::DrainNode(DrainNode { node_id: "n".to_owned(), ..Default::default() }));
     };
     let others: [fn(&FleetStore); 3] =
         [|store| latch(store, "fatal-xid"), drain, |store| register(store, 0)];
     for other in others {
-        let group = TestGroup::new();
+        let group = TestGroup::at_level(1);
         let (store, _) = group.leading(1);
         let recovers =
             || recovery(&store.view().fleet, "n", &results(&DriverReport::Running)).is_some();
@@ -102,13 +102,11 @@ async fn gpu_driver_recovery_does_not_clear_other_health_failures_or_an_operator
 
 #[tokio::test(flavor = "current_thread")]
 async fn from_feature_level_2_the_api_leaves_gpu_driver_fault_handling_to_the_state_machine() {
-    let group = TestGroup::new();
+    let group = TestGroup::at_level(1);
     let (store, _) = group.leading(1);
     register(&store, 8);
     latch(&store, GPU_DRIVER_CHECK);
-    for level in store.view().fleet.level() + 1..=2 {
-        accept(&store, Kind::SetLevel(SetLevel { level }));
-    }
+    raise_level_to(&store, navarch_fleet::HIGHEST_LEVEL);
     assert_eq!(evaluated(&store, false, 0)[0].0, HealthStatus::Unhealthy);
     assert_eq!(recovery(&store.view().fleet, "n", &results(&DriverReport::Running)), None);
 }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_fleet::{AGENT_LABEL, Cause, FleetState, InstanceState, Node, NodeNumber};
+use navarch_fleet::{AGENT_LABEL, Cause, Feature, FleetState, InstanceState, Node, NodeNumber};
 use navarch_proto::api::NodeMetrics;
 
 /// How often a node is asked to register. It is asked again only if it did not register, because
@@ -22,7 +22,7 @@ const MAX_DELAY_US: u64 = 1_000_000;
 
 /// Returns whether the group's feature level can store a node's boot ID and secret.
 pub(super) fn stores_whole_registration(fleet: &FleetState) -> bool {
-    fleet.level() > 0
+    fleet.supports(Feature::NodeSecrets)
 }
 
 /// The leader's record of which nodes must register again.

@@ -1,12 +1,13 @@
 use std::sync::Arc;
 
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
     api::{GpuInfo, GpuMetrics, NodeCommandType, NodeMetadata, RegisterNodeRequest},
-    fleet::{QueueCommand, RegisterNode, SetLevel, proposal::Kind},
+    fleet::{QueueCommand, RegisterNode, proposal::Kind},
 };
 use navarch_store::{
     Author, FleetStore,
-    testing::{START_MS, TestGroup, propose},
+    testing::{START_MS, TestGroup, propose, raise_level_to},
 };
 
 use super::*;
@@ -23,7 +24,7 @@ struct Leader {
 
 impl Leader {
     fn new() -> Self {
-        let group = TestGroup::new();
+        let group = TestGroup::at_level(0);
         let (store, _) = group.leading(1);
         assert_eq!(store.view().fleet.level(), 0);
         Self { _group: group, store, incomplete: IncompleteRegistrations::default() }
@@ -38,7 +39,7 @@ impl Leader {
     }
 
     fn raise_level(&self) {
-        self.propose(Kind::SetLevel(SetLevel { level: self.fleet().level() + 1 }));
+        raise_level_to(&self.store, HIGHEST_LEVEL);
     }
 
     /// Stores a node with one GPU, as another leader would.
@@ -81,7 +82,7 @@ async fn node_whose_boot_id_was_omitted_is_asked_to_register_once_the_level_has_
     leader.register("early", "simulated", true);
     leader.register("complete", LINUX, false);
     assert!(!leader.asks("early", 0));
-    leader.raise_level();
+    raise_level_to(&leader.store, 1);
     assert_eq!([leader.asks("early", 0), leader.asks("early", 30_000)], [true, false]);
     assert!(!leader.asks("complete", 0));
     leader.store_node("early", "simulated", "boot-1");

@@ -6,7 +6,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use navarch_fleet::{FleetState, Node};
+use navarch_fleet::{Feature, FleetState, Node};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
     MachineChecks, MachineExpectations, ReportHealthRequest,
@@ -63,10 +63,10 @@ pub(super) fn clock_rule(fleet: &FleetState, node: &Node) -> Rule {
 pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     let fleet = api.store.view().fleet;
     let pool = fleet.node(&report.node_id).and_then(|node| of_pool(&fleet, node));
-    if let Some(pool) = pool.filter(|_| fleet.has_operations()) {
+    if let Some(pool) = pool.filter(|_| fleet.supports(Feature::MachineChecks)) {
         report.results.iter_mut().for_each(|result| limit_action(pool, result));
     }
-    if !fleet.has_operations() {
+    if !fleet.supports(Feature::MachineChecks) {
         let is_machine_check = |one: &HealthCheckResult| {
             [HOLD, REPAIR].iter().any(|key| one.details.contains_key(*key))
                 && one.details.contains_key(COMPONENT)
@@ -102,7 +102,7 @@ fn of_pool<'a>(fleet: &'a FleetState, node: &Node) -> Option<&'a MachineChecks> 
 }
 
 pub(super) fn settings(api: &Api, fleet: &FleetState, node: &Node) -> GetMachineChecksResponse {
-    if !fleet.has_operations() {
+    if !fleet.supports(Feature::MachineChecks) {
         return GetMachineChecksResponse::default();
     }
     let majority = api.majorities.of(fleet, node, api.store.log_time_ms());

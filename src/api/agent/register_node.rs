@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch_fleet::{FleetState, Node, POOL_LABEL};
+use navarch_fleet::{Feature, FleetState, Node, POOL_LABEL};
 use navarch_proto::{
     api::{NodeConfig, RegisterNodeRequest, RegisterNodeResponse},
     fleet::{RegisterNode, Settings, proposal::Kind},
@@ -47,6 +47,7 @@ pub(crate) async fn register_node(
     let author = agent_author(&request.node_id);
     require_same_pool(&call, known, &mut request)?;
     gpu_driver::keep_earlier_count(known, &mut request);
+    let needs_waiver = check_readmission(&call, &fleet, known, &request)?;
     let node_id = request.node_id.clone();
     let has_secret = known.is_some_and(|node| node.secret.is_some());
     let is_shared = call.context.principal == Principal::Agent;
@@ -58,7 +59,10 @@ pub(crate) async fn register_node(
     // Drop the copy-on-write snapshot of the fleet state before proposing the registration, so that
     // the state machine need not copy the data that it changes.
     drop(fleet);
-    let committed = call.propose(Kind::RegisterNode(register), &author).await?;
+    let committed = match needs_waiver {
+        true => call.propose_as("", Kind::RegisterNode(register), &author).await?,
+        false => call.propose(Kind::RegisterNode(register), &author).await?,
+    };
     let fleet = call.api.store.view().fleet;
     let node = fleet.node(&node_id);
     if let Some(node) = node {
@@ -114,6 +118,30 @@ fn omit_unstorable(call: &Call, fleet: &FleetState, request: &mut RegisterNodeRe
 
 fn offers_secret(call: &Call, request: &RegisterNodeRequest) -> bool {
     call.context.principal.role().is_none() && !request.secret_hash.is_empty()
+}
+
+/// Checks that a join token covers a node that was reset. Returns whether the leader itself must
+/// readmit the node, by proposing the registration without that token: below the level of
+/// [`Feature::Readmission`], the state machine readmits only the nodes of pool-scoped tokens.
+fn check_readmission(
+    call: &Call,
+    fleet: &FleetState,
+    known: Option<&Node>,
+    request: &RegisterNodeRequest,
+) -> Result<bool, Status> {
+    let token = fleet.token(call.context.principal.token_id()).filter(|one| one.join.is_some());
+    let Some((token, node)) = token.zip(known) else { return Ok(false) };
+    if request.secret_hash.is_empty() || !fleet.awaits_readmission(node) {
+        return Ok(false);
+    }
+    if !fleet.readmits(token, node, request) {
+        return Err(Status::already_exists(format!(
+            "node {} was reset, but token {} does not cover its id or its pool; use a join token \
+             that does, or run `navarch node delete {0}` to let it join as a new node",
+            node.id, token.name
+        )));
+    }
+    Ok(token.scope.is_all() && !fleet.supports(Feature::Readmission))
 }
 
 /// Prevents a node that joined a pool with a pool-scoped token from moving itself to another pool.

@@ -9,6 +9,7 @@ use std::{
 };
 
 use navarch_cluster::Replica;
+use navarch_fleet::Feature;
 use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration, proposal::Kind},
     peer::RelayedCall,
@@ -56,7 +57,7 @@ impl AuthFailures {
             store.clock().sleep(INTERVAL).await;
             let counts =
                 std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
-            if counts.total == 0 || store.view().fleet.level() == 0 {
+            if counts.total == 0 || !store.view().fleet.supports(Feature::AuditLog) {
                 continue;
             }
             let reason = counts.summary();

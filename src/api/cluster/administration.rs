@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use navarch_cluster::ReplicaId;
+use navarch_fleet::Feature;
 use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration, proposal::Kind},
     peer::RelayedCall,
@@ -33,7 +34,7 @@ pub(super) fn name(call: &Call, id: ReplicaId) -> String {
 /// logged, because the action has already happened.
 pub(super) async fn record(call: &Call, action: AdministrativeAction, replica: String) {
     let level = call.api.store.view().fleet.level();
-    if level == 0 {
+    if !Feature::AuditLog.is_in(level) {
         return;
     }
     let record = RecordAdministration { action: action.into(), replica, reason: String::new() };

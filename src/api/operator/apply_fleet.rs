@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use navarch_config::configured;
-use navarch_fleet::{FleetState, LIFECYCLE_LEVEL};
+use navarch_fleet::{Feature, FleetState, LIFECYCLE_LEVEL};
 use navarch_health::Policy;
 use navarch_proto::{
     api::{ApplyFleetRequest, ApplyFleetResponse},
@@ -10,7 +10,9 @@ use navarch_proto::{
 use navarch_store::View;
 use tonic::{Code, Status};
 
-use super::{config_access, get_config::revision, moved_providers, observe_mode};
+use super::{
+    config_access, dropped_workloads, get_config::revision, moved_providers, observe_mode,
+};
 use crate::call::{Answer, Call};
 
 /// Changes the fleet's configuration. A dry run only reports the changes.
@@ -66,6 +68,7 @@ async fn attempt(
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
     warnings.extend(moved_providers::check(fleet, &wanted, request.force)?);
+    warnings.extend(dropped_workloads::check(fleet, &wanted, request.force, request.dry_run)?);
     let left = |block: &str, name: &str| left(fleet, block, name, request.force);
     let added = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name).is_none());
     let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
@@ -94,10 +97,10 @@ async fn attempt(
         spec: Some(wanted),
         force: request.force,
         reason: request.reason.clone(),
-        if_unchanged: fleet.has_operations(),
+        if_unchanged: fleet.supports(Feature::ConfigHistory),
         ..ApplyFleetSpec::default()
     };
-    if fleet.level() >= 1 {
+    if fleet.supports(Feature::ConfigChanges) {
         apply.changes = message.changes.join("; ");
         apply.compared_revision = fleet.spec_revision();
     }
@@ -153,7 +156,7 @@ fn wanted(
 fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
     let policy = Policy::compile(&wanted.policy_yaml, 0)
         .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;
-    if level == 0 {
+    if !Feature::Repairs.is_in(level) {
         policy.for_first_release().map_err(|reason| {
             Status::invalid_argument(format!(
                 "health policy: {reason} (this restriction applies while the group may have \
@@ -176,11 +179,13 @@ pub(super) fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &P
             if entry.instance_type.is_empty() { instance_type } else { &entry.instance_type };
         let native = navarch_config::ProviderType::of(provider)?.native_instance_type(named)?;
         let market = navarch_config::market_of(&entry.market, &entry.reservation);
-        let mut running = fleet.billed_instances().filter(|one| {
+        let running = fleet.billed_instances().filter(|one| {
             one.provider.as_str() == entry.name && [named, native].contains(&&*one.instance_type)
         });
-        let paid = running.find(|one| *one.market == *market && one.price_per_hour > 0.0);
-        navarch_config::price(provider, native, market).or(paid.map(|one| one.price_per_hour))
+        let paid =
+            running.filter(|one| *one.market == *market).filter_map(|one| fleet.price_of(one));
+        let paid = paid.filter(|price| !price.is_upper_bound).map(|price| price.per_hour).next();
+        navarch_config::price(provider, native, market).or(paid)
     };
     let cost = price().map_or("the price of its machines is not known yet".to_owned(), |price| {
         format!(

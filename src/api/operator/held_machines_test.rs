@@ -7,8 +7,7 @@ use navarch_proto::{
     api::{GpuMetrics, NodeMetrics, RegisterNodeRequest},
     fleet::{
         ApplyFleetSpec, CordonNode, CreateOperation, FleetSpec, PausePool, RecordPurchase,
-        RegisterNode, RequestInstance, ReserveSpare, ScalePool, SetLevel, TerminateInstance,
-        proposal::Kind,
+        RegisterNode, RequestInstance, ReserveSpare, ScalePool, TerminateInstance, proposal::Kind,
     },
 };
 use navarch_store::{
@@ -45,9 +44,6 @@ pub(super) fn fleet() -> FleetStore {
 
 pub(super) fn fleet_with(spec: FleetSpec) -> FleetStore {
     let (store, _) = TestGroup::new().leading(1);
-    for level in [1, 2] {
-        accept(&store, Kind::SetLevel(SetLevel { level }));
-    }
     apply(&store, spec);
     for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
         launch(&store, id, machine, 2.0);

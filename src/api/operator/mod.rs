@@ -8,6 +8,7 @@ mod backup_status;
 mod check_provider;
 mod clear_rule_verdicts;
 mod config_access;
+mod dropped_workloads;
 mod end_adoption;
 mod explain;
 mod fabric;

@@ -5,8 +5,7 @@ use navarch_fleet::{FleetState, LogTime, Price, UPPER_BOUND_NOTE};
 use navarch_proto::{
     api::{CostGroup, CostInfo, RegisterNodeRequest},
     fleet::{
-        AdoptMachine, FleetSpec, RecordPurchase, RegisterNode, RequestInstance, SetLevel,
-        proposal::Kind,
+        AdoptMachine, FleetSpec, RecordPurchase, RegisterNode, RequestInstance, proposal::Kind,
     },
 };
 use navarch_scaling::{Autoscalers, LaunchHold, hold_label};
@@ -30,9 +29,6 @@ fn spec(prices: &str, market: &str) -> FleetSpec {
 
 fn fleet(prices: &str, market: &str) -> FleetStore {
     let (store, _) = TestGroup::new().leading(1);
-    for level in [1, 2] {
-        accept(&store, Kind::SetLevel(SetLevel { level }));
-    }
     apply(&store, spec(prices, market));
     store
 }
@@ -44,7 +40,7 @@ fn launch(store: &FleetStore, market: &str, reservation: &str, price_per_hour: f
         pool: "a".to_owned(),
         provider: "cloud".to_owned(),
         region: "us-east-1".to_owned(),
-        instance_type: TYPE.to_owned(),
+        instance_type: if market == "spot" { format!("{TYPE}:spot") } else { TYPE.to_owned() },
         market: market.to_owned(),
         reservation: reservation.to_owned(),
         request_body: Bytes::from_static(b"{}"),

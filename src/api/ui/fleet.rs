@@ -62,9 +62,7 @@ pub(super) fn fleet(
 
 /// Returns whether jobs can start on the node, according to both Navarch and its scheduler.
 fn is_in_service(ctx: &PageContext, node: &Node) -> bool {
-    matches!(ctx.square(node), Square::Serving(_))
-        && ctx.fleet.not_ready(node).is_none()
-        && node.scheduler.as_ref().is_none_or(|status| status.cordoned_by_others.is_empty())
+    matches!(ctx.square(node), Square::Serving(_)) && ctx.fleet.accepts_jobs(node)
 }
 
 fn sentence(ctx: &PageContext, group: &ListReplicasResponse) -> String {

@@ -67,7 +67,7 @@ fn condition(ctx: &PageContext, node: &Node, square: Square) -> Markup {
         @else if square == Square::Spare { "The node is a standby spare, and accepts work only when its pool needs another node." }
         @else {
             @if !held.is_empty() { "The node accepts no new work, because it is cordoned in the scheduler: " (untrusted(held)) "." }
-            @else if let Some(not_ready) = ctx.fleet.not_ready(node) { "The scheduler cannot use the node: " (untrusted(&not_ready.reason)) "." }
+            @else if let Some(not_ready) = node.unusable() { "The scheduler cannot use the node: " (untrusted(&not_ready.reason)) "." }
             @else { "The node accepts work." }
             @if is_replaced { " A replacement has been requested." }
         }

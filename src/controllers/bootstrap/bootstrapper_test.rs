@@ -285,7 +285,8 @@ async fn missing_ssh_key_blocks_setup_and_is_reported() {
     assert_eq!(fixture.machines.take(), [""; 0]);
     let mut stale = fixture.stale_instances();
     fixture.world.advance(60).await;
-    assert_eq!(fixture.world.reconcile(&mut stale).steps, 0);
+    assert_eq!(fixture.world.reconcile(&mut stale).steps, 1);
+    assert_eq!(fixture.world.events("instance-booted").len(), 1, "the only step");
     fixture.world.advance(600).await;
     assert_eq!(fixture.world.reconcile(&mut stale).steps, 1);
     assert_eq!(
@@ -304,7 +305,8 @@ async fn registration_timeout_starts_after_last_setup_command() {
     fixture.run(560).await;
     let mut stale = fixture.stale_instances();
     fixture.world.advance(50).await;
-    assert_eq!(fixture.world.reconcile(&mut stale).steps, 0, "setup is still in progress");
+    assert_eq!(fixture.world.reconcile(&mut stale).steps, 1, "setup is still in progress");
+    assert_eq!(fixture.world.events("instance-booted").len(), 1, "the only step");
     fixture.pass();
     assert!(fixture.set_ups.is_done(&fixture.world.instance("i1").id));
     fixture.world.advance(599).await;

@@ -162,7 +162,6 @@ async fn restore_does_not_terminate_a_machine_that_appeared_after_its_launch_tim
     use navarch_proto::fleet::{FailInstance, FailureKind};
 
     let world = TestFleet::new(vec![pool("a", 0, 4)]);
-    world.raise_level_to(2);
     world.order("i1", "a");
     let (instance_id, kind) = ("i1".to_owned(), FailureKind::LaunchTimeout.into());
     world.accept(Kind::FailInstance(FailInstance { instance_id, kind, ..Default::default() }));

@@ -1,5 +1,6 @@
 //! Tests what happens when many machines look like orphans.
 
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::fleet::DeclareLost;
 
 use super::{
@@ -9,7 +10,7 @@ use super::{
 use crate::{
     cleanup::orphans_limit::{OrphanAlerts, are_too_many},
     notify::alerts::Alerts,
-    testing::{TestFleet, pool},
+    testing::{TestFleet, pool, spec},
 };
 
 /// Makes the provider list the orphaned machines `o0`, `o1` and so on.
@@ -20,8 +21,7 @@ fn list(world: &TestFleet, count: usize) {
 
 /// Returns a fleet with `count` orphans, of which the first `with_node` have an idle node.
 fn with_orphans(level: u32, count: usize, with_node: usize) -> TestFleet {
-    let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    world.raise_level_to(level);
+    let world = TestFleet::at_level(level, spec(vec![pool("a", 0, 5)]));
     for id in (0..with_node).map(|number| format!("o{number}")) {
         world.register(&id, "z1", Some("a"));
         world.heartbeat(&id, 0.0);
@@ -52,7 +52,7 @@ fn orphan_termination_needs_approval_above_three_orphans_and_ten_percent_of_mach
 
 #[tokio::test(flavor = "current_thread")]
 async fn large_batch_of_silent_orphans_is_terminated_at_three_per_hour_across_leader_changes() {
-    for level in [1, 2] {
+    for level in [1, HIGHEST_LEVEL] {
         let mut world = with_orphans(level, 12, 0);
         sweep(&world, &mut orphans(&world), 5).await;
         assert_eq!((terminating(&world).len(), is_alerting(&world)), (3, true));
@@ -68,7 +68,7 @@ async fn large_batch_of_silent_orphans_is_terminated_at_three_per_hour_across_le
 
 #[tokio::test(flavor = "current_thread")]
 async fn draining_lost_orphan_nodes_counts_toward_the_hourly_limit_on_orphan_terminations() {
-    let world = with_orphans(2, 8, 8);
+    let world = with_orphans(HIGHEST_LEVEL, 8, 8);
     for node in world.fleet().nodes() {
         let (node_id, node_revision) = (node.id.to_string(), node.revision.0);
         world.accept(Kind::DeclareLost(DeclareLost {
@@ -83,7 +83,7 @@ async fn draining_lost_orphan_nodes_counts_toward_the_hourly_limit_on_orphan_ter
 
 #[tokio::test(flavor = "current_thread")]
 async fn large_batch_of_orphans_that_send_heartbeats_is_drained_only_after_operator_approval() {
-    for level in [1, 2] {
+    for level in [1, HIGHEST_LEVEL] {
         let world = with_orphans(level, 5, 5);
         let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
         sweep(&world, &mut controller, 5).await;
@@ -103,7 +103,7 @@ async fn large_batch_of_orphans_that_send_heartbeats_is_drained_only_after_opera
 
 #[tokio::test(flavor = "current_thread")]
 async fn approval_to_terminate_orphans_excludes_orphans_that_appear_later() {
-    let world = with_orphans(2, 8, 0);
+    let world = with_orphans(HIGHEST_LEVEL, 8, 0);
     let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
     sweep(&world, &mut controller, 2).await;
     assert_eq!(held.release("released by ada").len(), 5);

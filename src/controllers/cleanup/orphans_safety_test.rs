@@ -1,6 +1,6 @@
 //! Tests that orphan cleanup never terminates a machine that has a record or may be running a job.
 
-use navarch_fleet::{InstanceState, SchedulingState};
+use navarch_fleet::{HIGHEST_LEVEL, InstanceState, SchedulingState};
 use navarch_proto::fleet::{
     ApplyFleetSpec, BreakerScope, CordonNode, DrainNode, PausePool, RecordBreaker, RecordOrphan,
     RecordPurchase, RecordTermination, RejectionCode, TerminateInstance,
@@ -103,7 +103,6 @@ async fn orphan_machine_with_a_registered_node_is_drained_before_termination() {
     // Instance `i1` has a closed record, and `i9` has no record.
     for instance_id in ["i1", "i9"] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
-        world.raise_level_to(2);
         world.order("i1", "a");
         world.accept(unanswered(&world.instance("i1")));
         world.register("stray", "z1", Some("a"));
@@ -156,8 +155,7 @@ async fn orphan_machine_is_kept_while_its_pool_is_paused_or_its_node_is_cordoned
 
 /// Returns a fleet at `level` that lists the orphan `stray` of pool `a`, whose node is idle.
 fn with_idle_orphan(level: u32) -> TestFleet {
-    let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    world.raise_level_to(level);
+    let world = TestFleet::at_level(level, spec(vec![pool("a", 0, 5)]));
     world.register("stray", "z1", Some("a"));
     world.heartbeat("stray", 0.0);
     world.cloud().list_from_now(vec![listed(&world, "stray", &[OURS, (labels::POOL, "a")])]);
@@ -208,14 +206,14 @@ async fn pausing_the_pool_opening_a_circuit_breaker_or_observe_mode_stops_orphan
         observe(),
     ];
     for (level, block) in
-        [1, 2].into_iter().flat_map(|level| blocks.iter().map(move |one| (level, one)))
+        [1, HIGHEST_LEVEL].into_iter().flat_map(|level| blocks.iter().map(move |one| (level, one)))
     {
         let world = with_idle_orphan(level);
         let mut controller = start_drain(&world).await;
         world.accept(block.clone());
         finish_drain(&world, "stray");
         sweep(&world, &mut controller, 0).await;
-        if level == 2 {
+        if level == HIGHEST_LEVEL {
             assert_eq!(world.reject(record_stray()), RejectionCode::Stale, "{block:?}");
         }
         world.cloud().list_from_now(vec![listed(&world, "no-node", &[OURS, (labels::POOL, "a")])]);
@@ -226,7 +224,7 @@ async fn pausing_the_pool_opening_a_circuit_breaker_or_observe_mode_stops_orphan
 
 #[tokio::test(flavor = "current_thread")]
 async fn proposal_to_terminate_an_orphan_machine_is_rejected_until_its_node_is_drained() {
-    let world = with_idle_orphan(2);
+    let world = with_idle_orphan(HIGHEST_LEVEL);
     assert_eq!(world.reject(record_stray()), RejectionCode::Stale);
     start_drain(&world).await;
     assert_eq!(world.reject(record_stray()), RejectionCode::Stale);
@@ -245,7 +243,7 @@ async fn orphan_is_drained_and_terminated_below_feature_level_two() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn terminating_an_orphan_machine_also_terminates_the_node_with_the_same_name() {
-    let world = with_idle_orphan(2);
+    let world = with_idle_orphan(HIGHEST_LEVEL);
     let machine = Machine {
         name: "stray".to_owned(),
         ..listed(&world, "m-7", &[OURS, (labels::INSTANCE, "i7")])
@@ -267,7 +265,7 @@ async fn terminating_an_orphan_machine_also_terminates_the_node_with_the_same_na
 
 #[tokio::test(flavor = "current_thread")]
 async fn orphan_machine_is_not_terminated_if_an_operator_drained_its_node() {
-    let world = with_idle_orphan(2);
+    let world = with_idle_orphan(HIGHEST_LEVEL);
     world
         .accept(Kind::DrainNode(DrainNode { node_id: "stray".to_owned(), ..DrainNode::default() }));
     finish_drain(&world, "stray");
@@ -282,7 +280,7 @@ async fn orphan_removal_is_canceled_when_the_machine_no_longer_needs_termination
     let report_only =
         reconfigure(|spec| spec.settings.get_or_insert_default().orphans_report_only = true);
     for change in [Some(report_only), Some(observe()), None] {
-        let world = with_idle_orphan(2);
+        let world = with_idle_orphan(HIGHEST_LEVEL);
         // An orphan's removal is canceled only after every provider has listed its machines.
         world.clouds["other"].list_from_now(Vec::new());
         let mut controller = start_drain(&world).await;
@@ -298,7 +296,7 @@ async fn orphan_removal_is_canceled_when_the_machine_no_longer_needs_termination
 
 #[tokio::test(flavor = "current_thread")]
 async fn new_leader_does_not_cancel_an_orphan_removal_in_progress() {
-    let mut world = with_idle_orphan(2);
+    let mut world = with_idle_orphan(HIGHEST_LEVEL);
     start_drain(&world).await;
     world.new_session();
     sweep(&world, &mut orphans(&world), 2).await;
@@ -312,7 +310,6 @@ async fn new_leader_does_not_cancel_an_orphan_removal_in_progress() {
 async fn orphan_machine_with_possibly_busy_gpus_is_kept_if_no_workload_scheduler_is_configured() {
     for (utilization, why) in [(Some(40.0), "GPUs are in use"), (None, "no GPU utilization")] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
-        world.raise_level_to(2);
         world.register("stray", "z1", Some("a"));
         utilization.into_iter().for_each(|percent| world.heartbeat("stray", percent));
         world.cloud().list_from_now(vec![listed(&world, "stray", &[OURS])]);

@@ -251,7 +251,6 @@ async fn many_machines_missing_from_provider_listing_are_treated_as_provider_out
 async fn instances_eventually_fail_even_if_the_provider_reports_all_machines_as_gone() {
     for (ended, passes, expected) in [(false, 8, 0), (false, 12, 3), (true, 0, 3)] {
         let world = silent(3).await;
-        world.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level: 1 }));
         let mut listed = if ended { all_but(&world, 3, &[]) } else { Vec::new() };
         listed.iter_mut().for_each(|machine| machine.state = MachineState::Terminated);
         world.cloud().list_from_now(listed);
@@ -315,7 +314,6 @@ async fn unconfirmed_launch_at_non_idempotent_provider_times_out() {
 #[tokio::test(flavor = "current_thread")]
 async fn control_plane_stops_launching_if_it_finds_a_machine_launched_by_its_restored_copy() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    world.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level: 1 }));
     let newer = [(labels::CLUSTER, MINE), (labels::RESTORED, "1700000000000")];
     world.cloud().list_from_now(vec![listed(&world, "theirs", &newer)]);
     let mut orphans = orphans(&world);
@@ -336,7 +334,6 @@ async fn instances_of_terminated_machines_are_marked_failed_despite_a_low_provid
     spec.providers[0].max_calls_per_second = 1;
     let apply = navarch_proto::fleet::ApplyFleetSpec { spec: Some(spec), ..Default::default() };
     world.accept(Kind::ApplyFleetSpec(apply));
-    world.raise_level_to(1);
     let mut listed = all_but(&world, 8, &[]);
     listed.iter_mut().for_each(|machine| machine.state = MachineState::Terminated);
     world.cloud().list_from_now(listed);

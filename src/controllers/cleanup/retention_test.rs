@@ -1,10 +1,11 @@
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
-    api::NodeCommandType,
-    fleet::{FailInstance, FailureKind, QueueCommand},
+    api::{HealthStatus, NodeCommandType},
+    fleet::{CordonNode, CreateOperation, DeclareLost, FailInstance, FailureKind, QueueCommand},
 };
 
 use super::*;
-use crate::testing::{TestFleet, pool, words};
+use crate::testing::{TestFleet, pool, spec, words};
 
 fn planned(world: &TestFleet) -> Vec<String> {
     words(&plan(&world.fleet(), LogTime::from_ms(world.now_ms())))
@@ -43,4 +44,37 @@ async fn queued_command_expires_at_its_deadline() {
     assert_eq!(planned(&world), ["expire-commands"]);
     world.reconcile(&mut Retention);
     assert_eq!((planned(&world), period()), (vec![], LONGEST_PERIOD));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn host_that_is_switched_off_keeps_its_cordon_and_its_fault() {
+    for level in [2, HIGHEST_LEVEL] {
+        let world = TestFleet::at_level(level, spec(vec![]));
+        let hosts = ["cordoned", "faulty", "in-repair", "plain"];
+        hosts.iter().for_each(|host| world.register(host, "z1", None));
+        let cordon = CordonNode { node_id: "cordoned".to_owned(), ..CordonNode::default() };
+        world.accept(Kind::CordonNode(cordon));
+        world.report("faulty", HealthStatus::Healthy, HealthStatus::Unhealthy);
+        let [node_id, cause, action] = ["in-repair", "operator", "reboot"].map(str::to_owned);
+        let repair = CreateOperation { node_id, cause, action, ..CreateOperation::default() };
+        world.accept(Kind::CreateOperation(repair));
+        for host in hosts {
+            let (node_id, node_revision) = (host.to_owned(), world.node(host).revision.0);
+            let lost = DeclareLost { node_id, node_revision, ..DeclareLost::default() };
+            world.accept(Kind::DeclareLost(lost));
+        }
+        let known = || hosts.map(|host| world.fleet().node(host).is_some());
+        world.advance(30 * 86_400).await;
+        world.reconcile(&mut Retention);
+        assert_eq!(known()[..3], [true; 3], "level {level}");
+        // The released rule of level 2 must not change, although the leader avoids it.
+        assert_eq!(world.fleet().would_drop_hold(world.store.log_time()), level == 2);
+        world.raise_level_to(HIGHEST_LEVEL);
+        world.reconcile(&mut Retention);
+        assert_eq!(
+            (known(), planned(&world)),
+            ([true, true, true, false], vec![]),
+            "level {level}"
+        );
+    }
 }

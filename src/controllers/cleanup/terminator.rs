@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_config::ProviderType;
-use navarch_fleet::{EventKind, FleetState, Instance, InstanceState, ProviderName, Step};
+use navarch_fleet::{EventKind, Feature, FleetState, Instance, InstanceState, ProviderName, Step};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
 use navarch_provider::{
@@ -144,7 +144,7 @@ impl Terminator {
             TerminationAttempt { not_before: now + pause, missing_since, requested },
         );
         if let Some(ended_ms) = ended_ms {
-            let ended_ms = if leader.view().fleet.level() > 0 { ended_ms } else { 0 };
+            let ended_ms = if leader.view().fleet.supports(Feature::Costs) { ended_ms } else { 0 };
             let record = RecordTermination { instance_id: id.to_owned(), ended_ms };
             let _ = leader.apply_steps([Kind::RecordTermination(record)], report).await;
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use navarch_breaker::BreakerCheck;
-use navarch_fleet::{FleetState, Instance};
+use navarch_fleet::{Feature, FleetState, Instance};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::{Machine, MachineState, ProviderError};
 use navarch_store::{
@@ -74,7 +74,8 @@ impl Orphans {
                     continue;
                 }
             };
-            let is_certain = fleet.level() > 0 && (ended.is_some() || reason.is_some() || *lasting);
+            let is_certain = fleet.supports(Feature::LaunchFailures)
+                && (ended.is_some() || reason.is_some() || *lasting);
             if self.sends_heartbeats(&fleet, instance, leader.now_ms()) {
                 continue;
             }

@@ -4,7 +4,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, LogTime};
+use navarch_fleet::{EventKind, Feature, FleetState, LogTime};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordAlert, proposal::Kind, record_alert::Step};
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -31,7 +31,7 @@ impl Alerts {
     }
 
     fn plan(&mut self, fleet: &FleetState, now: Instant, log_now: LogTime) -> Vec<Kind> {
-        if fleet.level() == 0 {
+        if !fleet.supports(Feature::Alerts) {
             return Vec::new();
         }
         let mut conditions = conditions(fleet, log_now);

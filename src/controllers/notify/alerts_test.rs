@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{
-    ApplyFleetSpec, BreakerScope, Budget, HoldPool, OverrideBreaker, RecordBreaker, SetLevel,
+    ApplyFleetSpec, BreakerScope, Budget, HoldPool, OverrideBreaker, RecordBreaker,
 };
 use navarch_provider::{CallCounts, ProviderError};
 
@@ -17,7 +17,6 @@ fn keys(world: &TestFleet) -> Vec<String> {
 #[tokio::test(flavor = "current_thread")]
 async fn pool_below_target_fires_one_alert_after_thirty_minutes() {
     let world = TestFleet::new(vec![pool("a", 2, 5)]);
-    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let hold =
         |reason: &str| Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason: reason.to_owned() });
     world.accept(hold("no capacity"));
@@ -47,7 +46,6 @@ async fn each_cost_budget_threshold_fires_one_alert() {
     let mut thrifty = pool("a", 1, 5);
     thrifty.budget = Some(Budget { dollars_a_month: 10.0, at_percent: vec![50, 100], hold: false });
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
-    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let spec = Some(spec(vec![thrifty]));
     world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..ApplyFleetSpec::default() }));
     world.running("i1", "a");
@@ -70,7 +68,6 @@ async fn each_cost_budget_threshold_fires_one_alert() {
 #[tokio::test(flavor = "current_thread")]
 async fn alert_for_a_failing_provider_survives_a_leader_change_until_a_provider_call_succeeds() {
     let (world, calls) = (TestFleet::new(vec![pool("a", 0, 5)]), Arc::new(CallCounts::default()));
-    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let mut controller = Alerts::default().with_source(Box::new(Arc::clone(&calls)));
     let mut firing = || {
         world.reconcile(&mut controller);
@@ -91,7 +88,6 @@ async fn alert_for_a_failing_provider_survives_a_leader_change_until_a_provider_
 #[tokio::test(flavor = "current_thread")]
 async fn breaker_alert_is_not_resolved_by_forcing_the_breaker_open() {
     let (world, mut controller) = (TestFleet::new(vec![pool("a", 0, 5)]), Alerts::default());
-    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let (scope, name, reason) = (BreakerScope::Pool.into(), "a".to_owned(), "6 of 9".to_owned());
     let open = RecordBreaker { scope, name, reason, open: true, ..Default::default() };
     world.accept(Kind::RecordBreaker(open.clone()));

@@ -68,6 +68,7 @@ async fn scale_down_picks_another_node_after_the_workload_scheduler_refuses_a_dr
     world.workloads.answer([refused()]);
     for _ in 0..3 {
         world.reconcile(&mut scale_down);
+        world.reconcile(&mut world.operations());
         world.reconcile(&mut world.drainer());
     }
     let calls = world.workloads.take_calls();

@@ -1,7 +1,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, LogTime, Node, SchedulerStatus};
+use navarch_fleet::{EventKind, Feature, FleetState, LogTime, Node, SchedulerStatus};
 use navarch_host::Instant;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
 use navarch_proto::fleet::{
@@ -162,9 +162,11 @@ fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static s
 fn waits_for(leader: &LeaderSession, node: &Node, message: String) -> Option<Kind> {
     let node_id = node.id.as_str().to_owned();
     let record = SchedulerNodeRecord { node_id, waits_for: message, ..Default::default() };
-    let is_news =
-        leader.view().fleet.level() > 0 && node.scheduler != SchedulerStatus::of_record(&record);
-    is_news.then(|| Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record] }))
+    let is_news = leader.view().fleet.supports(Feature::SchedulerStatus)
+        && node.scheduler != SchedulerStatus::of_record(&record);
+    is_news.then(|| {
+        Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record], joined: Vec::new() })
+    })
 }
 
 pub(crate) fn finish(node: &Node, why: &str) -> Kind {

@@ -8,10 +8,14 @@ use crate::testing::{
 };
 
 fn world(notifier: &str) -> TestFleet {
+    world_at(navarch_fleet::HIGHEST_LEVEL, notifier)
+}
+
+fn world_at(level: u32, notifier: &str) -> TestFleet {
     let mut whole = spec(vec![pool("a", 0, 5)]);
     let notifier = NotifierSpec { r#type: notifier.to_owned(), ..NotifierSpec::default() };
     whole.settings.get_or_insert_default().notifier = Some(notifier);
-    let world = TestFleet::with_spec(whole);
+    let world = TestFleet::at_level(level, whole);
     world.running("i1", "a");
     world
 }
@@ -85,7 +89,6 @@ async fn drain_that_the_workload_scheduler_never_acknowledges_finishes_at_its_de
 #[tokio::test(flavor = "current_thread")]
 async fn manual_drain_keeps_waiting_for_the_webhook_when_the_node_is_lost() {
     let world = world("webhook");
-    world.raise_level_to(2);
     drain(&world, 0);
     let (node_id, node_revision) = ("m-i1".to_owned(), world.node("m-i1").revision.0);
     world.accept(Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
@@ -96,7 +99,7 @@ async fn manual_drain_keeps_waiting_for_the_webhook_when_the_node_is_lost() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn drain_of_lost_node_finishes_immediately_below_feature_level_2() {
-    let world = world("webhook");
+    let world = world_at(1, "webhook");
     drain(&world, 0);
     let node_revision = world.node("m-i1").revision.0;
     let node_id = "m-i1".to_owned();

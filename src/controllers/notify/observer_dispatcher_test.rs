@@ -78,6 +78,12 @@ fn of(world: &TestFleet, recorder: &Arc<RecordingObserver>) -> ObserverDispatche
     ObserverDispatcher::new(observers, Arc::clone(&world.notifiers))
 }
 
+fn last_index_of(world: &TestFleet, kind: &str) -> u64 {
+    let fleet = world.fleet();
+    let events = fleet.events_since(0, usize::MAX).filter(|event| event.kind == kind);
+    events.map(|event| event.index).max().unwrap()
+}
+
 fn with_webhook(world: &TestFleet) {
     let mut spec = (**world.fleet().spec().unwrap()).clone();
     spec.settings.get_or_insert_default().notifier = Some(NotifierSpec {
@@ -223,13 +229,13 @@ async fn webhook_receives_only_events_after_it_was_configured() {
     sick(&world, "m-i2");
     world.reconcile(&mut dispatcher);
     let received = world.workloads.take_calls();
-    let index = world.fleet().last_event_index();
+    let index = last_index_of(&world, "node-health-changed");
     assert_eq!(received, [format!("health {index} m-i2 unknown unhealthy")]);
     world.new_session();
     uncordon(&world, "m-i1");
     let mut next = ObserverDispatcher::new(Observers::default(), Arc::clone(&world.notifiers));
     world.reconcile(&mut next);
-    let index = world.fleet().last_event_index();
+    let index = last_index_of(&world, "node-uncordoned");
     assert_eq!(world.workloads.take_calls(), [format!("health {index} m-i1 unhealthy unknown")]);
 }
 

@@ -8,9 +8,9 @@ use navarch_proto::{
 
 use super::fixture::{Fixture, HOUR, NODE, xid};
 
-/// Raises the feature level to 2, and checks that the converted state survives a snapshot.
+/// Raises the feature level to the highest, and checks that the converted state survives a snapshot.
 async fn raise(fleet: &mut Fixture) {
-    fleet.world.raise_level_to(2);
+    fleet.world.raise_level_to(navarch_fleet::HIGHEST_LEVEL);
     fleet.run(1).await;
     let (state, mut bytes) = (fleet.world.fleet(), Vec::new());
     state.write_snapshot(&mut bytes).unwrap();

@@ -18,7 +18,6 @@ fn spec(pool: &str) -> FleetSpec {
 
 fn fleet(pool: &str) -> TestFleet {
     let world = TestFleet::new(Vec::new());
-    world.raise_level_to(2);
     let apply = ApplyFleetSpec { spec: Some(spec(pool)), ..Default::default() };
     world.accept(Kind::ApplyFleetSpec(apply));
     world

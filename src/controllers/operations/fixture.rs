@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_breaker::MissingInstances;
 use navarch_fleet::{
-    InstanceState, LogTime, NodeCommand, Operation, REPAIR_LABEL, SchedulingState,
+    HIGHEST_LEVEL, InstanceState, LogTime, NodeCommand, Operation, REPAIR_LABEL, SchedulingState,
 };
 use navarch_proto::{
     api::{
@@ -40,6 +40,8 @@ pub(super) const HOUR: u64 = 3_600;
 pub(super) struct Fixture {
     pub(super) world: TestFleet,
     pub(super) controllers: Vec<Box<dyn Controller>>,
+    /// The poll results that the controllers share. Tests add the controller that polls.
+    pub(super) schedulers: Schedulers,
     /// The GPU utilization that every node reports.
     pub(super) utilization: f64,
     pub(super) silent: BTreeSet<String>,
@@ -68,7 +70,7 @@ impl Fixture {
     }
 
     pub(super) async fn with(change: impl FnOnce(&mut PoolSpec)) -> Self {
-        Self::at_level(2, change).await
+        Self::at_level(HIGHEST_LEVEL, change).await
     }
 
     pub(super) async fn at_level(level: u32, change: impl FnOnce(&mut PoolSpec)) -> Self {
@@ -76,8 +78,8 @@ impl Fixture {
         change(&mut pool);
         let mut spec = spec(vec![pool]);
         spec.settings.as_mut().unwrap().enabled_health_checks = vec!["nvml".to_owned()];
-        let world = TestFleet::with_spec(spec);
-        world.raise_level_to(level);
+        let world = TestFleet::at_level(level, spec);
+        let schedulers = Schedulers::default();
         let (providers, liveness) =
             (|| Arc::clone(&world.providers), || Arc::clone(&world.liveness));
         let controllers: Vec<Box<dyn Controller>> = vec![
@@ -89,14 +91,15 @@ impl Fixture {
                 providers: providers(),
                 liveness: liveness(),
                 missing_instances: MissingInstances::default(),
-                schedulers: Schedulers::default(),
+                schedulers: schedulers.clone(),
             }),
             Box::new(Restarter::new(providers())),
             Box::new(HostRepairs::new(providers())),
             Box::new(Retention),
             Box::new(Alerts::default()),
         ];
-        let mut fixture = Self { world, controllers, utilization: 50.0, silent: BTreeSet::new() };
+        let mut fixture =
+            Self { world, controllers, schedulers, utilization: 50.0, silent: BTreeSet::new() };
         fixture.scale(5);
         for number in 1..=5 {
             fixture.world.launched(&format!("i{number}"), "a");

@@ -25,7 +25,9 @@ fn hold_in_scheduler(fleet: &Fixture, is_automatic: bool) {
         is_automatic,
         ..Default::default()
     }];
-    fleet.world.accept(Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes }));
+    fleet
+        .world
+        .accept(Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes, joined: Vec::new() }));
 }
 
 fn observe(fleet: &Fixture) {
@@ -181,7 +183,7 @@ async fn machine_in_maintenance_is_removed_by_a_manual_scale_down_but_not_an_aut
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
 async fn observe_mode_disrupts_no_node_and_skipped_actions_do_not_run_after_it_ends(
-    #[values(1, 2)] level: u32,
+    #[values(1, navarch_fleet::HIGHEST_LEVEL)] level: u32,
 ) {
     let mut fleet = Fixture::at_level(level, |_| {}).await;
     fleet.world.cloud().offer_restarts();

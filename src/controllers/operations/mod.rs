@@ -18,7 +18,10 @@ mod planner;
 mod provider_steps;
 pub(super) mod restarter;
 pub(super) mod rollouts;
+mod unverified;
 
+#[cfg(test)]
+mod budgets_test;
 #[cfg(test)]
 mod checks_test;
 #[cfg(test)]
@@ -30,19 +33,29 @@ mod domains_test;
 #[cfg(test)]
 mod drift_test;
 #[cfg(test)]
+mod escalation_test;
+#[cfg(test)]
 mod faults_test;
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]
 mod holds_test;
 #[cfg(test)]
+mod host_repairs_test;
+#[cfg(test)]
 mod interruptions_test;
 #[cfg(test)]
+mod lost_nodes_test;
+#[cfg(test)]
 mod maintenance_test;
+#[cfg(test)]
+mod preflight_test;
 #[cfg(test)]
 mod replacements_test;
 #[cfg(test)]
 mod rollouts_test;
+#[cfg(test)]
+mod serving_test;
 #[cfg(test)]
 mod setbacks_test;
 #[cfg(test)]

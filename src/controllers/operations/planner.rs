@@ -13,6 +13,7 @@ use navarch_rollout::window_wait;
 use navarch_scaling::LaunchHold;
 use navarch_store::liveness::Liveness;
 
+use super::unverified;
 use crate::{
     provisioning::shortage::{LaunchPlanner, PlacementState, truncate_reason},
     scaling::spares::lender,
@@ -189,6 +190,12 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             _ => {}
         }
         let witness = self.check(node, operation, step)?;
+        let now_ms = self.now.as_ms();
+        if let Some(wait) =
+            unverified::drain_wait(self.fleet, self.schedulers, node, operation, now_ms)
+        {
+            return Err(Wait::Brief(wait));
+        }
         let provider =
             self.fleet.instance_of(node).map_or("", |instance| instance.provider.as_str());
         if step == Step::Restart && !self.launches.restarts_machines(provider) {

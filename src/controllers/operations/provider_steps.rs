@@ -1,4 +1,4 @@
-use navarch_fleet::{FleetState, Instance, LogTime, NodeCommand, Operation, Permit, Step};
+use navarch_fleet::{Feature, FleetState, Instance, LogTime, NodeCommand, Operation, Permit, Step};
 use navarch_proto::{
     api::CommandResult,
     fleet::{AcknowledgeCommand, advance_operation::Change, proposal::Kind},
@@ -49,7 +49,7 @@ pub(super) fn record(fleet: &FleetState, command: &NodeCommand, setback: Setback
             return Kind::AdvanceOperation(advance(operation, Change::Skip, &reason));
         }
         (Setback::Refused(reason), None) => (reason, false),
-        (Setback::CouldNotRun(reason), _) => (reason, fleet.has_operations()),
+        (Setback::CouldNotRun(reason), _) => (reason, fleet.supports(Feature::CouldNotRun)),
     };
     Kind::AcknowledgeCommand(AcknowledgeCommand {
         could_not_run,

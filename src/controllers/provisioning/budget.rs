@@ -19,8 +19,9 @@ pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<
 mod tests {
     use std::sync::Arc;
 
+    use navarch_fleet::HIGHEST_LEVEL;
     use navarch_proto::fleet::{
-        ApplyFleetSpec, Budget, FailInstance, FailureKind, ScalePool, SetLevel, proposal::Kind,
+        ApplyFleetSpec, Budget, FailInstance, FailureKind, ScalePool, proposal::Kind,
     };
 
     use crate::{
@@ -30,23 +31,17 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn exhausted_cost_budget_allows_only_replacement_launches() {
-        for is_old in [false, true] {
-            let world = TestFleet::new(vec![pool("a", 0, 10)]);
+        for first_level in [HIGHEST_LEVEL, 0] {
+            let world = TestFleet::at_level(first_level, spec(vec![pool("a", 0, 10)]));
             let scale = |target| {
                 let scale = ScalePool { pool: "a".to_owned(), target, ..ScalePool::default() };
                 world.accept(Kind::ScalePool(scale));
             };
-            let raise = || world.accept(Kind::SetLevel(SetLevel { level: 1 }));
-            if !is_old {
-                raise();
-            }
             scale(3);
             for id in ["i1", "i2", "i3"] {
                 world.running(id, "a");
             }
-            if is_old {
-                raise();
-            }
+            world.raise_level_to(HIGHEST_LEVEL);
             let budget = Budget { dollars_a_month: 10.0, at_percent: Vec::new(), hold: true };
             let mut thrifty = pool("a", 0, 10);
             thrifty.budget = Some(budget);

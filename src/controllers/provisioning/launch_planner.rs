@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use navarch_config::{market_of, price};
-use navarch_fleet::{FleetState, Instance, LogTime};
+use navarch_fleet::{Feature, FleetState, Instance, LogTime};
 use navarch_host::planted::{self, Bug};
 use navarch_proto::fleet::{PoolProvider, PoolSpec, RequestInstance};
 use navarch_provider::{
@@ -91,7 +91,7 @@ impl LaunchPlanner<'_> {
             within_target: !planted::is(Bug::CountOnlyRegistered),
             ..RequestInstance::default()
         };
-        if self.fleet.has_operations() {
+        if self.fleet.supports(Feature::Markets) {
             request.spec_revision = self.fleet.spec_revision();
             (request.market, request.reservation) = (terms.market, terms.reservation);
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{FleetState, Instance, InstanceState};
+use navarch_fleet::{Feature, FleetState, Instance, InstanceState};
 use navarch_proto::fleet::{FailInstance, FailureKind, RecordBoot, RecordPurchase, proposal::Kind};
 use navarch_provider::{Machine, MachineState, ProviderError};
 
@@ -37,8 +37,11 @@ pub(crate) fn record_launch(
         region: machine.region,
         zone: machine.zone,
         price_per_hour: known_price(machine.price_per_hour),
-        gpu_count: if fleet.level() > 0 { machine.gpu_count } else { 0 },
-        created_ms: machine.created_at_ms.filter(|_| fleet.level() > 0).unwrap_or_default(),
+        gpu_count: if fleet.supports(Feature::GpuRecords) { machine.gpu_count } else { 0 },
+        created_ms: machine
+            .created_at_ms
+            .filter(|_| fleet.supports(Feature::Costs))
+            .unwrap_or_default(),
     });
     let next = match state {
         MachineState::Provisioning => None,
@@ -57,7 +60,7 @@ pub(crate) fn record_launch(
 /// the boot is not replicated and is kept only in the leader's memory.
 pub(super) fn record_boot(fleet: &FleetState, instance: &Instance) -> Option<Kind> {
     let instance_id = instance.id.to_string();
-    (fleet.level() >= 2).then_some(Kind::RecordBoot(RecordBoot { instance_id }))
+    (fleet.supports(Feature::MachineTimes)).then_some(Kind::RecordBoot(RecordBoot { instance_id }))
 }
 
 /// Returns another running or registering instance whose machine has the ID `id`, if any.
@@ -99,13 +102,18 @@ pub(crate) fn ended(
     };
     FailInstance {
         instance_id: instance.id.to_string(),
-        kind: if fleet.level() > 0 { FailureKind::Ended } else { FailureKind::Vanished }.into(),
+        kind: if fleet.supports(Feature::LaunchFailures) {
+            FailureKind::Ended
+        } else {
+            FailureKind::Vanished
+        }
+        .into(),
         reason: format!(
             "provider {provider} reports that machine {machine} was terminated: {text}"
         ),
         instance_revision: instance.revision.0,
         ended_ms: 0,
-        lacked_capacity: fleet.has_operations()
+        lacked_capacity: fleet.supports(Feature::Markets)
             && instance.state == InstanceState::PendingRegistration
             && matches!(reason, ProviderError::Capacity(_) | ProviderError::Quota(_)),
     }
@@ -118,7 +126,9 @@ pub(super) fn failure_kind(error: &ProviderError, level: u32) -> FailureKind {
         ProviderError::Capacity(_) => FailureKind::Capacity,
         ProviderError::Quota(_) => FailureKind::Quota,
         ProviderError::Invalid(_) => FailureKind::Invalid,
-        ProviderError::Unauthorized(_) | ProviderError::Unreachable(_) if level > 0 => {
+        ProviderError::Unauthorized(_) | ProviderError::Unreachable(_)
+            if Feature::LaunchFailures.is_in(level) =>
+        {
             FailureKind::Refused
         }
         ProviderError::Unauthorized(_) | ProviderError::Unreachable(_) => FailureKind::Invalid,

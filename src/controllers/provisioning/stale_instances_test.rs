@@ -1,3 +1,4 @@
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::fleet::{PoolProvider, PoolSpec, RecordBoot};
 use navarch_provider::{Machine, MachineState, labels};
 
@@ -13,8 +14,7 @@ fn controller(world: &TestFleet) -> StaleInstances {
 
 /// Returns a fleet at feature level `level` with the launched instance `i1`.
 fn launched(pool: PoolSpec, level: u32) -> TestFleet {
-    let world = TestFleet::new(vec![pool]);
-    world.raise_level_to(level);
+    let world = TestFleet::at_level(level, spec(vec![pool]));
     world.launched("i1", "a");
     world
 }
@@ -43,14 +43,14 @@ fn boots_for(minutes: u64) -> impl Fn(u64) -> Option<MachineState> {
 
 #[tokio::test(flavor = "current_thread")]
 async fn registration_timeout_starts_when_machine_is_running() {
-    for level in [0, 1, 2] {
+    for level in [0, 1, HIGHEST_LEVEL] {
         let world = launched(pool("a", 0, 5), level);
         world.running("i2", "a");
         world.order("i3", "a");
         let reason = "no agent registered within 600 s of cloud reporting the machine as running";
         assert_eq!(failure(&world, boots_for(22)).await, (32, reason.to_owned()), "level {level}");
         assert_eq!(world.events("instance-failed").len(), 1);
-        assert_eq!(world.events("instance-booted").len(), usize::from(level == 2));
+        assert_eq!(world.events("instance-booted").len(), usize::from(level == HIGHEST_LEVEL));
     }
 }
 
@@ -79,10 +79,10 @@ async fn machine_that_keeps_booting_fails_at_boot_timeout() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn one_spurious_not_found_response_does_not_fail_a_booting_machine() {
-    let world = launched(pool("a", 0, 5), 2);
+    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
     let state = |minute| boots_for(22)(minute).filter(|_| minute != 15);
     assert_eq!(failure(&world, state).await.0, 32);
-    let world = launched(pool("a", 0, 5), 2);
+    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
     let (minute, reason) =
         failure(&world, |minute| boots_for(22)(minute).filter(|_| minute < 15)).await;
     assert_eq!(minute, 25, "{reason}");
@@ -91,7 +91,6 @@ async fn one_spurious_not_found_response_does_not_fail_a_booting_machine() {
 #[tokio::test(flavor = "current_thread")]
 async fn machine_that_boots_instantly_but_never_registers_fails_exactly_at_registration_timeout() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
-    world.raise_level_to(2);
     world.order("i1", "a");
     world.cloud().script_launches([LaunchResponse::Launched(MachineState::Running)]);
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
@@ -104,7 +103,7 @@ async fn machine_that_boots_instantly_but_never_registers_fails_exactly_at_regis
 #[tokio::test(flavor = "current_thread")]
 async fn new_leader_keeps_registration_deadline_but_adds_grace_period() {
     for (failover_s, stale_s) in [(300, 600), (580, 610), (700, 730)] {
-        let mut world = launched(pool("a", 0, 5), 2);
+        let mut world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
         world.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
         world.advance(failover_s).await;
         world.new_session();
@@ -118,7 +117,6 @@ async fn new_leader_keeps_registration_deadline_but_adds_grace_period() {
 #[tokio::test(flavor = "current_thread")]
 async fn states_of_many_booting_machines_are_polled_with_one_list_call_to_the_provider() {
     let world = TestFleet::new(vec![pool("a", 40, 50)]);
-    world.raise_level_to(2);
     let listed = (0..40).map(|number| {
         world.launched(&format!("i{number}"), "a");
         let labels = [(labels::CLUSTER.to_owned(), "cluster-1".to_owned())].into();
@@ -136,7 +134,7 @@ async fn states_of_many_booting_machines_are_polled_with_one_list_call_to_the_pr
 async fn paused_pool_keeps_a_machine_whose_agent_has_not_registered() {
     use navarch_proto::fleet::{PausePool, RecordBoot};
 
-    let world = launched(pool("a", 0, 5), 2);
+    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
     world.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
     for paused in [true, false] {
         world.accept(Kind::PausePool(PausePool {

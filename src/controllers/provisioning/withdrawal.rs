@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
-use navarch_fleet::{FleetState, Instance, InstanceState, Pool};
+use navarch_fleet::{Feature, FleetState, Instance, InstanceState, Pool};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::observes;
 
@@ -13,8 +13,11 @@ pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
     let fail = |(request, reason): (&Arc<Instance>, &str)| {
         // At feature level 0, a withdrawn request is recorded as `LaunchTimeout`, because release
         // 0.1.0 does not know `Withdrawn`.
-        let kind =
-            if fleet.level() > 0 { FailureKind::Withdrawn } else { FailureKind::LaunchTimeout };
+        let kind = if fleet.supports(Feature::LaunchFailures) {
+            FailureKind::Withdrawn
+        } else {
+            FailureKind::LaunchTimeout
+        };
         Kind::FailInstance(FailInstance {
             instance_id: request.id.to_string(),
             kind: kind.into(),
@@ -105,11 +108,17 @@ mod tests {
     use navarch_proto::fleet::{PausePool, ScalePool};
 
     use super::*;
-    use crate::testing::{TestFleet, pool, words};
+    use crate::testing::{TestFleet, pool, spec, words};
 
+    #[rstest::rstest]
+    #[case(0, "LAUNCH_TIMEOUT")]
+    #[case(navarch_fleet::HIGHEST_LEVEL, "WITHDRAWN")]
     #[tokio::test(flavor = "current_thread")]
-    async fn only_unsent_surplus_launch_requests_are_withdrawn() {
-        let world = TestFleet::new(vec![pool("a", 1, 10)]);
+    async fn only_unsent_surplus_launch_requests_are_withdrawn(
+        #[case] level: u32,
+        #[case] kind: &str,
+    ) {
+        let world = TestFleet::at_level(level, spec(vec![pool("a", 1, 10)]));
         world.order("i0", "a");
         world.advance(1).await;
         for id in ["i1", "i2", "i3", "i4"] {
@@ -117,7 +126,7 @@ mod tests {
         }
         let sent = SentLaunches::default();
         assert!(sent.send(&world.instance("i4").id));
-        let fail = |id: &str| format!("fail {id} FAILURE_KIND_LAUNCH_TIMEOUT");
+        let fail = |id: &str| format!("fail {id} FAILURE_KIND_{kind}");
         let fleet = world.fleet();
         let withdrawn = words(&withdraw(&fleet, &sent));
         assert_eq!(

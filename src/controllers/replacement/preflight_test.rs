@@ -3,17 +3,15 @@
 use navarch_fleet::{InstanceState, SchedulingState};
 use navarch_proto::{
     api::CommandResult,
-    fleet::{AcknowledgeCommand, ApplyFleetSpec, BeginAdoption, CordonNode, EndAdoption, SetLevel},
+    fleet::{AcknowledgeCommand, ApplyFleetSpec, BeginAdoption, CordonNode, EndAdoption},
 };
 
 use super::*;
-use crate::testing::spec;
 
 /// Returns a fleet whose pool has a preflight check and one node that has just registered.
 async fn joined() -> TestFleet {
-    let world = TestFleet::new(vec![pool("a", 1, 2)]);
+    let world = TestFleet::at_level(1, spec(vec![pool("a", 1, 2)]));
     world.advance(1).await;
-    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let checked = PoolSpec { preflight: "check-gpus".to_owned(), ..pool("a", 1, 2) };
     let spec = Some(spec(vec![checked]));
     world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..ApplyFleetSpec::default() }));

@@ -3,7 +3,7 @@
 use navarch_fleet::{REPAIR_LABEL, Repair, RepairAction, RepairStep, SchedulingState};
 use navarch_proto::{
     api::{CommandResult, DecidingEvent, GpuInfo, NodeMetadata, RegisterNodeRequest},
-    fleet::{AcknowledgeCommand, CordonNode, FinishDrain, RecordVerdict, RegisterNode, SetLevel},
+    fleet::{AcknowledgeCommand, CordonNode, FinishDrain, RecordVerdict, RegisterNode},
     timestamp::from_unix_ms,
 };
 
@@ -41,7 +41,6 @@ fn register_boot(world: &TestFleet, node_id: &str, repairs: &str, boot_id: &str)
 async fn able(repairs: &str) -> TestFleet {
     let world = roomy(3);
     world.advance(1).await;
-    world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     register(&world, NODE, repairs);
     world
 }

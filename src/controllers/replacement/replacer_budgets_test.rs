@@ -120,8 +120,10 @@ async fn node_drained_by_operator_is_not_replaced_in_paused_pool() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn gpu_driver_failure_gets_grace_period_even_if_unhealthy_threshold_is_one_report() {
-    let world = TestFleet::new(vec![PoolSpec { unhealthy_after: 1, ..pool("a", 1, 2) }]);
+    let world =
+        TestFleet::at_level(1, spec(vec![PoolSpec { unhealthy_after: 1, ..pool("a", 1, 2) }]));
     world.running("a1", "a");
+    world.advance(1).await;
     world.accept(Kind::RecordVerdict(navarch_proto::fleet::RecordVerdict {
         node_id: "m-a1".to_owned(),
         verdict: UNHEALTHY.into(),

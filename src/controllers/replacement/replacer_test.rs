@@ -7,7 +7,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::testing::{TestFleet, pool, words};
+use crate::testing::{TestFleet, pool, spec, words};
 
 const HEALTHY: HealthStatus = HealthStatus::Healthy;
 const UNHEALTHY: HealthStatus = HealthStatus::Unhealthy;
@@ -77,7 +77,7 @@ fn roomy(count: u32) -> TestFleet {
 
 fn with_machines(pools: Vec<PoolSpec>, count: u32) -> TestFleet {
     let names: Vec<_> = pools.iter().map(|pool| pool.name.clone()).collect();
-    let world = TestFleet::new(pools);
+    let world = TestFleet::at_level(1, spec(pools));
     for name in names {
         for number in 1..=count {
             world.running(&format!("{name}{number}"), &name);
@@ -182,7 +182,7 @@ async fn clearing_unhealthy_status_prevents_node_replacement() {
 async fn standalone_nodes_and_nodes_in_pools_without_auto_replace_are_not_replaced() {
     let mut manual = pool("a", 1, 3);
     manual.auto_replace = false;
-    let world = TestFleet::new(vec![manual, pool("b", 0, 3)]);
+    let world = TestFleet::at_level(1, spec(vec![manual, pool("b", 0, 3)]));
     world.running("a1", "a");
     world.register("standalone", "z1", Some("b"));
     for node in ["m-a1", "standalone"] {

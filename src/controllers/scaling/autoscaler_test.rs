@@ -103,10 +103,12 @@ async fn paused_pool_is_neither_scaled_nor_repaired() {
     let occupancy = |world: &TestFleet| world.fleet().pool_counts("a").occupancy();
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
     world.reconcile(&mut Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)));
+    world.reconcile(&mut world.operations());
     assert_eq!(pass(&world), 0);
     assert_eq!(occupancy(&world), 3, "nothing may be launched");
     scale(&world, 1, 0);
     world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness)));
+    world.reconcile(&mut world.operations());
     assert_eq!(world.node("m-i2").administrative.to_string(), "active");
     world.accept(pause(false));
     scale(&world, 4, 0);
@@ -145,7 +147,7 @@ async fn open_circuit_breaker_blocks_scale_up_that_would_compensate_for_unhealth
 async fn nodes_still_marked_unhealthy_do_not_count_as_capacity() {
     let world = running(PoolSpec { auto_replace: false, ..scaled(3, 6) }, 3, 50.0);
     for status in [HealthStatus::Unhealthy, HealthStatus::Unhealthy, HealthStatus::Healthy] {
-        world.report("m-i1", status, HealthStatus::Unknown);
+        world.report("m-i1", HealthStatus::Healthy, status);
     }
     assert_eq!(planned(&world), ["target a 4"]);
 }

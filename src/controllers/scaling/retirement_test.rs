@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::fleet::{ApplyFleetSpec, FleetSpec, NotifierSpec, PausePool};
 use navarch_scaling::Autoscalers;
 use navarch_store::leader::Controller;
@@ -8,6 +9,7 @@ use super::*;
 use crate::{
     cleanup::terminator::Terminator,
     notify::drainer::Drainer,
+    operations::controller::Operations,
     provisioning::provisioner::Provisioner,
     replacement::replacer::Replacer,
     scaling::{autoscaler::Autoscaler, scale_down::ScaleDown},
@@ -16,8 +18,8 @@ use crate::{
 
 /// Returns a fleet in which pool `a` has two running instances and one booting, and pool `b` is
 /// empty.
-fn world() -> TestFleet {
-    let world = TestFleet::new(vec![pool("a", 3, 9), pool("b", 0, 9)]);
+fn world(level: u32) -> TestFleet {
+    let world = TestFleet::at_level(level, spec(vec![pool("a", 3, 9), pool("b", 0, 9)]));
     world.running("i1", "a");
     world.running("i2", "a");
     world.launched("i3", "a");
@@ -35,6 +37,7 @@ struct Loops {
     provisioner: Provisioner,
     scale_down: ScaleDown,
     replacer: Replacer,
+    operations: Operations,
     drainer: Drainer,
     terminator: Terminator,
     retirement: Retirement,
@@ -47,6 +50,7 @@ impl Loops {
             provisioner: Provisioner::new(Arc::clone(&world.providers)),
             scale_down: ScaleDown::new(Arc::clone(&world.liveness)),
             replacer: Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)),
+            operations: world.operations(),
             drainer: world.drainer(),
             terminator: Terminator::new(Arc::clone(&world.providers)),
             retirement: Retirement::default(),
@@ -54,11 +58,12 @@ impl Loops {
     }
 
     fn pass(&mut self, world: &TestFleet) {
-        let loops: [&mut dyn Controller; 7] = [
+        let loops: [&mut dyn Controller; 8] = [
             &mut self.autoscaler,
             &mut self.provisioner,
             &mut self.scale_down,
             &mut self.replacer,
+            &mut self.operations,
             &mut self.drainer,
             &mut self.terminator,
             &mut self.retirement,
@@ -70,9 +75,12 @@ impl Loops {
     }
 }
 
+#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn removed_pool_is_deleted_after_its_last_machine_terminates() {
-    let world = world();
+async fn removed_pool_is_deleted_after_its_last_machine_terminates(
+    #[values(1, HIGHEST_LEVEL)] level: u32,
+) {
+    let world = world(level);
     world.accept(without_a(true));
     assert_eq!(
         Retirement::default().plan(&world.fleet(), world.now_ms()),
@@ -92,9 +100,10 @@ async fn removed_pool_is_deleted_after_its_last_machine_terminates() {
     assert_eq!(world.events("instance-requested").len(), 3, "nothing new may be launched");
 }
 
+#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resumes_pool_removal() {
-    let mut world = world();
+async fn new_leader_resumes_pool_removal(#[values(1, HIGHEST_LEVEL)] level: u32) {
+    let mut world = world(level);
     let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     let mut spec = spec(vec![pool("b", 0, 9)]);
     spec.settings.get_or_insert_default().notifier = Some(webhook);
@@ -125,9 +134,10 @@ async fn new_leader_resumes_pool_removal() {
     assert_eq!(world.fleet().machines_at("cloud"), 0);
 }
 
+#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn pool_removal_can_be_paused_and_cancelled() {
-    let world = world();
+async fn pool_removal_can_be_paused_and_cancelled(#[values(1, HIGHEST_LEVEL)] level: u32) {
+    let world = world(level);
     world.accept(without_a(true));
     let pause = |paused| {
         let pool = "a".to_owned();
@@ -138,19 +148,24 @@ async fn pool_removal_can_be_paused_and_cancelled() {
     assert_eq!(world.reconcile(&mut scale_down).steps, 0, "paused");
     world.accept(pause(false));
     world.reconcile(&mut scale_down);
+    world.reconcile(&mut world.operations());
     let administrative = |id: &str| world.node(id).administrative.to_string();
     assert_eq!(["m-i1", "m-i2"].map(administrative), ["draining"; 2]);
     let whole = spec(vec![pool("a", 0, 9), pool("b", 0, 9)]);
     let spec = Some(whole);
     world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..ApplyFleetSpec::default() }));
     world.reconcile(&mut scale_down);
+    world.reconcile(&mut world.operations());
     assert_eq!(["m-i1", "m-i2"].map(administrative), ["active"; 2]);
     assert_eq!(world.fleet().pool("a").unwrap().target, 2);
 }
 
+#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn provider_removed_from_config_is_deleted_a_grace_period_after_its_last_machine_is_gone() {
-    let world = world();
+async fn provider_removed_from_config_is_deleted_a_grace_period_after_its_last_machine_is_gone(
+    #[values(1, HIGHEST_LEVEL)] level: u32,
+) {
+    let world = world(level);
     let mut spec = spec(Vec::new());
     spec.providers.retain(|provider| provider.name == "other");
     let spec = Some(spec);

@@ -1,10 +1,11 @@
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
     api::HealthStatus,
     fleet::{CordonNode, ScalePool},
 };
 
 use super::*;
-use crate::testing::{TestFleet, pool, words};
+use crate::testing::{TestFleet, pool, spec, words};
 
 fn planned(world: &TestFleet) -> Vec<String> {
     let controller = ScaleDown::new(Arc::clone(&world.liveness));
@@ -22,11 +23,16 @@ fn scale(world: &TestFleet, target: u32) {
 
 fn pass(world: &TestFleet) {
     world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness)));
+    world.reconcile(&mut world.operations());
 }
 
 /// Returns a fleet whose pool has a target of `count` and as many running instances.
 fn running(count: u32) -> TestFleet {
-    let world = TestFleet::new(vec![pool("a", 0, 9)]);
+    running_at(HIGHEST_LEVEL, count)
+}
+
+fn running_at(level: u32, count: u32) -> TestFleet {
+    let world = TestFleet::at_level(level, spec(vec![pool("a", 0, 9)]));
     scale(&world, count);
     for number in 1..=count {
         world.running(&format!("i{number}"), "a");
@@ -36,10 +42,10 @@ fn running(count: u32) -> TestFleet {
 }
 
 /// Like `running`, but with a webhook notifier, so that drains do not finish immediately.
-fn running_with_webhook(count: u32) -> TestFleet {
+fn running_with_webhook(level: u32, count: u32) -> TestFleet {
     use navarch_proto::fleet::{ApplyFleetSpec, NotifierSpec};
 
-    let world = running(count);
+    let world = running_at(level, count);
     let mut spec = (**world.fleet().spec().unwrap()).clone();
     let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     spec.settings.get_or_insert_default().notifier = Some(webhook);
@@ -56,6 +62,25 @@ fn cordon(world: &TestFleet, node_id: &str) {
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_drains_before_terminating_and_stops_at_target() {
     let world = running(4);
+    assert_eq!(planned(&world), [""; 0]);
+    scale(&world, 2);
+    assert_eq!(planned(&world), ["scale-down m-i1", "scale-down m-i2"]);
+    let states = || world.states("a").into_iter().map(|(_, state)| state).collect::<Vec<_>>();
+    for _ in 0..2 {
+        pass(&world);
+        assert_eq!(planned(&world), [""; 0], "while they drain");
+        assert_eq!(states(), ["running"; 4]);
+    }
+    world.reconcile(&mut world.drainer());
+    pass(&world);
+    assert_eq!(states(), ["terminating", "terminating", "running", "running"]);
+    assert_eq!(planned(&world), [""; 0]);
+    assert_eq!(world.fleet().pool_counts("a").size(), 2);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_drains_before_terminating_and_stops_at_target_below_level_2() {
+    let world = running_at(1, 4);
     assert_eq!(planned(&world), [""; 0]);
     scale(&world, 2);
     assert_eq!(planned(&world), ["drain m-i1", "drain m-i2"]);
@@ -79,8 +104,14 @@ async fn scale_down_removes_unregistered_unhealthy_and_cordoned_instances_before
     world.report("m-i2", HealthStatus::Unhealthy, HealthStatus::Unknown);
     // The removal order is: unregistered and unhealthy, then cordoned, then least utilized, then
     // oldest.
-    let order =
-        ["terminate i7", "drain m-i2", "drain m-i3", "drain m-i4", "drain m-i1", "drain m-i6"];
+    let order = [
+        "terminate i7",
+        "scale-down m-i2",
+        "scale-down m-i3",
+        "scale-down m-i4",
+        "scale-down m-i1",
+        "scale-down m-i6",
+    ];
     for (surplus, target) in (1..=6).zip((1..=6).rev()) {
         scale(&world, target);
         let mut seen = planned(&world);
@@ -107,7 +138,7 @@ async fn scale_down_does_not_drain_running_instances_to_make_room_for_pending_la
     scale(&world, 2);
     assert_eq!(
         planned(&world),
-        ["drain m-i1"],
+        ["scale-down m-i1"],
         "pending launch requests must not count as surplus"
     );
     scale(&world, 3);
@@ -116,9 +147,12 @@ async fn scale_down_does_not_drain_running_instances_to_make_room_for_pending_la
     assert_eq!(planned(&world), ["terminate i6"], "a launched instance without a node goes first");
 }
 
+#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes() {
-    let world = running_with_webhook(3);
+async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes(
+    #[values(1, HIGHEST_LEVEL)] level: u32,
+) {
+    let world = running_with_webhook(level, 3);
     scale(&world, 2);
     pass(&world);
     world.heartbeat("m-i2", 0.0);
@@ -127,7 +161,37 @@ async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes() 
 
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_drain_is_cancelled_when_target_rises() {
-    let world = running_with_webhook(4);
+    let world = running_with_webhook(HIGHEST_LEVEL, 4);
+    let administrative = |id: &str| world.node(id).administrative.to_string();
+    cordon(&world, "m-i4");
+    scale(&world, 2);
+    pass(&world);
+    assert_eq!(["m-i1", "m-i4"].map(administrative), ["draining"; 2]);
+    scale(&world, 4);
+    pass(&world);
+    assert_eq!(["m-i1", "m-i4"].map(administrative), ["active", "cordoned"]);
+    scale(&world, 2);
+    pass(&world);
+    world.advance(7 * 86_400).await;
+    world.reconcile(&mut world.drainer());
+    assert_eq!(["m-i1", "m-i4"].map(administrative), ["draining"; 2], "work may run for weeks");
+    for node_id in ["m-i1", "m-i4"].map(str::to_owned) {
+        let finish = navarch_proto::fleet::FinishDrain { node_id, ..Default::default() };
+        world.accept(Kind::FinishDrain(finish));
+    }
+    assert_eq!(["m-i1", "m-i4"].map(administrative), ["drained"; 2]);
+    // Raising the target also undoes a finished drain, but not one that an operator requested.
+    scale(&world, 4);
+    let node_id = "m-i2".to_owned();
+    world.accept(Kind::DrainNode(DrainNode { node_id, ..DrainNode::default() }));
+    pass(&world);
+    assert_eq!(["m-i1", "m-i2", "m-i4"].map(administrative), ["active", "draining", "cordoned"]);
+    assert_eq!(world.fleet().pool_counts("a").size(), 4);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_drain_is_cancelled_when_target_rises_below_level_2() {
+    let world = running_with_webhook(1, 4);
     cordon(&world, "m-i4");
     scale(&world, 2);
     pass(&world);
@@ -167,6 +231,32 @@ async fn scale_down_drain_is_cancelled_when_target_rises() {
 #[tokio::test(flavor = "current_thread")]
 async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status() {
     let world = running(3);
+    let cause = || world.node("m-i2").operation().map(|one| one.cause.to_string());
+    world.report("m-i2", HealthStatus::Healthy, HealthStatus::Unhealthy);
+    scale(&world, 2);
+    pass(&world);
+    assert_eq!(cause().as_deref(), Some("scale-down"));
+    world.reconcile(&mut world.drainer());
+    assert_eq!(world.node("m-i2").administrative.to_string(), "drained");
+    scale(&world, 3);
+    pass(&world);
+    assert_eq!(cause(), None);
+    let node = world.node("m-i2");
+    assert_eq!((node.administrative, node.health.latched), (SchedulingState::Cordoned, true));
+    // A node that is due for replacement is replaced instead.
+    world.report("m-i2", HealthStatus::Healthy, HealthStatus::Unhealthy);
+    scale(&world, 2);
+    pass(&world);
+    assert_eq!(cause().as_deref(), Some("scale-down"));
+    world.reconcile(&mut world.drainer());
+    scale(&world, 3);
+    pass(&world);
+    assert_eq!(cause().as_deref(), Some("fault"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status_below_level_2() {
+    let world = running_at(1, 3);
     for checks in [HealthStatus::Unhealthy, HealthStatus::Healthy] {
         world.report("m-i2", checks, HealthStatus::Unknown);
     }
@@ -195,7 +285,6 @@ async fn scale_down_after_a_restore_waits_for_silent_nodes_and_removes_them_firs
     use navarch_proto::fleet::{BeginAdoption, DeclareLost, EndAdoption};
 
     let world = running(3);
-    world.raise_level_to(1);
     world.advance(1).await;
     let (machine_tag, restored_ms) = ("cluster-1".to_owned(), world.now_ms());
     world.accept(Kind::BeginAdoption(BeginAdoption {
@@ -211,5 +300,5 @@ async fn scale_down_after_a_restore_waits_for_silent_nodes_and_removes_them_firs
     assert_eq!(planned(&world), [""; 0], "the machine of m-i3 may be gone");
     let (node_id, node_revision) = ("m-i3".to_owned(), world.node("m-i3").revision.0);
     world.accept(Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
-    assert_eq!(planned(&world), ["drain m-i3"]);
+    assert_eq!(planned(&world), ["scale-down m-i3"]);
 }

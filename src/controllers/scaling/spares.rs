@@ -50,7 +50,8 @@ impl Spares {
         }
         let mut nodes = machines.iter().filter_map(|one| fleet.node_of_instance(one.id.as_str()));
         let may_become_spare = fleet.may_become_spare(name);
-        let node_id = nodes.find(|node| may_become_spare(node))?.id.to_string();
+        let node_id =
+            nodes.find(|node| fleet.is_serving(node) && may_become_spare(node))?.id.to_string();
         Some(Kind::ReserveSpare(ReserveSpare { node_id }))
     }
 
@@ -108,6 +109,10 @@ impl Controller for Spares {
             EventKind::NodeLocated,
             EventKind::NodeFound,
             EventKind::NodeHealthChanged,
+            EventKind::NodeNotReady,
+            EventKind::NodeReady,
+            EventKind::NodeCordonedInScheduler,
+            EventKind::NodeUncordonedInScheduler,
             EventKind::NodeDraining,
             EventKind::NodeDrainRefused,
             EventKind::InstanceFailed,

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-use navarch_fleet::{EventKind, FleetState, scales_by_demand};
+use navarch_fleet::{EventKind, Feature, FleetState, scales_by_demand};
 use navarch_proto::fleet::{
     LearnedShapes, NotifierSpec, PoolDemand, PoolSpec, RecordPoolDemand, proposal::Kind,
 };
@@ -69,7 +69,9 @@ impl PoolMemories {
             pools.iter().map(|pool| current_instances(fleet, &pool.name)).collect();
         for (pool, current) in pools.iter().zip(&current) {
             let shapes = self.shapes.entry(pool.name.clone()).or_default();
-            if let Some(pool) = fleet.pool(&pool.name).filter(|_| fleet.has_operations()) {
+            if let Some(pool) =
+                fleet.pool(&pool.name).filter(|_| fleet.supports(Feature::PoolDemand))
+            {
                 *shapes = pool.shapes.as_deref().cloned().unwrap_or_default();
             }
             view.learn_shapes(fleet, current, shapes);
@@ -125,7 +127,7 @@ impl PoolMemories {
         polled: Result<&SchedulerView, &str>,
     ) -> Vec<Kind> {
         let record = |spec: &PoolSpec| {
-            let pool = fleet.pool(&spec.name).filter(|_| fleet.has_operations())?;
+            let pool = fleet.pool(&spec.name).filter(|_| fleet.supports(Feature::PoolDemand))?;
             let demand = match polled {
                 Ok(view) => view.demands.get(&spec.name)?.clone(),
                 Err(why) => PoolDemand { summary: why.to_owned(), ..PoolDemand::default() },

@@ -13,7 +13,6 @@ async fn finished_job_is_counted_once_despite_leader_changes() {
     let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..NotifierSpec::default() };
     whole.settings.get_or_insert_default().notifier = Some(notifier);
     let (mut world, slurm) = (TestFleet::with_spec(whole), Arc::new(ScriptedScheduler::default()));
-    world.raise_level_to(2);
     for (id, name) in [("i1", "n1"), ("i2", "n2")] {
         world.running(id, "a");
         slurm.join(name, id);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use navarch_breaker::MissingInstances;
-use navarch_fleet::InstanceState;
+use navarch_fleet::{HIGHEST_LEVEL, InstanceState};
 use navarch_proto::{
     api::{NodeMetadata, RegisterNodeRequest},
     fleet::{
@@ -35,15 +35,15 @@ struct Fixture {
 impl Fixture {
     /// Creates a fleet of ten machines that have joined Slurm as `n1` to `n10`.
     async fn new(pool: PoolSpec) -> Self {
-        Self::at_level(2, pool).await
+        Self::at_level(HIGHEST_LEVEL, pool).await
     }
 
     async fn at_level(level: u32, pool: PoolSpec) -> Self {
         let slurm =
             Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
         let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() };
-        let fleet = TestFleet::with_spec(spec(vec![PoolSpec { notifier: Some(notifier), ..pool }]));
-        fleet.raise_level_to(level);
+        let fleet =
+            TestFleet::at_level(level, spec(vec![PoolSpec { notifier: Some(notifier), ..pool }]));
         let mut world = Self { fleet, slurm: Arc::default(), controllers: Vec::new() };
         for number in 1..=10 {
             world.fleet.launched(&format!("i{number}"), "a");
@@ -123,7 +123,7 @@ async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_schedule
     // is replaced immediately.
     let repairs = [vec![], vec!["reset-gpu".to_owned()]];
     for (level, repair) in
-        [1, 2].into_iter().flat_map(|level| repairs.clone().map(|one| (level, one)))
+        [1, HIGHEST_LEVEL].into_iter().flat_map(|level| repairs.clone().map(|one| (level, one)))
     {
         let mut world = Fixture::at_level(level, PoolSpec { repair, ..pool("a", 10, 10) }).await;
         world.slurm.run("n1", &["job 17"]);

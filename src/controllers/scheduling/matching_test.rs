@@ -8,7 +8,6 @@ use super::scheduling_test::{Fixture, world};
 
 async fn joined(count: u32) -> Fixture {
     let mut world = world(count, 0);
-    world.fleet.raise_level_to(2);
     world.poll().await;
     world
 }

@@ -1,4 +1,4 @@
-use navarch_fleet::{Drain, FleetState, LogTime, Node, SchedulingState};
+use navarch_fleet::{Drain, Feature, FleetState, LogTime, Node, SchedulingState};
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
 use navarch_scheduler::{Eviction, SchedulerNode};
 
@@ -57,7 +57,9 @@ pub(super) fn plan(
         cordoned_by_us: ours && is_out,
         cordoned_by_others: manual.or(others).unwrap_or_default().to_owned(),
         waits_for,
-        is_automatic: fleet.level() >= 2 && seen.is_cordoned_automatically && manual.is_none(),
+        is_automatic: fleet.supports(Feature::SchedulerReadiness)
+            && seen.is_cordoned_automatically
+            && manual.is_none(),
         not_ready: None,
     };
     let was_cordoned = !seen.was_never_cordoned

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::{StreamExt as _, stream};
-use navarch_fleet::{FleetState, Node, SchedulerStatus, SchedulingState};
+use navarch_fleet::{Feature, FleetState, Node, SchedulerStatus, SchedulingState};
 use navarch_host::Instant;
 use navarch_proto::fleet::{
     NotifierSpec, RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
@@ -20,7 +20,7 @@ use super::{
     health_conditions::HealthConditions,
     matching,
     node_steps::{Call, NodePlan, plan},
-    readiness::Observed,
+    readiness::{Joined, Observed},
     schedulers::{SchedulerView, Schedulers},
 };
 use crate::notify::{
@@ -52,6 +52,7 @@ pub(super) struct Memory {
     pub(super) event_index: u64,
     pub(super) poll_interval: Duration,
     not_ready: Observed,
+    joined: Joined,
     pools: PoolMemories,
 }
 
@@ -121,6 +122,8 @@ impl Pass {
         let mut view = SchedulerView { at_ms, ..view };
         view.note_unresponsive(fleet, &self.memory.unresponsive_since_ms);
         self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
+        view.note_joined(fleet, &self.memory.joined);
+        self.memory.joined.clone_from(&view.joined);
         view.assess_readiness(fleet, &self.spec, &mut self.memory.not_ready);
         view.demands =
             self.memory.pools.assess(fleet, &self.spec, &view, scheduler.placement_time());
@@ -177,6 +180,7 @@ impl Pass {
         for record in &mut node_records {
             record.not_ready = view.not_ready.get(&record.node_id).cloned();
         }
+        steps.extend(joins(fleet, &view.joined));
         steps.extend(records(fleet, node_records));
         let _ = self.leader.apply_steps(steps, report).await;
         self.forget(view, scheduler, report).await;
@@ -299,6 +303,19 @@ fn records(fleet: &FleetState, node_records: Vec<SchedulerNodeRecord>) -> Vec<Ki
     let news: Vec<SchedulerNodeRecord> = node_records.into_iter().filter(is_news).collect();
     let entries = news.chunks(RECORDS);
     entries
-        .map(|nodes| Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: nodes.to_vec() }))
+        .map(|nodes| {
+            Kind::RecordSchedulerNodes(RecordSchedulerNodes {
+                nodes: nodes.to_vec(),
+                joined: Vec::new(),
+            })
+        })
         .collect()
+}
+
+/// Returns proposals that record which nodes have joined the scheduler, in batches of up to
+/// `RECORDS`. Until the group's feature level can store that, only the leader remembers it.
+fn joins(fleet: &FleetState, joined: &Joined) -> Vec<Kind> {
+    let ids: Vec<_> = joined.iter().filter(|_| fleet.supports(Feature::Serving)).cloned().collect();
+    let record = |ids: &[String]| RecordSchedulerNodes { nodes: Vec::new(), joined: ids.to_vec() };
+    ids.chunks(RECORDS).map(record).map(Kind::RecordSchedulerNodes).collect()
 }

@@ -1,8 +1,9 @@
-//! Decides whether a node that its scheduler cannot use counts as a failed launch or as faulty.
+//! Finds the nodes that their scheduler cannot use, and decides whether each counts as a failed
+//! launch or as faulty.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_fleet::{Cause, ConditionSource, FleetState, Node};
+use navarch_fleet::{Cause, ConditionSource, Feature, FleetState, Node, Step};
 use navarch_proto::fleet::{NotReady, NotifierSpec, not_ready::Verdict};
 use navarch_scheduler::SchedulerNode;
 
@@ -16,7 +17,52 @@ const OBSERVED_MS: u64 = 300_000;
 /// The time since which the leader has continuously seen each node as not ready, by node ID.
 pub(super) type Observed = BTreeMap<String, u64>;
 
+/// The IDs of the nodes that have joined the scheduler, unless the fleet state records that.
+pub(super) type Joined = BTreeSet<String>;
+
 impl SchedulerView {
+    /// Updates `self.joined` with the nodes that the scheduler can use, and their replacements.
+    pub(super) fn note_joined(&mut self, fleet: &FleetState, earlier: &Joined) {
+        let is_usable = |node: &Node| self.problem(fleet, node).is_none();
+        let listed = self.indexes.keys().filter_map(|id| fleet.node(id));
+        let known = earlier.iter().filter_map(|id| fleet.node(id));
+        let new = listed.filter(|node| !node.has_joined_scheduler() && is_usable(node));
+        let unrecorded = known.filter(|node| !node.has_joined_scheduler()).chain(new);
+        let mut joined: Joined = unrecorded.map(|node| node.id.to_string()).collect();
+        // The state machine passes a recorded join on to a replacement by itself.
+        if !joined.is_empty() {
+            let replaced = fleet.instances().filter_map(|new| {
+                Some((&new.id, &fleet.node_of_instance(new.replaces.as_ref()?.as_str())?.id))
+            });
+            let heirs: Vec<_> = replaced
+                .chain(fleet.rollout_successors())
+                .filter(|(_, old)| joined.contains(old.as_str()))
+                .filter_map(|(new, _)| fleet.node_of_instance(new.as_str()))
+                .filter(|node| !node.has_joined_scheduler())
+                .collect();
+            joined.extend(heirs.into_iter().map(|node| node.id.to_string()));
+        }
+        self.joined = joined;
+    }
+
+    /// Returns whether the scheduler is expected to use the node.
+    fn expects(&self, fleet: &FleetState, node: &Node) -> bool {
+        let is_running = match fleet.instance_of(node) {
+            Some(instance) => instance.is_live(),
+            None => !node.is_gone(),
+        };
+        let belongs = fleet.join_timeout_ms(node).is_some()
+            || node.has_joined_scheduler()
+            || node.unusable().is_some()
+            || self.joined.contains(node.id.as_str());
+        is_running && belongs && fleet.supports(Feature::SchedulerReadiness)
+    }
+
+    /// Returns whether the fleet state has every node that this poll found to be not ready.
+    pub(crate) fn is_recorded(&self, fleet: &FleetState) -> bool {
+        self.not_ready.keys().filter_map(|id| fleet.node(id)).all(|node| node.unusable().is_some())
+    }
+
     /// Records which nodes the scheduler `spec` cannot use, why, and since when.
     pub(super) fn assess_readiness(
         &mut self,
@@ -28,11 +74,16 @@ impl SchedulerView {
         let nodes =
             fleet.nodes().filter(|node| fleet.notifier_of(node.pool.as_ref()) == Some(spec));
         for node in nodes {
-            let is_running = fleet.instance_of(node).is_some_and(|instance| instance.is_live());
-            let Some(timeout_ms) = fleet.join_timeout_ms(node).filter(|_| is_running) else {
+            if !self.expects(fleet, node) {
                 continue;
-            };
-            let (id, known) = (node.id.as_str(), fleet.not_ready(node));
+            }
+            let (id, known) = (node.id.as_str(), node.unusable());
+            // This poll began before the node registered or its machine was changed.
+            if let Some(known) = known.filter(|known| known.since_ms > self.at_ms) {
+                self.not_ready.insert(id.to_owned(), known.clone());
+                continue;
+            }
+            let timeout_ms = fleet.scheduler_wait_ms(node);
             let Some(reason) = self.problem(fleet, node) else { continue };
             let is_busy = self.node(id).is_some_and(|seen| !seen.work.is_empty());
             let mut not_ready = NotReady {
@@ -92,6 +143,14 @@ impl SchedulerView {
         not_ready: &NotReady,
         is_due: bool,
     ) -> Verdict {
+        if fleet.join_timeout_ms(node).is_none() {
+            // Such a node is never repaired or terminated for this. A verdict only ends the wait
+            // of a rollout.
+            let is_verified = node.operation().is_some_and(|operation| {
+                operation.cause == Cause::Planned && operation.step() == Some(Step::Verify)
+            });
+            return if is_due && is_verified { Verdict::Fault } else { Verdict::Unspecified };
+        }
         let ready_at =
             fleet.instance_of(node).filter(|one| !one.adopted).and_then(|one| one.ready_at);
         let new_until_ms =
@@ -128,14 +187,16 @@ impl SchedulerView {
 }
 
 /// Returns whether the node is expected to be not ready, because it is lost, in maintenance, or in
-/// an operation that is unrelated to its readiness.
+/// an operation that is unrelated to its readiness and has not reached its verification.
 fn is_outage_expected(node: &Node) -> bool {
     let is_own = |cause| match cause {
         Cause::NotJoined | Cause::ScaleDown => true,
         Cause::Fault => node.faults().any(|one| one.source == ConditionSource::Scheduler),
         _ => false,
     };
+    // An operator's repair, and its verification, also run during maintenance.
+    let is_verified = node.operation().is_some_and(|one| one.step() == Some(Step::Verify));
     node.is_lost()
-        || node.maintenance_since().is_some()
-        || node.operation().is_some_and(|operation| !is_own(operation.cause))
+        || (node.maintenance_since().is_some() && !is_verified)
+        || node.operation().is_some_and(|one| !is_own(one.cause) && !is_verified)
 }

@@ -43,7 +43,6 @@ impl Fixture {
             Some(NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() });
         settings.registration_timeout_ms = TIMEOUT * 500;
         let fleet = TestFleet::with_spec(whole);
-        fleet.raise_level_to(2);
         fleet.accept(Kind::ScalePool(ScalePool {
             pool: "a".to_owned(),
             target: 1,

@@ -43,7 +43,7 @@ pub(crate) struct SchedulerView {
     pub(super) name: &'static str,
     pub(super) snapshot: Snapshot,
     /// When the poll started, in milliseconds on the replicated clock.
-    pub(super) at_ms: u64,
+    pub(crate) at_ms: u64,
     /// The lost nodes that also do not respond to the scheduler, with the time this leader first
     /// observed that.
     pub(super) unresponsive_since_ms: BTreeMap<String, u64>,
@@ -59,6 +59,8 @@ pub(crate) struct SchedulerView {
     pub(super) knows_no_node: bool,
     /// The nodes that the scheduler cannot use, by node ID.
     pub(super) not_ready: BTreeMap<String, NotReady>,
+    /// The nodes that have joined the scheduler, unless the fleet state records that.
+    pub(super) joined: BTreeSet<String>,
     /// The job demand of each pool that autoscales on scheduler demand, by pool name.
     pub(crate) demands: BTreeMap<String, PoolDemand>,
 }

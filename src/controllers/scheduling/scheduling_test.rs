@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
 use navarch_proto::fleet::{
     Autoscaling, CordonNode, Demand, DrainNode, NotifierSpec, RecordTermination, RegisterNode,
@@ -13,6 +14,7 @@ use navarch_store::leader::Report;
 
 use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
+    operations::controller::Operations,
     scaling::{autoscaler::Autoscaler, scale_down::ScaleDown},
     testing::{TestFleet, pool, scheduler::ScriptedScheduler, spec},
 };
@@ -22,12 +24,17 @@ pub(super) struct Fixture {
     pub(super) slurm: Arc<ScriptedScheduler>,
     nodes: SchedulerNodes,
     scale_down: ScaleDown,
+    operations: Operations,
     autoscaler: Autoscaler,
 }
 
 /// Returns a fixture whose pool has `count` running machines that have joined Slurm as `n1`, `n2`,
 /// ...
 pub(super) fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
+    world_at(HIGHEST_LEVEL, count, drain_deadline_ms)
+}
+
+fn world_at(level: u32, count: u32, drain_deadline_ms: u64) -> Fixture {
     let mut pool = pool("a", 0, 9);
     pool.cooldown_ms = 0;
     pool.autoscaling = Some(Autoscaling { strategy: Some(Strategy::Demand(Demand::default())) });
@@ -37,7 +44,7 @@ pub(super) fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
     let notifier =
         NotifierSpec { r#type: "slurm".to_owned(), slurm: Some(slurm), ..NotifierSpec::default() };
     whole.settings.get_or_insert_default().notifier = Some(notifier);
-    let fleet = TestFleet::with_spec(whole);
+    let fleet = TestFleet::at_level(level, whole);
     let slurm = Arc::new(ScriptedScheduler::default());
     let schedulers = Schedulers::default();
     for number in 1..=count {
@@ -47,6 +54,7 @@ pub(super) fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
     let world = Fixture {
         nodes: SchedulerNodes::new(Arc::new(slurm.notifiers()), schedulers.clone()),
         scale_down: ScaleDown::new(Arc::clone(&fleet.liveness)).with_schedulers(schedulers.clone()),
+        operations: Operations { schedulers: schedulers.clone(), ..fleet.operations() },
         autoscaler: Autoscaler::new(Arc::clone(&fleet.metrics), Autoscalers::default())
             .with_schedulers(schedulers),
         fleet,
@@ -70,6 +78,7 @@ impl Fixture {
 
     pub(super) fn scale_down(&mut self) {
         self.fleet.reconcile(&mut self.scale_down);
+        self.fleet.reconcile(&mut self.operations);
     }
 
     pub(super) fn state(&self, node_id: &str) -> String {
@@ -199,9 +208,8 @@ async fn cordoned_node_that_registers_with_the_scheduler_again_is_cordoned_there
 
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_keeps_nodes_that_the_scheduler_protects_and_reports_why() {
-    for level in [1, 2] {
-        let mut world = world(2, 0);
-        world.fleet.raise_level_to(level);
+    for level in [1, HIGHEST_LEVEL] {
+        let mut world = world_at(level, 2, 0);
         let protect = |world: &Fixture, name: &str, why: Option<&str>| {
             world.slurm.change(name, |node| node.protection = why.map(str::to_owned));
         };
@@ -245,9 +253,12 @@ async fn idle_node_protected_from_scale_down_counts_as_capacity_for_queued_jobs(
     assert!(pool.reason.contains("1 idle but protected from scale-down"), "{}", pool.reason);
 }
 
+#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_prefers_idle_nodes_and_waits_for_scheduler_data() {
-    let mut world = world(3, 0);
+async fn scale_down_prefers_idle_nodes_and_waits_for_scheduler_data(
+    #[values(1, HIGHEST_LEVEL)] level: u32,
+) {
+    let mut world = world_at(level, 3, 0);
     world.slurm.run("n1", &["job 1"]);
     world.slurm.run("n2", &["job 2"]);
     world.scale(2);
@@ -282,9 +293,12 @@ async fn scale_down_removes_an_empty_node_before_one_that_runs_service_pods() {
     }
 }
 
+#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_switches_from_busy_draining_node_to_idle_one() {
-    let mut world = world(2, 0);
+async fn scale_down_switches_from_busy_draining_node_to_idle_one(
+    #[values(1, HIGHEST_LEVEL)] level: u32,
+) {
+    let mut world = world_at(level, 2, 0);
     world.slurm.run("n1", &["job 1"]);
     world.slurm.run("n2", &["job 2"]);
     world.scale(1);

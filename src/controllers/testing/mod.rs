@@ -9,7 +9,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use navarch_fleet::{FleetState, Instance, Node, NodeNumber};
+use navarch_breaker::MissingInstances;
+use navarch_fleet::{FleetState, HIGHEST_LEVEL, Instance, Node, NodeNumber};
 use navarch_host::SharedRng;
 use navarch_proto::{
     api::{GpuMetrics, HealthStatus, NodeMetadata, NodeMetrics, RegisterNodeRequest},
@@ -24,13 +25,15 @@ use navarch_store::{
     Author, FleetStore,
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
-    testing::{TestGroup, propose},
+    testing::{TestGroup, propose, raise_level_to},
 };
 
 pub(crate) use crate::testing::cloud::{Call, LaunchResponse, ScriptedCloud, machine};
 use crate::{
     Notifiers, Providers,
     notify::{drainer::Drainer, keyed_calls::BusyKeys},
+    operations::controller::Operations,
+    scheduling::schedulers::Schedulers,
     testing::workloads::ScriptedWorkloads,
 };
 
@@ -94,8 +97,14 @@ impl TestFleet {
         Self::with_spec(spec(pools))
     }
 
+    /// Creates a fleet at the highest feature level, as new groups have.
     pub(crate) fn with_spec(spec: FleetSpec) -> Self {
-        let group = TestGroup::new();
+        Self::at_level(HIGHEST_LEVEL, spec)
+    }
+
+    /// Creates a fleet at an earlier feature level, for a test of that level's rules.
+    pub(crate) fn at_level(level: u32, spec: FleetSpec) -> Self {
+        let group = TestGroup::at_level(level);
         let (store, session) = group.leading(1);
         let liveness = Arc::<Liveness>::default();
         liveness.open_session(store.log_time_ms());
@@ -125,18 +134,14 @@ impl TestFleet {
             store,
             session,
         };
-        let apply =
-            Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() });
-        world.raise_level_to(navarch_fleet::required_level(&apply));
-        world.accept(apply);
+        let apply = ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() };
+        world.accept(Kind::ApplyFleetSpec(apply));
         world
     }
 
     /// Raises the feature level, one step at a time, until it is at least `level`.
     pub(crate) fn raise_level_to(&self, level: u32) {
-        for level in self.store.view().fleet.level() + 1..=level {
-            self.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));
-        }
+        raise_level_to(&self.store, level);
     }
 
     /// Simulates a leader change by opening a new session on the same replica.
@@ -147,6 +152,16 @@ impl TestFleet {
 
     pub(crate) fn drainer(&self) -> Drainer {
         Drainer::new(Arc::clone(&self.notifiers), BusyKeys::default())
+    }
+
+    /// Returns the controller that advances operations. It does nothing below feature level 2.
+    pub(crate) fn operations(&self) -> Operations {
+        Operations {
+            providers: Arc::clone(&self.providers),
+            liveness: Arc::clone(&self.liveness),
+            missing_instances: MissingInstances::default(),
+            schedulers: Schedulers::default(),
+        }
     }
 
     pub(crate) fn cloud(&self) -> &ScriptedCloud {
@@ -301,6 +316,7 @@ pub(crate) fn words(steps: &[Kind]) -> Vec<String> {
 fn word(step: &Kind) -> String {
     match step {
         Kind::DrainNode(step) => format!("drain {}", step.node_id),
+        Kind::CreateOperation(step) => format!("{} {}", step.cause, step.node_id),
         Kind::RefuseDrain(step) => format!("refuse-drain {}", step.node_id),
         Kind::FinishDrain(step) => format!("finish-drain {}", step.node_id),
         Kind::UncordonNode(step) => format!("uncordon {}", step.node_id),

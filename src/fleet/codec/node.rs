@@ -20,13 +20,17 @@ use crate::{
 /// Snapshot strings need no limit, because they were truncated when first stored.
 const ANY_LENGTH: usize = usize::MAX;
 
-pub(super) fn to_record(node: &Node) -> NodeRecord {
-    let (administrative, drain) = match node.administrative {
+fn to_administrative(state: SchedulingState) -> (fleet::Administrative, Drain) {
+    match state {
         SchedulingState::Active => (fleet::Administrative::Active, Drain::default()),
         SchedulingState::Cordoned => (fleet::Administrative::Cordoned, Drain::default()),
         SchedulingState::Draining(drain) => (fleet::Administrative::Draining, drain),
         SchedulingState::Terminated => (fleet::Administrative::Terminated, Drain::default()),
-    };
+    }
+}
+
+pub(super) fn to_record(node: &Node) -> NodeRecord {
+    let (administrative, drain) = to_administrative(node.administrative);
     let loss = match &node.liveness {
         Liveness::Lost(loss) => Some(loss),
         Liveness::Beating => None,
@@ -57,6 +61,7 @@ pub(super) fn to_record(node: &Node) -> NodeRecord {
         awaits_preflight: node.awaits_preflight,
         machine_facts: node.machine_facts.to_string(),
         spare_before_drain: node.spare_before_drain,
+        joined_scheduler: node.joined_scheduler,
         spare_since_ms: ms_or_zero(node.spare_since),
         scheduler: node.scheduler.as_deref().map(to_scheduler),
         drained: drain.drained,
@@ -116,6 +121,7 @@ pub(super) fn from_record(
         awaits_preflight: record.awaits_preflight,
         machine_facts: texts.share(&record.machine_facts),
         spare_before_drain: record.spare_before_drain,
+        joined_scheduler: record.joined_scheduler,
         spare_since: LogTime::optional(record.spare_since_ms),
         scheduler: record.scheduler.as_ref().and_then(SchedulerStatus::of_record),
         health: Health {

@@ -18,6 +18,7 @@ use super::{
     token,
 };
 use crate::{
+    feature::Feature,
     idempotency_table::{RequestId, StoredOutcome},
     ids::SessionId,
     level::{HIGHEST_LEVEL, LOWEST_LEVEL},
@@ -259,7 +260,7 @@ impl FleetState {
             )));
         }
         let event = self.journal.append(event);
-        if self.level > 0 {
+        if self.supports(Feature::AuditLog) {
             self.audit.add(&event);
         }
         Ok(())

@@ -48,7 +48,7 @@ pub(crate) use transition::Transition;
 use crate::{model::Node, time::LogTime};
 
 /// The first feature level that tracks node problems as conditions and repairs as operations.
-pub const LIFECYCLE_LEVEL: u32 = 2;
+pub const LIFECYCLE_LEVEL: u32 = crate::Feature::Operations.level();
 
 /// A node's reported problems, its cordons, and the operation (such as a repair) running on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -108,8 +108,7 @@ impl Node {
     pub(crate) fn is_tracked(&self) -> bool {
         let Lifecycle { conditions, hold, operation, .. } = self.lifecycle();
         let has_condition = conditions.iter().any(|one| one.class != ConditionClass::Advisory);
-        let is_held = hold.is_some()
-            || self.scheduler.as_ref().is_some_and(|one| !one.cordoned_by_others.is_empty());
+        let is_held = hold.is_some() || self.is_cordoned_by_others();
         operation.is_some() || (!self.is_gone() && (has_condition || is_held || self.is_lost()))
     }
 }

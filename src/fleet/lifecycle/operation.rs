@@ -217,7 +217,8 @@ impl Operation {
     }
 
     /// Returns whether `step` has succeeded.
-    pub(crate) fn has_done(&self, step: Step) -> bool {
+    #[doc(hidden)]
+    pub fn has_done(&self, step: Step) -> bool {
         self.done.iter().any(|one| one.step == step && one.result == StepResult::Succeeded)
     }
 

@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
-use super::{Cause, Condition, LIFECYCLE_LEVEL, Operation, OperationId, OperationState, Step};
+use super::{Cause, Condition, Operation, OperationId, OperationState, Step};
 use crate::{
+    feature::Feature,
     model::{Instance, InstanceState, Node},
     state::FleetState,
     time::LogTime,
@@ -10,7 +11,7 @@ use crate::{
 impl FleetState {
     /// Returns whether the replica group is at feature level 2 or higher, which adds operations.
     pub fn has_operations(&self) -> bool {
-        self.level >= LIFECYCLE_LEVEL
+        self.supports(Feature::Operations)
     }
 
     /// Returns the nodes that are lost or have an operation, an operator's cordon, a fault or an

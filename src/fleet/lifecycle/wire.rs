@@ -59,8 +59,8 @@ impl FleetState {
             ..NodeCondition::default()
         };
         let mut all: Vec<_> = node.conditions().iter().map(|one| one.to_info(now)).collect();
-        match self.not_ready(node) {
-            Some(one) if one.verdict() == Verdict::Fault => {}
+        match node.unusable() {
+            Some(one) if one.verdict() == Verdict::Fault && self.not_ready(node).is_some() => {}
             Some(one) => all.push(NodeCondition {
                 rule: SCHEDULER_RULE.to_owned(),
                 first_seen: Some(LogTime::from_ms(one.since_ms).to_timestamp()),
@@ -185,7 +185,10 @@ impl FleetState {
             }
             (Step::LaunchReplacement, _) => {
                 let id = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());
-                &format!("waiting for instance {} to accept work", id.map_or("", |id| id.as_str()))
+                let id = id.map_or("", |id| id.as_str());
+                let why = self.node_of_instance(id).and_then(|new| new.unusable());
+                let why = why.map(|one| format!(": {}", one.reason)).unwrap_or_default();
+                &format!("waiting for instance {id} to accept work{why}")
             }
             (Step::Drain, _) => "waiting for the node's work to end",
             (Step::AwaitIdle, _) => {
@@ -202,6 +205,9 @@ impl FleetState {
             (Step::Restart, _) => "waiting for the provider to restart the machine",
             (Step::RepairHost, _) => "waiting for the provider to repair the host",
             (Step::AwaitCloud, _) => "waiting for the cloud's announced interruption to end",
+            (Step::Verify, _) if let Some(one) = node.unusable() => {
+                &format!("waiting until the scheduler can use the node: {}", one.reason)
+            }
             (Step::Verify, _) => "waiting for a health report",
             (Step::Terminate, _) => "waiting for the provider to confirm the termination",
         };

@@ -9,6 +9,7 @@ use super::{
     Health, Liveness, RecentRequestIds, SchedulerStatus, SchedulingState, Zone, inventory,
 };
 use crate::{
+    feature::Feature,
     ids::{InstanceId, NodeId, NodeNumber, PoolName, Revision},
     lifecycle::Lifecycle,
     limits::MAX_REASON_BYTES,
@@ -86,6 +87,8 @@ pub struct Node {
     pub(crate) spare_before_drain: bool,
     /// The node's status in its scheduler, or `None` if all fields have default values.
     pub scheduler: Option<Arc<SchedulerStatus>>,
+    /// Whether the node's scheduler could ever use it, or the node that it replaces.
+    pub(crate) joined_scheduler: bool,
     /// The node's health according to its reports.
     pub health: Health,
     /// Whether the node is sending heartbeats.
@@ -128,7 +131,7 @@ impl Node {
 
     /// Assigns the node to a pool and, from level 1 on, records the time of the change.
     pub(crate) fn enter_pool(&mut self, pool: Option<PoolName>, level: u32, now: LogTime) {
-        if self.pool != pool && level > 0 {
+        if self.pool != pool && Feature::AuditLog.is_in(level) {
             self.pool_since = now;
         }
         self.pool = pool;

@@ -5,6 +5,7 @@ use navarch_proto::fleet::{Accepted, AdoptMachine, RecordPurchase, ScalePool};
 use super::{adoption_check, matching, record_purchase, relaunches, scale_pool, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::{InstanceId, ProviderRef},
     limits::MAX_REASON_BYTES,
     model::{Cooldown, Instance, InstanceState, Pool},
@@ -144,9 +145,9 @@ fn checked(
         status_message: stored(reason, MAX_REASON_BYTES),
         price_per_hour: proposal.price_per_hour,
         rented_at: LogTime::optional(proposal.created_ms)
-            .filter(|_| state.level() > 0)
+            .filter(|_| state.supports(Feature::Costs))
             .map(|at| at.min(context.now)),
-        adopted: state.level() >= 2,
+        adopted: state.supports(Feature::Adoption),
         ..Instance::begin(id.clone(), pool.name.clone(), place, begun, context.now)
     })
 }

@@ -5,6 +5,7 @@ use navarch_proto::fleet::{AdoptMachine, Rejection};
 
 use super::{quarantined_gpus, set_pool_target::check_target, shared};
 use crate::{
+    feature::Feature,
     model::{Pool, SchedulingState},
     outcome::Refusal,
     state::FleetState,
@@ -25,7 +26,7 @@ impl FleetState {
 
 /// Validates an operator's adoption of a machine, and returns the pool's new target size.
 pub(super) fn target(state: &FleetState, proposal: &AdoptMachine) -> Result<u32, Refusal> {
-    if state.level() < 2 && state.adoption.is_none() {
+    if !state.supports(Feature::Adoption) && state.adoption.is_none() {
         return Err(Refusal::precondition(format!(
             "adoption needs feature level 2, and the group is at level {}; upgrade every replica, then run \
              `navarch replica level --raise`",

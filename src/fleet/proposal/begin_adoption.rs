@@ -2,6 +2,7 @@ use navarch_proto::fleet::{Accepted, BeginAdoption};
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::check_text,
     model::Adoption,
     outcome::Refusal,
@@ -35,7 +36,7 @@ pub(super) fn apply(
         .change("machine_tag", "", &state.machine_tag);
     context.emit(event);
     state.adoption = Some(adoption);
-    if state.level() > 0 {
+    if state.supports(Feature::StandDown) {
         state.restored_ms = proposal.restored_ms;
         state.superseded_ms = 0;
     }

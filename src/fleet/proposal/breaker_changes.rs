@@ -4,7 +4,7 @@ use navarch_proto::fleet;
 
 use crate::{
     event::Subject,
-    lifecycle::LIFECYCLE_LEVEL,
+    feature::Feature,
     limits::MAX_BREAKER_NAME_BYTES,
     model::{Breaker, BreakerKey, BreakerScope, Instance, Node},
     outcome::Refusal,
@@ -19,7 +19,7 @@ pub(super) fn key(scope: i32, name: &str, level: u32) -> Result<BreakerKey, Refu
         Ok(fleet::BreakerScope::Fleet) => BreakerScope::Fleet,
         Ok(fleet::BreakerScope::Pool) => BreakerScope::Pool,
         Ok(fleet::BreakerScope::Zone) => BreakerScope::Zone,
-        Ok(fleet::BreakerScope::Domain) if level >= LIFECYCLE_LEVEL => BreakerScope::Domain,
+        Ok(fleet::BreakerScope::Domain) if Feature::Topology.is_in(level) => BreakerScope::Domain,
         Ok(fleet::BreakerScope::Unspecified | fleet::BreakerScope::Domain) | Err(_) => {
             return Err(Refusal::invalid(wording!(level, invalid_breaker_scope(scope))));
         }

@@ -3,6 +3,7 @@
 use super::{gpu_records, lifecycle::results::CommandEnd, shared::command_event};
 use crate::{
     event::{Context, EventKind},
+    feature::Feature,
     ids::CommandId,
     limits::{MAX_OUTPUT_BYTES, MAX_REASON_BYTES},
     model::CommandState,
@@ -58,8 +59,10 @@ pub(super) fn cancel(state: &mut FleetState, context: &mut Context<'_>, id: &str
 /// Expires a node's open repair commands, which would otherwise kill the node's jobs once it is
 /// back in service. Does nothing at feature level 0.
 pub(super) fn cancel_repairs(state: &mut FleetState, context: &mut Context<'_>, node_id: &str) {
-    let open =
-        state.commands.open(node_id).filter(|one| state.level() > 0 && one.repair().is_some());
+    let open = state
+        .commands
+        .open(node_id)
+        .filter(|one| state.supports(Feature::Repairs) && one.repair().is_some());
     let ids: Vec<CommandId> = open.map(|command| command.id.clone()).collect();
     let reason = wording!(state.level(), repair_cancelled());
     for id in ids {

@@ -6,6 +6,7 @@ use navarch_proto::{
 use super::shared;
 use crate::{
     event::{Context, EventKind},
+    feature::Feature,
     model::{SchedulingState, SchedulingStep},
     outcome::Refusal,
     state::FleetState,
@@ -21,7 +22,9 @@ pub(super) fn apply(
     let node = shared::node(state, &proposal.node_id)?;
     let next = match node.administrative {
         // From feature level 1 on, cordoning a draining node cancels the drain.
-        SchedulingState::Draining(_) if state.level() >= 1 => SchedulingState::Cordoned,
+        SchedulingState::Draining(_) if state.supports(Feature::CordonEndsDrain) => {
+            SchedulingState::Cordoned
+        }
         _ => shared::next_administrative(&node, SchedulingStep::Cordon, state.level())?,
     };
     let command = shared::completed_command(

@@ -7,7 +7,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{CommandId, InstanceId, NodeId, PoolName},
     limits::{MAX_EXPIRED, RETAIN_COMMANDS_MS},
-    model::{BreakerKey, Liveness, Node, Offering, PoolMetrics},
+    model::{BreakerKey, Node, Offering, PoolMetrics},
     state::FleetState,
     wording::wording,
 };
@@ -64,19 +64,10 @@ fn drop_instances(state: &mut FleetState, context: &mut Context<'_>, limit: usiz
     due.len()
 }
 
-/// From level 1 on, drops standalone nodes that have been lost for longer than
-/// `retain_terminated_ms`. A node that returns registers as new.
+/// Drops standalone nodes that have been lost for longer than `retain_terminated_ms`. A node that
+/// returns registers as new.
 fn drop_lost_nodes(state: &mut FleetState, context: &mut Context<'_>, limit: usize) -> usize {
-    if state.level() == 0 {
-        return 0;
-    }
-    let retain_ms = state.settings.retain_terminated_ms;
-    let is_over = |node: &&Arc<Node>| match &node.liveness {
-        Liveness::Lost(loss) => {
-            node.instance_id.is_none() && loss.at.plus_ms(retain_ms) <= context.now
-        }
-        Liveness::Beating => false,
-    };
+    let is_over = |node: &&Arc<Node>| state.drop_time(node).is_some_and(|at| at <= context.now);
     let due: Vec<NodeId> =
         state.nodes.inactive().filter(is_over).take(limit).map(|node| node.id.clone()).collect();
     for id in &due {

@@ -2,6 +2,7 @@ use navarch_proto::fleet::Accepted;
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::InstanceId,
     model::InstanceState,
     outcome::Refusal,
@@ -28,7 +29,7 @@ pub(super) fn apply(
         .collect();
     // Instances that await registration are marked as adopted, because they were launched before
     // the restore and may be running jobs when their agents register.
-    let adopted = state.level() >= 2;
+    let adopted = state.supports(Feature::Adoption);
     for id in waiting {
         state.instances.update(id.as_str(), |instance| {
             instance.state_since = context.now;
@@ -36,7 +37,7 @@ pub(super) fn apply(
             instance.adopted = adopted;
         });
     }
-    if state.level() >= 2 {
+    if state.supports(Feature::Operations) {
         forget_outdated_cordons(state, adoption.restored_ms);
     }
     Ok(Accepted::default())

@@ -6,6 +6,7 @@ use navarch_proto::fleet::{Accepted, FailInstance, FailureKind};
 use super::{breaker_changes, launch_failures, matching, quarantined_gpus, relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     limits::MAX_REASON_BYTES,
     model::{Backoff, Instance, InstanceState, InstanceStep},
     outcome::Refusal,
@@ -32,7 +33,7 @@ pub(super) fn apply(
     check_safeguards(state, context, &instance, kind)?;
     check_node(state, &instance, kind)?;
     fail(state, context, &instance, kind, after, &proposal.reason);
-    if state.level() == 0 {
+    if !state.supports(Feature::LaunchFailures) {
         shared::release_replaced(state, context, &instance, "its replacement failed");
     }
     match kind {
@@ -154,7 +155,7 @@ pub(super) fn fail(
     });
     // If the failed instance was replacing another, that replacement is canceled. At feature level
     // 0, only a `FailInstance` proposal cancels it.
-    if state.level() > 0 {
+    if state.supports(Feature::LaunchFailures) {
         shared::release_replaced(state, context, instance, "its replacement failed");
     }
 }
@@ -186,7 +187,7 @@ pub(super) fn open_backoff(
         return;
     }
     let after = Backoff::after(before, kind == FailureKind::BadGpu, context.now);
-    let offering = match state.has_operations() {
+    let offering = match state.supports(Feature::Markets) {
         true => key.to_string(),
         false => format!("{} in {:?}", instance.instance_type, &*instance.region),
     };

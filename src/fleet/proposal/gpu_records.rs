@@ -6,6 +6,7 @@ use navarch_proto::api::{DecidingEvent, GpuIncidentKind, HealthEventType};
 
 use crate::{
     event::Context,
+    feature::Feature,
     ids::NodeId,
     limits::MAX_REASON_BYTES,
     model::{CommandState, GpuIncident, Node, NodeCommand, RememberedEvent},
@@ -23,7 +24,7 @@ pub(super) fn record_incident(
     node_id: &str,
     text: &str,
 ) {
-    if state.level() == 0 {
+    if !state.supports(Feature::GpuRecords) {
         return;
     }
     let incident = GpuIncident {
@@ -44,7 +45,7 @@ pub(super) fn record_faults(
     node: &Node,
     reported: &[RememberedEvent],
 ) {
-    if state.level() == 0 || reported.is_empty() {
+    if !state.supports(Feature::GpuRecords) || reported.is_empty() {
         return;
     }
     let history = state.histories.get(node.id.as_str()).cloned();
@@ -87,7 +88,7 @@ pub(super) fn record_repair(
     command: &NodeCommand,
     end: CommandState,
 ) -> Option<(RepairAction, Arc<str>)> {
-    let action = command.repair().filter(|_| state.level() > 0)?;
+    let action = command.repair().filter(|_| state.supports(Feature::GpuRecords))?;
     let node = state.nodes.get(command.node_id.as_str()).cloned()?;
     let kind = match end {
         CommandState::Succeeded => GpuIncidentKind::Repaired,

@@ -2,11 +2,15 @@
 
 use std::sync::Arc;
 
-use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
+use navarch_proto::{
+    api::{NodeMetadata, RegisterNodeRequest},
+    timestamp::to_unix_ms,
+};
 
 use super::matching;
 use crate::{
-    event::Context,
+    event::{Context, EventKind},
+    feature::Feature,
     model::{JoinTerms, Node, POOL_LABEL, Token},
     outcome::Refusal,
     state::FleetState,
@@ -29,7 +33,10 @@ pub(super) fn check(
     if let Some(node) = known {
         let is_retry = node.secrets().any(|hash| *hash == *request.secret_hash);
         // A node whose secret was reset, for example after a disk replacement, may join again.
-        let is_reset = node.secret.is_none() && node.keeps_pool && terms.has(id);
+        let is_reset = match state.supports(Feature::Readmission) {
+            true => state.readmits(&token, node, request),
+            false => node.secret.is_none() && node.keeps_pool && terms.has(id),
+        };
         return if is_retry || is_reset {
             Ok(())
         } else {
@@ -73,6 +80,38 @@ pub(super) fn check(
             "token {name} has several pools; start the agent of {id} with --pool"
         ))),
         Some(_) | None => Ok(()),
+    }
+}
+
+impl FleetState {
+    /// Returns whether a join token may give a known node a new secret, because an operator has
+    /// reset the node. Any other node without a secret uses the shared agent token, and is not
+    /// taken over.
+    #[doc(hidden)]
+    pub fn readmits(&self, token: &Token, node: &Node, request: &RegisterNodeRequest) -> bool {
+        let own = node.pool.as_ref().map(|pool| pool.as_str());
+        let is_in_scope = token.scope.is_all()
+            || (own.is_some_and(|own| token.scope.has(own))
+                && pool(request).is_none_or(|named| token.scope.has(named)));
+        !request.secret_hash.is_empty()
+            && token.join.as_ref().is_some_and(|terms| terms.has(node.id.as_str()))
+            && is_in_scope
+            && self.awaits_readmission(node)
+    }
+
+    /// Returns whether an operator has reset the node, and it has not registered since.
+    #[doc(hidden)]
+    pub fn awaits_readmission(&self, node: &Node) -> bool {
+        node.secret.is_none() && (node.keeps_pool || self.was_reset(node))
+    }
+
+    /// Returns whether the audit log has a reset of the node since its last registration.
+    fn was_reset(&self, node: &Node) -> bool {
+        self.audited_since(0).any(|event| {
+            event.kind == EventKind::NodeSecretReset.as_str()
+                && event.subject.strip_prefix("node/") == Some(node.id.as_str())
+                && event.time.as_ref().map(to_unix_ms) >= Some(node.registered_at.as_ms())
+        })
     }
 }
 

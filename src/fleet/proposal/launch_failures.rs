@@ -7,6 +7,7 @@ use navarch_proto::fleet::{FleetSpec, PoolSpec};
 use super::apply_fleet_spec::find_pool;
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     limits::{MAX_LAUNCH_FAILURES, MAX_REASON_BYTES},
     model::{Instance, LaunchFailures, Node, Pool},
     outcome::Refusal,
@@ -48,7 +49,9 @@ pub(super) fn record_failure(
     let place = instance.launch_place();
     let known = pool.launch_failures.iter().position(|one| one.place == place);
     let before = known.map(|index| &pool.launch_failures[index]);
-    if state.level() == 0 || before.is_some_and(|before| before.last == instance.id) {
+    if !state.supports(Feature::LaunchFailures)
+        || before.is_some_and(|before| before.last == instance.id)
+    {
         return;
     }
     if before.is_none() && has_healthy_peer(state, instance) {
@@ -104,7 +107,9 @@ pub(super) fn check(
     now: LogTime,
 ) -> Result<(), Refusal> {
     match state.launch_hold(pool.name.as_str(), &order.launch_place(), now) {
-        Some(reason) if state.level() > 0 => Err(Refusal::precondition(reason)),
+        Some(reason) if state.supports(Feature::LaunchFailures) => {
+            Err(Refusal::precondition(reason))
+        }
         Some(_) | None => Ok(()),
     }
 }

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::{NodeId, PoolName},
     limits::MAX_REASON_BYTES,
     model::{Instance, InstanceState, InstanceStep, Node, POOL_LABEL, SchedulingState},
@@ -54,7 +55,7 @@ pub(super) fn find(
 /// any provider, because the Go implementation's agent reports `gcp` by default.
 fn machine_of<'a>(state: &'a FleetState, provider: &str, id: &str) -> Option<&'a Arc<Instance>> {
     let named = state.instances.by_ref(provider, id);
-    if state.level() == 0 || named.is_some_and(|one| one.may_have_machine()) {
+    if !state.supports(Feature::ReusedIds) || named.is_some_and(|one| one.may_have_machine()) {
         return named;
     }
     let providers = state.spec.as_deref().map_or(&[][..], |spec| &spec.providers);
@@ -117,7 +118,7 @@ pub(super) fn join(
 /// open no breaker. Does nothing below feature level 2.
 pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     let instance = state.instances.get(id).filter(|one| one.node_id.is_none()).cloned();
-    let Some(instance) = instance.filter(|_| state.level() >= 2) else { return };
+    let Some(instance) = instance.filter(|_| state.supports(Feature::Operations)) else { return };
     let node = instance.provider_ref.as_ref().and_then(|machine| state.nodes.get(machine.as_str()));
     if let Some(node) = node.filter(|node| node.instance_id.is_none() && !node.is_gone()).cloned() {
         link(state, context, &node, &instance);
@@ -155,7 +156,8 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
     context.emit(event);
     // If the agent registers while a restored fleet awaits review, the machine may have been
     // running jobs since the snapshot was taken, so it counts as adopted rather than new.
-    let is_adopted = instance.adopted || (state.level() >= 2 && state.adoption.is_some());
+    let is_adopted =
+        instance.adopted || (state.supports(Feature::Adoption) && state.adoption.is_some());
     state.instances.update(instance.id.as_str(), |instance| {
         instance.adopted = is_adopted;
         instance.enter(InstanceState::Running, context.now);
@@ -192,7 +194,10 @@ fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &
         state.nodes.update(node_id.as_str(), |record| record.awaits_preflight = true);
         return lifecycle::settle(state, context, node_id.as_str());
     }
-    if state.level() == 0 || name.is_empty() || node.administrative != SchedulingState::Active {
+    if !state.supports(Feature::Repairs)
+        || name.is_empty()
+        || node.administrative != SchedulingState::Active
+    {
         return;
     }
     let reason = wording!(state.level(), awaiting_preflight(&name));

@@ -6,6 +6,7 @@ use navarch_proto::api::{DecidingEvent, HealthStatus};
 use super::{launch_failures, lifecycle::reports, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::NodeId,
     model::{Node, Report, verdict_word},
     state::FleetState,
@@ -26,7 +27,7 @@ pub(super) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &Node
         return reports::record_at_registration(state, context, &node, RULE, None);
     }
     let is_known = !state.has_operations() && node.health.is_found_by(RULE);
-    if state.level() == 0 || found == 0 || found >= expected || is_known {
+    if !state.supports(Feature::GpuRecords) || found == 0 || found >= expected || is_known {
         return;
     }
     let reason = format!("{found} of {expected} expected GPUs found");

@@ -5,6 +5,7 @@ use navarch_proto::fleet::{Accepted, ForgetNodeSecret, RenewNodeSecret};
 use super::shared;
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     outcome::Refusal,
     state::FleetState,
     wording::wording,
@@ -17,7 +18,7 @@ pub(super) fn forget(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
-    if node.secret.is_none() {
+    if node.secret.is_none() && !state.supports(Feature::Readmission) {
         return Err(Refusal::precondition(wording!(state.level(), no_node_secret(&node.id))));
     }
     state.nodes.update(node.id.as_str(), |node| {

@@ -11,6 +11,7 @@ use navarch_proto::{
 use super::{fail_instance, gpu_records, missing_gpus};
 use crate::{
     event::Context,
+    feature::Feature,
     ids::NodeId,
     limits::{MAX_GIVEN_UP_GPUS, MAX_REASON_BYTES, RETAIN_GIVEN_UP_GPUS_MS},
     model::{Instance, InstanceState, InstanceStep, Node, Quarantine, QuarantinedGpu},
@@ -30,7 +31,9 @@ pub(super) fn remember(
 ) {
     let node = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str()));
     // A GPU driver failure is no evidence of a hardware fault.
-    let node = node.filter(|node| state.level() < 2 || !node.health.is_only_gpu_driver());
+    let node = node.filter(|node| {
+        !state.supports(Feature::GpuDriverFault) || !node.health.is_only_gpu_driver()
+    });
     let uuids = node.map(|node| uuids(node)).unwrap_or_default();
     quarantine(state, context, instance, uuids, reason);
 }
@@ -49,7 +52,7 @@ pub(super) fn quarantine(
         at: Some(context.now),
         until: context.now.plus_ms(RETAIN_GIVEN_UP_GPUS_MS),
     };
-    let pool = Some(instance.pool.clone()).filter(|_| state.level() > 0);
+    let pool = Some(instance.pool.clone()).filter(|_| state.supports(Feature::GpuRecords));
     let Some(node_id) = &instance.node_id else { return };
     for uuid in uuids {
         if is_shared(state, node_id, &uuid) {
@@ -102,7 +105,7 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
             Some(&event),
         );
     }
-    if state.has_operations() && state.is_observed(&instance) {
+    if state.supports(Feature::ObserveMode) && state.is_observed(&instance) {
         return;
     }
     let kind = FailureKind::BadGpu;
@@ -124,7 +127,7 @@ pub(super) fn quarantined(state: &FleetState, node: &Node, now: LogTime) -> Opti
 /// Returns whether another live node reports the same GPU UUID, which makes the UUID unreliable:
 /// agents may make up UUIDs or report another machine's. Always false at level 0.
 fn is_shared(state: &FleetState, node: &NodeId, uuid: &str) -> bool {
-    state.level() > 0 && state.nodes.is_gpu_shared(node, uuid)
+    state.supports(Feature::GpuRecords) && state.nodes.is_gpu_shared(node, uuid)
 }
 
 /// Removes expired quarantines and returns how many were removed.

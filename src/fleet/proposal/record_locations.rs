@@ -5,6 +5,7 @@ use navarch_proto::{
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     limits::MAX_REFRESHED,
     location::LocationSource,
     model::Node,
@@ -42,7 +43,7 @@ pub(super) fn apply(
 
 /// Updates a node's location from the labels that its agent reported.
 pub(super) fn follow_agent(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
-    if let Some(node) = state.nodes.get(id).filter(|_| state.has_operations()).cloned()
+    if let Some(node) = state.nodes.get(id).filter(|_| state.supports(Feature::Topology)).cloned()
         && let Some(location) = node.location_by_agent()
     {
         relocate(state, context, &node, location);

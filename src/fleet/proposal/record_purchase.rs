@@ -6,6 +6,7 @@ use navarch_proto::fleet::{Accepted, RecordPurchase};
 use super::{matching, record_orphan, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::{ProviderRef, check_text},
     limits::MAX_REASON_BYTES,
     model::{Instance, InstanceState, InstanceStep, OrderedLocation},
@@ -104,11 +105,11 @@ fn record_launch(
     let chosen =
         |actual: &Arc<str>, requested: &Arc<str>| !actual.is_empty() && actual != requested;
     let elsewhere = chosen(&region, &instance.region) || chosen(&zone, &instance.zone);
-    let ordered = (state.level() > 0 && elsewhere).then(|| {
+    let ordered = (state.supports(Feature::LaunchLocations) && elsewhere).then(|| {
         let (region, zone) = (Arc::clone(&instance.region), Arc::clone(&instance.zone));
         Arc::new(OrderedLocation { region, zone })
     });
-    let has_bills = state.level() > 0;
+    let has_bills = state.supports(Feature::Costs);
     let was_gone = instance.provider_ref.is_some() && !instance.may_have_machine();
     let billed_until = was_gone.then_some(instance.state_since);
     state.instances.update(instance.id.as_str(), |record| {

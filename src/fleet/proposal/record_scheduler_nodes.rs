@@ -5,6 +5,7 @@ use navarch_proto::fleet::{Accepted, NotReady, RecordSchedulerNodes};
 use super::lifecycle::{findings, holds};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     model::{Node, SchedulerStatus},
     outcome::Refusal,
     state::FleetState,
@@ -16,6 +17,10 @@ pub(super) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
+    let is_tracked = state.supports(Feature::Serving);
+    for id in proposal.joined.iter().filter(|_| is_tracked) {
+        state.nodes.update(id, |node| node.joined_scheduler = true);
+    }
     for record in &proposal.nodes {
         let Some(node) = state.nodes.get(&record.node_id).cloned() else { continue };
         let status = SchedulerStatus::of_record(record);
@@ -36,7 +41,7 @@ pub(super) fn apply(
             };
             context.emit(Event::new(kind, Subject::Node(node.id.as_str())).reason(&after));
         }
-        if state.has_operations() {
+        if state.supports(Feature::SchedulerReadiness) {
             holds::follow_scheduler(state, context, node.id.as_str());
             follow_readiness(state, context, &node);
         }
@@ -47,30 +52,38 @@ pub(super) fn apply(
 /// Records a change since `before` in whether the node's scheduler can use it.
 fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     let Some(node) = state.nodes.get(before.id.as_str()).cloned() else { return };
-    let not_ready = |node: &Node| node.scheduler.as_ref().and_then(|one| one.not_ready.clone());
     let subject = Subject::Node(node.id.as_str());
-    match (not_ready(before), not_ready(&node)) {
+    match (before.unusable(), node.unusable()) {
         (old, new) if old == new || state.is_leaving(&node) => return,
         (Some(old), Some(new)) if old.reason == new.reason => {}
         (_, Some(new)) => {
             context.emit(Event::new(EventKind::NodeNotReady, subject).reason(&new.reason))
         }
-        (_, None) if state.join_timeout_ms(&node).is_none() => {}
+        (_, None) if !state.belongs_in_scheduler(&node) => {}
         (_, None) => context.emit(Event::new(EventKind::NodeReady, subject)),
     }
     findings::follow_readiness(state, context, &node);
 }
 
 /// Clears a node's scheduler status if it no longer has a scheduler, or only its readiness if it no
-/// longer has to join one. Nothing else would clear the resulting faults and cordons.
+/// longer belongs in one. Nothing else would clear the resulting faults and cordons.
 pub(super) fn forget_unchecked(state: &mut FleetState, context: &mut Context<'_>) {
+    let has_left = |node: &&Arc<Node>| node.joined_scheduler && !state.has_scheduler(node);
+    for id in state.nodes().filter(has_left).map(|node| node.id.clone()).collect::<Vec<_>>() {
+        state.nodes.update(id.as_str(), |node| node.joined_scheduler = false);
+    }
     let is_unchecked = |node: &&Arc<Node>| {
         node.scheduler.as_ref().is_some_and(|status| {
             (status.not_ready.is_some() && state.join_timeout_ms(node).is_none())
-                || (state.has_operations() && !state.has_scheduler(node))
+                || (state.supports(Feature::SchedulerReadiness) && !state.has_scheduler(node))
         })
     };
     for node in state.nodes().filter(is_unchecked).cloned().collect::<Vec<_>>() {
+        if state.belongs_in_scheduler(&node) {
+            // The node is still not serving, but that is no longer a fault.
+            findings::follow_readiness(state, context, &node);
+            continue;
+        }
         let status = node.scheduler.as_ref().filter(|_| state.has_scheduler(&node));
         let status = status.and_then(|status| status.without_readiness());
         state.nodes.update(node.id.as_str(), |node| node.scheduler = status);
@@ -79,17 +92,42 @@ pub(super) fn forget_unchecked(state: &mut FleetState, context: &mut Context<'_>
     }
 }
 
-/// Marks the node of a new machine as not ready until its scheduler reports otherwise.
+/// Marks the node of a new machine as not ready until its scheduler reports otherwise. The node is
+/// expected to join the scheduler if the node that it replaces had.
 pub(super) fn await_join(state: &mut FleetState, context: &Context<'_>, id: &str) {
-    if state.nodes.get(id).is_none_or(|node| state.join_timeout_ms(node).is_none()) {
+    let Some(node) = state.nodes.get(id) else { return };
+    if predecessor(state, node).is_some_and(|old| old.joined_scheduler) {
+        state.nodes.update(id, |node| node.joined_scheduler = true);
+    }
+    let reason = "the workload scheduler has not been polled since the node registered";
+    await_poll(state, context, id, reason, true);
+}
+
+/// Returns the node whose machine the node's machine was launched to replace.
+fn predecessor<'a>(state: &'a FleetState, node: &Node) -> Option<&'a Arc<Node>> {
+    let instance = state.instance_of(node)?;
+    match &instance.replaces {
+        Some(old) => state.node_of_instance(old.as_str()),
+        None => {
+            let (_, old) = state.rollout_successors().find(|(new, _)| **new == instance.id)?;
+            state.node(old.as_str())
+        }
+    }
+}
+
+/// Marks a node that belongs in its scheduler as not ready, until a later poll shows otherwise.
+pub(super) fn await_poll(
+    state: &mut FleetState,
+    context: &Context<'_>,
+    id: &str,
+    reason: &str,
+    is_joining: bool,
+) {
+    if state.nodes.get(id).is_none_or(|node| !state.belongs_in_scheduler(node)) {
         return;
     }
-    let not_ready = Some(NotReady {
-        reason: "the workload scheduler has not been polled since the node registered".to_owned(),
-        since_ms: context.now.as_ms(),
-        is_joining: true,
-        ..NotReady::default()
-    });
+    let (reason, since_ms) = (reason.to_owned(), context.now.as_ms());
+    let not_ready = Some(NotReady { reason, since_ms, is_joining, ..NotReady::default() });
     state.nodes.update(id, |node| {
         let status = node.scheduler.as_deref().cloned().unwrap_or_default();
         node.scheduler = Some(Arc::new(SchedulerStatus { not_ready, ..status }));

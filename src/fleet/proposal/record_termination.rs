@@ -3,6 +3,7 @@ use navarch_proto::fleet::{Accepted, RecordTermination};
 use super::shared;
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     limits::MAX_REASON_BYTES,
     model::InstanceStep,
     outcome::Refusal,
@@ -33,7 +34,7 @@ pub(super) fn apply(
             record.status_message = stored(reason, MAX_REASON_BYTES);
         });
         shared::terminate_node(state, context, &instance, &instance.status_message);
-        if state.level() > 0 {
+        if state.supports(Feature::LaunchLocations) {
             // Terminating a reserved machine frees capacity that no other customer can take, so the
             // capacity backoff is cleared.
             let key = instance.backoff_key();

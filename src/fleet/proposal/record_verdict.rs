@@ -8,6 +8,7 @@ use navarch_proto::{
 use super::{gpu_records, launch_failures, lifecycle, rule_notices, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     limits::MAX_REPORTED_EVENTS,
     model::{Health, Node, RememberedEvent, Report, verdict_word},
     outcome::Refusal,
@@ -97,7 +98,7 @@ fn latch(
         });
         let event = shared::with_status_change(event, state, node);
         let uuid = report.event.map_or("", |event| &event.gpu_uuid);
-        let is_named = latched.is_some() && state.level() > 0;
+        let is_named = latched.is_some() && state.supports(Feature::GpuRecords);
         let event = if is_named { event.change("gpu", "", uuid) } else { event };
         // A repeat of the same verdict emits no event.
         if event.has_changes() {

@@ -8,6 +8,7 @@ use navarch_proto::{
 use super::{gpu_records, join_token, matching, missing_gpus, record_locations, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::{NodeId, NodeNumber, PoolName, Revision, check_text},
     limits::{MAX_GPUS, MAX_ID_BYTES, MAX_LABEL_BYTES, MAX_LABELS},
     location::{NVLINK_LABEL, TOPOLOGY_LABEL},
@@ -78,7 +79,7 @@ pub(super) fn apply(
 /// Resets a terminated node if a new machine with its id was launched, because providers reuse ids.
 /// Its events remain, but its health is cleared. Does nothing at level 0.
 fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -> Arc<Node> {
-    if state.level() == 0 || !node.is_gone() {
+    if !state.supports(Feature::ReusedIds) || !node.is_gone() {
         return node;
     }
     let launched = matching::find(state, request, None)
@@ -94,6 +95,7 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
         spare_since: None,
         spare_before_drain: false,
         scheduler: None,
+        joined_scheduler: false,
         health: Health::default(),
         liveness: Liveness::Beating,
         lifecycle: None,
@@ -241,6 +243,7 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         spare_since: None,
         spare_before_drain: false,
         scheduler: None,
+        joined_scheduler: false,
         health: Health::default(),
         liveness: Liveness::Beating,
         lifecycle: None,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use crate::{
+    feature::Feature,
     launches::repurchases_per_hour,
     model::{Instance, Pool},
     outcome::Refusal,
@@ -17,7 +18,7 @@ use crate::{
 pub(super) fn with_launch(state: &FleetState, pool: &Pool, now: LogTime) -> Result<Pool, Refusal> {
     let choices = pool.choices.saturating_add(1);
     let mut after = Pool { choices, ..pool.clone() };
-    if state.level() == 0 {
+    if !state.supports(Feature::RelaunchLimit) {
         return Ok(after);
     }
     let limit = state
@@ -46,7 +47,10 @@ pub(super) fn with_launch(state: &FleetState, pool: &Pool, now: LogTime) -> Resu
 /// Raises the pool's `grown_to` size to include instances that were adopted or launched at feature
 /// level 0, so that replacing them counts against the hourly relaunch limit.
 pub(super) fn count_known(state: &mut FleetState, name: &str) {
-    let Some(pool) = state.pools.get(name).filter(|_| state.level() > 0) else { return };
+    let Some(pool) = state.pools.get(name).filter(|_| state.supports(Feature::RelaunchLimit))
+    else {
+        return;
+    };
     let size = state.instances.counts(name).size();
     let grown_to = pool.grown_to.max(size.min(state.wanted_size(pool)));
     if grown_to != pool.grown_to {
@@ -57,7 +61,7 @@ pub(super) fn count_known(state: &mut FleetState, name: &str) {
 
 /// Undoes the counting of a failed launch request, so that it uses none of the hourly limit.
 pub(super) fn refund(state: &mut FleetState, order: &Instance) {
-    if state.level() == 0 || order.replaces.is_some() {
+    if !state.supports(Feature::RelaunchLimit) || order.replaces.is_some() {
         return;
     }
     let Some(pool) = state.pools.get(order.pool.as_str()) else { return };
@@ -75,7 +79,10 @@ pub(super) fn shrink(state: &mut FleetState, machine: &Instance) {
     let Some(pool) = state.pools.get(machine.pool.as_str()) else { return };
     let size = state.instances.counts(machine.pool.as_str()).size();
     let grown_to = pool.grown_to.min(state.wanted_size(pool).max(size));
-    if state.level() > 0 && size >= state.wanted_size(pool) && grown_to != pool.grown_to {
+    if state.supports(Feature::RelaunchLimit)
+        && size >= state.wanted_size(pool)
+        && grown_to != pool.grown_to
+    {
         let after = Pool { grown_to, ..(**pool).clone() };
         state.pools.insert(after.name.clone(), Arc::new(after));
     }

@@ -7,7 +7,8 @@ use navarch_proto::fleet::{FleetSpec, NotifierSpec, PoolSpec, ProviderSpec};
 
 use super::apply_fleet_spec::find_pool;
 use crate::{
-    model::Instance, outcome::Refusal, state::FleetState, time::LogTime, wording::wording,
+    feature::Feature, model::Instance, outcome::Refusal, state::FleetState, time::LogTime,
+    wording::wording,
 };
 
 /// Adds the omitted pools and providers that still have machines to `spec`, marked as retiring.
@@ -69,7 +70,7 @@ fn retiring_pool(
     // removes it, because the pool's jobs still run in that workload system.
     let next = spec.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
     let is_replaced = |old: &&NotifierSpec| {
-        state.has_operations()
+        state.supports(Feature::RetiringNotifier)
             && old.is_workload_system()
             && next.is_none_or(|next| next.r#type != old.r#type)
     };
@@ -118,7 +119,7 @@ fn has_recent_machine(state: &FleetState, provider: &str, now: LogTime) -> bool 
             && one.provider_ref.is_some()
             && one.state_since.plus_ms(grace_ms) > now
     };
-    state.level() > 0 && state.instances.iter().any(is_late)
+    state.supports(Feature::ProviderRetirement) && state.instances.iter().any(is_late)
 }
 
 /// Rejects a change of type, URL or project while the provider has machines, because they would

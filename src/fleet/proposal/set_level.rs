@@ -3,7 +3,7 @@ use navarch_proto::fleet::{Accepted, SetLevel};
 use super::{lifecycle, relaunches};
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    lifecycle::LIFECYCLE_LEVEL,
+    feature::Feature,
     outcome::Refusal,
     state::FleetState,
     wording::wording,
@@ -28,8 +28,10 @@ pub(super) fn apply(
         .change("level", state.level, level);
     context.emit(event);
     state.level = level;
-    if level == 1 {
+    if level == Feature::AuditLog.level() {
         state.audit.begin(&state.journal);
+    }
+    if level == Feature::RelaunchLimit.level() {
         let pools: Vec<_> = state.pools.keys().cloned().collect();
         for pool in pools {
             relaunches::count_known(state, pool.as_str());
@@ -38,7 +40,7 @@ pub(super) fn apply(
     if let Some(adoption) = state.adoption {
         state.restored_ms = adoption.restored_ms;
     }
-    if level == LIFECYCLE_LEVEL {
+    if level == Feature::Operations.level() {
         lifecycle::convert::convert(state, context);
     }
     Ok(Accepted::default())

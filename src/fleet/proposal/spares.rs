@@ -8,6 +8,7 @@ use navarch_proto::fleet::{Accepted, ActivateSpare, ReserveSpare};
 use super::{lifecycle, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     ids::PoolName,
     model::{Instance, InstanceState, Node, SchedulingState},
     outcome::Refusal,
@@ -41,9 +42,7 @@ pub(super) fn reserve_if_surplus(
     };
     let running = state.instance_of(&node).filter(|one| one.state == InstanceState::Running);
     let pool = running.and_then(|instance| state.pool(instance.pool.as_str()));
-    let Some(pool) = pool.filter(|pool| {
-        state.spares_to_reserve(pool) > 0 && state.may_become_spare(pool.name.as_str())(&node)
-    }) else {
+    let Some(pool) = pool.filter(|pool| state.should_become_spare(pool, &node)) else {
         return false;
     };
     let reason = format!("reserved as a spare of pool {}", pool.name);
@@ -153,7 +152,7 @@ fn move_instance(
     state.instances.insert(Instance {
         pool: pool.clone(),
         rented_at: Some(now),
-        launched_with: state.settings_of(instance).filter(|_| state.has_operations()),
+        launched_with: state.settings_of(instance).filter(|_| state.supports(Feature::Drift)),
         revision: instance.revision.next(),
         ..Instance::clone(instance)
     });

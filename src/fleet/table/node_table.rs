@@ -4,6 +4,7 @@ use imbl::{OrdMap, OrdSet};
 
 use super::{GpuHolders, Index};
 use crate::{
+    feature::Feature,
     ids::{NodeId, NodeNumber, PoolName},
     model::{LastSeen, Node, Zone},
 };
@@ -18,6 +19,8 @@ pub(crate) struct NodeTable {
     attention: OrdSet<NodeId>,
     /// The nodes that are cordoned or lost, or have a problem or operation. See `Node::is_tracked`.
     tracked: OrdSet<NodeId>,
+    /// The active nodes on which their scheduler starts no jobs. See `Node::is_withheld`.
+    withheld: OrdSet<NodeId>,
     gpu_holders: GpuHolders,
     last_seen: OrdMap<NodeNumber, LastSeen>,
     next_number: u32,
@@ -32,6 +35,7 @@ impl Default for NodeTable {
             zones: OrdMap::new(),
             attention: OrdSet::new(),
             tracked: OrdSet::new(),
+            withheld: OrdSet::new(),
             gpu_holders: GpuHolders::default(),
             last_seen: OrdMap::new(),
             // Node numbers start at 1, so that an unset field never matches a node.
@@ -107,6 +111,10 @@ impl NodeTable {
         self.tracked.iter().filter_map(|id| self.by_id.get(id))
     }
 
+    pub(crate) fn withheld(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.withheld.iter().filter_map(|id| self.by_id.get(id))
+    }
+
     pub(crate) fn next_number(&self) -> u32 {
         self.next_number
     }
@@ -154,6 +162,9 @@ impl NodeTable {
         if node.is_tracked() {
             self.tracked.insert(node.id.clone());
         }
+        if node.is_withheld() {
+            self.withheld.insert(node.id.clone());
+        }
         self.by_id.insert(node.id.clone(), node);
     }
 
@@ -164,7 +175,7 @@ impl NodeTable {
         };
         let pool_before = stored.pool.clone();
         let (attention_before, tracked_before) = (stored.wants_attention(), stored.is_tracked());
-        let zone_before = stored.zone_key();
+        let (zone_before, withheld_before) = (stored.zone_key(), stored.is_withheld());
         let inventory_before = Arc::clone(&stored.inventory);
         let node = Arc::make_mut(stored);
         change(node);
@@ -182,7 +193,8 @@ impl NodeTable {
             }
         }
         let (zone, wants_attention) = (node.zone_key(), node.wants_attention());
-        let (id, is_tracked) = (node.id.clone(), node.is_tracked());
+        let (id, is_tracked, is_withheld) =
+            (node.id.clone(), node.is_tracked(), node.is_withheld());
         if zone != zone_before {
             self.leave_zone(&zone_before);
             self.enter_zone(zone);
@@ -190,6 +202,7 @@ impl NodeTable {
         for (index, before, after) in [
             (&mut self.attention, attention_before, wants_attention),
             (&mut self.tracked, tracked_before, is_tracked),
+            (&mut self.withheld, withheld_before, is_withheld),
         ] {
             match (before, after) {
                 (false, true) => drop(index.insert(id.clone())),
@@ -208,6 +221,7 @@ impl NodeTable {
         self.last_seen.remove(&node.number);
         self.attention.remove(&node.id);
         self.tracked.remove(&node.id);
+        self.withheld.remove(&node.id);
         self.leave_zone(&node.zone_key());
         if let Some(pool) = &node.pool {
             self.by_pool.remove(pool, &node.id);
@@ -228,7 +242,9 @@ impl NodeTable {
     pub(crate) fn record_heartbeat(&mut self, number: NodeNumber, seen: LastSeen, level: u32) {
         if let Some(known) = self.last_seen.get_mut(&number) {
             if known.at <= seen.at {
-                let utilization = seen.utilization.or(known.utilization.filter(|_| level < 2));
+                let utilization = seen
+                    .utilization
+                    .or(known.utilization.filter(|_| !Feature::UnknownUtilization.is_in(level)));
                 *known = LastSeen { utilization, ..seen };
             }
         } else if self.by_number.contains_key(&number) {

@@ -64,7 +64,10 @@ impl Fixture {
     /// Creates a fixture whose backup command runs `script` in a shell, with the file's path as
     /// `$0`. An empty script configures no command.
     fn new(script: &str) -> Self {
-        let group = TestGroup::new();
+        Self::of(TestGroup::new(), script)
+    }
+
+    fn of(group: TestGroup, script: &str) -> Self {
         let (store, session) = group.leading(1);
         let leader =
             LeaderSession::new(session, store.clone(), Duration::from_millis(300)).of(NAME);
@@ -146,13 +149,18 @@ fn backup_is_planned_once_per_interval_and_respects_retry_delay() {
 async fn each_backup_interval_produces_one_readable_backup() {
     let fixture = Fixture::new("");
     let mut backups = fixture.session();
+    let before = fixture.fleet().hash();
     let first = fixture.pass(&mut backups).await;
-    assert_eq!((first.steps, first.last_error.as_str()), (1, ""));
+    assert_eq!(
+        (first.steps, first.last_error.as_str()),
+        (2, ""),
+        "one step saves, and one records"
+    );
     // The test clock starts at 22:13:20.
     assert_eq!(fixture.files(), ["navarch-20231114T221320Z-r1-cluster1.snapshot"]);
     let last = fixture.parts.outcomes.last().unwrap();
     let (saved, fleet) = crate::read_saved(last.path.as_ref()).unwrap();
-    assert_eq!(fleet.hash(), fixture.fleet().hash());
+    assert_eq!(fleet.hash(), before);
     assert_eq!((saved.info().last_index, saved.info().bytes), (last.log_index, last.bytes));
     assert_eq!(last.slot_ms, last.taken_ms - 800_000);
     for (minutes, count) in [(46, 1), (1, 2), (59, 2), (1, 3)] {
@@ -170,7 +178,7 @@ async fn each_backup_interval_produces_one_readable_backup() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn backups_are_recorded_in_raft_log_from_feature_level_1() {
-    let fixture = Fixture::new("");
+    let fixture = Fixture::of(TestGroup::at_level(0), "");
     let mut backups = fixture.session();
     assert_eq!(fixture.pass(&mut backups).await.steps, 1);
     assert_eq!(fixture.fleet().last_backup(), None);
@@ -210,7 +218,7 @@ async fn failed_backup_is_reported_and_retried_with_backoff() {
         fixture.group.advance(pause).await;
     }
     fs::rename(&away, fixture.directory()).unwrap();
-    assert_eq!(fixture.pass(&mut backups).await.steps, 1);
+    assert_eq!(fixture.pass(&mut backups).await.steps, 2);
     assert_eq!(fixture.parts.outcomes.failing(), None);
     assert_eq!(fixture.parts.outcomes.counts(), (1, 3));
 }
@@ -233,7 +241,7 @@ async fn failed_or_hung_export_does_not_block_later_backups() {
     assert!(report.last_error.contains("check that the disk is responding"), "{report:?}");
     fixture.group.advance(20).await;
     // The controller's next run waits for the cancelled writer thread, which leaves no file behind.
-    assert_eq!(fixture.pass(&mut backups).await.steps, 1);
+    assert_eq!(fixture.pass(&mut backups).await.steps, 2);
     assert_eq!(fixture.files().len(), 1, "{:?}", fixture.files());
 }
 
@@ -251,14 +259,14 @@ async fn failed_backup_command_is_retried_with_same_file() {
     assert_eq!(fixture.pass(&mut backups).await.failed, 1);
     fs::write(fixture.root.path().join("up"), "").unwrap();
     fixture.group.advance(10).await;
-    assert_eq!(fixture.pass(&mut backups).await.steps, 1);
+    assert_eq!(fixture.pass(&mut backups).await.steps, 2);
     let [file] = &fixture.files()[..] else { panic!("{:?}", fixture.files()) };
     let asked = fs::read_to_string(fixture.root.path().join("asked")).unwrap();
     let path = fixture.directory().join(file);
     assert_eq!(asked, format!("{}\n", path.display()).repeat(3));
     // The next hourly backup is saved to a new file.
     fixture.group.advance(3_600).await;
-    assert_eq!(fixture.pass(&mut backups).await.steps, 1);
+    assert_eq!(fixture.pass(&mut backups).await.steps, 2);
     assert_eq!(fixture.files().len(), 2);
 }
 

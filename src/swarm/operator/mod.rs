@@ -148,11 +148,11 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Raises the feature level. The invariant checks then ignore faults that the previous level
+    /// Raises the feature level. The invariant checks then ignore faults that level 1
     /// did not store, and repair attempts that it counted as failed.
     fn raise_level(&mut self) -> Result<(), SwarmError> {
         let (fleet, now) = (self.plane.fleet(), self.world.now);
-        for machine in &mut self.world.machines {
+        for machine in self.world.machines.iter_mut().filter(|_| !fleet.has_operations()) {
             machine.has_final_notice = !machine.notices.is_empty() && !machine.has_live_agent(now);
             machine.attempts_not_run = 0;
             // Feature level 1 keeps only the first fault that each health rule matches.

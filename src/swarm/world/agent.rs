@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{AWAIT_IDLE, CommandState, LogTime, NodeCommand};
+use navarch_fleet::{AWAIT_IDLE, CommandState, Feature, LogTime, NodeCommand};
 use navarch_health::HealthEvaluator;
 use navarch_proto::{
     api::CommandResult,
@@ -152,7 +152,7 @@ impl AgentLink<'_> {
             result: result.into(),
             output: String::new(),
             error: error.to_owned(),
-            could_not_run: is_marked && self.plane.fleet().level() >= 2,
+            could_not_run: is_marked && self.plane.fleet().supports(Feature::CouldNotRun),
         };
         self.propose(machine, Kind::AcknowledgeCommand(acknowledge));
     }

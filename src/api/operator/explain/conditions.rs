@@ -57,10 +57,13 @@ fn held_by(conditions: &[NodeHold]) -> Option<String> {
 /// Describes a node that its workload scheduler cannot use, when no stored fault covers the
 /// problem.
 pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
-    let (not_ready, timeout_ms) = fleet.not_ready(node).zip(fleet.join_timeout_ms(node))?;
+    let (not_ready, timeout_ms) = (node.unusable()?, fleet.join_timeout_ms(node));
     let since = LogTime::from_ms(not_ready.since_ms);
-    let due = since.plus_ms(timeout_ms);
+    let due = since.plus_ms(timeout_ms.unwrap_or_default());
     let outlook = match not_ready.verdict() {
+        _ if timeout_ms.is_none() => {
+            "Navarch does not repair or replace it for that; `navarch node repair` does".to_owned()
+        }
         Verdict::FailedLaunch => "the launch has failed".to_owned(),
         Verdict::Fault => "the node has a fault".to_owned(),
         Verdict::Unspecified if node.maintenance_since().is_some() => {

@@ -2,8 +2,7 @@ use navarch_fleet::OperationId;
 use navarch_proto::{
     api::{HealthStatus, RegisterNodeRequest},
     fleet::{
-        CordonNode, CreateOperation, RecordVerdict, RegisterNode, SetLevel, UncordonNode,
-        proposal::Kind,
+        CordonNode, CreateOperation, RecordVerdict, RegisterNode, UncordonNode, proposal::Kind,
     },
 };
 use navarch_store::{
@@ -13,12 +12,9 @@ use navarch_store::{
 
 use super::*;
 
-/// Returns a fleet at feature level 2 with the standalone node `n`.
+/// Returns a fleet with the standalone node `n`.
 fn fleet() -> FleetStore {
     let (store, _) = TestGroup::new().leading(1);
-    for level in [1, 2] {
-        accept(&store, Kind::SetLevel(SetLevel { level }));
-    }
     let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
     accept(
         &store,

@@ -280,26 +280,34 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn node_explanation_still_shows_unhealthy_status_after_a_healthy_report() {
-        let group = TestGroup::new();
-        let (store, _) = group.leading(1);
-        let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();
-        let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
-        accept(Kind::RegisterNode(RegisterNode { request: Some(request), ..Default::default() }));
-        for (events, rule) in [(HealthStatus::Unhealthy, "fatal-xid"), (HealthStatus::Healthy, "")]
-        {
-            accept(Kind::RecordVerdict(RecordVerdict {
-                node_id: "n".to_owned(),
-                verdict: events.into(),
-                events: events.into(),
-                rule: rule.to_owned(),
-                node_incarnation: 1,
-                ..RecordVerdict::default()
+        let advice = "; the node remains unhealthy until an operator";
+        for (level, advice) in [(1, advice), (navarch_fleet::HIGHEST_LEVEL, "")] {
+            let group = TestGroup::at_level(level);
+            let (store, _) = group.leading(1);
+            let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();
+            let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+            accept(Kind::RegisterNode(RegisterNode {
+                request: Some(request),
+                ..Default::default()
             }));
+            for (events, rule) in
+                [(HealthStatus::Unhealthy, "fatal-xid"), (HealthStatus::Healthy, "")]
+            {
+                accept(Kind::RecordVerdict(RecordVerdict {
+                    node_id: "n".to_owned(),
+                    verdict: events.into(),
+                    events: events.into(),
+                    rule: rule.to_owned(),
+                    node_incarnation: 1,
+                    ..RecordVerdict::default()
+                }));
+            }
+            let now = store.log_time();
+            let explained = explain(&store.view().fleet, "n", now).unwrap();
+            let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
+            let expected =
+                format!("healthy in its latest report, but marked unhealthy by fatal-xid{advice}");
+            assert!(health.text.starts_with(&expected), "{}", health.text);
         }
-        let now = store.log_time();
-        let explained = explain(&store.view().fleet, "n", now).unwrap();
-        let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
-        let expected = "healthy in its latest report, but marked unhealthy by fatal-xid; the node remains unhealthy until an operator";
-        assert!(health.text.starts_with(expected), "{}", health.text);
     }
 }

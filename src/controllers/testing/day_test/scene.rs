@@ -123,6 +123,7 @@ impl Scene {
         }
         let scene = Self { group, replicas, behavior, stop };
         scene.elect(Some(1)).await;
+        assert_eq!(scene.replicas[0].store.view().fleet.level(), navarch_fleet::HIGHEST_LEVEL);
         scene.apply_spec(spec);
         scene
     }

@@ -13,8 +13,9 @@ use navarch_proto::fleet::Witness;
 
 pub(crate) use self::usage::PER_HOUR_PERCENT;
 use self::usage::Usage;
-use super::{Cause, LIFECYCLE_LEVEL, Operation, Rollout, RolloutId, RolloutLoad, Step};
+use super::{Cause, Operation, Rollout, RolloutId, RolloutLoad, Step};
 use crate::{
+    feature::Feature,
     ids::PoolName,
     model::{Instance, InstanceState, Node},
     state::FleetState,
@@ -167,7 +168,7 @@ impl Gate<'_> {
     ///
     /// Fails with the rule that denies the termination.
     pub fn check_instance(&self, instance: &Instance, by_operator: bool) -> Result<Permit, Denial> {
-        if self.fleet.level() < LIFECYCLE_LEVEL || !instance.is_live() {
+        if !self.fleet.supports(Feature::Operations) || !instance.is_live() {
             return Ok(Permit(()));
         }
         rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
@@ -194,7 +195,7 @@ impl Gate<'_> {
                 Err(Denial { rule: GateRule::Needed, reason, until: None })
             }
             // The node is treated as idle, because its jobs were checked when the step started.
-            Some(node) if step != Step::Terminate && self.fleet.level() >= LIFECYCLE_LEVEL => {
+            Some(node) if step != Step::Terminate && self.fleet.supports(Feature::Operations) => {
                 self.check(node, step, Witness::Idle)
             }
             _ => Ok(Permit(())),

@@ -4,6 +4,7 @@ use navarch_proto::fleet::Witness;
 
 use super::{Denial, Gate, GateRule, Planned, Request, rules};
 use crate::{
+    feature::Feature,
     lifecycle::{MemberState, Operation, Rollout, RolloutLoad, RolloutState, Step},
     model::Node,
     state::FleetState,
@@ -41,7 +42,7 @@ impl Gate<'_> {
 
     /// Returns the unavailable nodes and machines that count against a rollout's `max_unavailable`.
     pub(super) fn load_of(&mut self, rollout: &Rollout) -> &mut RolloutLoad {
-        self.loads.entry(rollout.id).or_insert_with(|| self.fleet.rollout_load(rollout))
+        self.loads.entry(rollout.id).or_insert_with(|| self.fleet.enforced_load(rollout))
     }
 
     /// Counts a node that a rollout is about to drain against the rollout's `max_unavailable`.
@@ -72,12 +73,21 @@ impl Request<'_> {
             let reason = format!("rollout {id} is {}", rollout.state);
             return (!self.operation.has_acted()).then_some(reason);
         }
+        // Work on a node that its scheduler has long been unable to use takes nothing more out of
+        // service.
+        let wait_ms = self.fleet.scheduler_wait_ms(self.node);
+        let is_useless = self.fleet.supports(Feature::Serving)
+            && self
+                .node
+                .unusable()
+                .is_some_and(|one| one.since_ms.saturating_add(wait_ms) <= self.now.as_ms());
         let Some(ahead) = ahead else {
             // `max_unavailable` is checked again before the drain, because other nodes may have
             // failed meanwhile. Spares are exempt, because they are already out of service.
             let takes_out = self.step == Step::Drain
                 && !self.operation.holds_node()
-                && self.node.spare_since.is_none();
+                && self.node.spare_since.is_none()
+                && !is_useless;
             return (takes_out && load.total() - load.waiting >= limit).then(at_limit);
         };
         match rollout.spec.max_surge {
@@ -85,6 +95,7 @@ impl Request<'_> {
                 Some("waiting for the rollout's first node (the canary) to be verified".to_owned())
             }
             Some(surge @ 1..) if ahead >= surge as usize => Some(format!("max-surge is {surge}")),
+            _ if is_useless => (load.in_progress >= limit).then(at_limit),
             _ => (load.total() >= limit).then(at_limit),
         }
     }

@@ -34,7 +34,7 @@ impl Usage {
     pub(super) fn of(fleet: &FleetState, pool: &Pool, now: LogTime) -> Self {
         let (name, wanted) = (pool.name.as_str(), fleet.wanted_size(pool));
         // Machines that the cost budget forbids would otherwise block repairs until the month ends.
-        let is_held = pool.grown_to < wanted && fleet.is_held_by_recorded_cost(name, now);
+        let is_held = pool.grown_to < wanted && fleet.is_held_by_applied_cost(name, now);
         let target = if is_held { pool.grown_to } else { wanted };
         let (spec, counts) = (fleet.pool_spec(name), fleet.pool_counts(name));
         let is_member =

@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use super::{Member, Rollout};
 use crate::{
+    feature::Feature,
     ids::{NodeId, PoolName},
     lifecycle::Step,
     model::{Instance, InstanceState, Node},
@@ -16,7 +17,7 @@ pub struct RolloutLoad {
     pub in_progress: usize,
     /// How many of the nodes in progress are still in service, because their drain has not started.
     pub waiting: usize,
-    /// The nodes that are out of service for reasons other than a rollout, except spares.
+    /// The nodes that are out of service for reasons other than a rollout, except working spares.
     pub others: Vec<NodeId>,
     /// The machines that were removed outside a rollout and have no running replacement.
     pub missing: usize,
@@ -44,10 +45,10 @@ impl RolloutLoad {
 }
 
 impl Node {
-    /// Returns whether the node takes no work for a reason other than being a spare.
+    /// Returns whether the node is unhealthy, or is cordoned other than as a spare.
     pub fn is_out_of_service(&self) -> bool {
-        let is_held = self.scheduler.as_ref().is_some_and(|one| !one.cordoned_by_others.is_empty());
-        !self.is_gone() && self.spare_since.is_none() && (self.wants_attention() || is_held)
+        let is_held = self.wants_attention() || self.is_cordoned_by_others();
+        !self.is_gone() && self.spare_since.is_none() && is_held
     }
 }
 
@@ -55,9 +56,18 @@ impl FleetState {
     /// Counts what is unavailable in the rollout's pools. Nodes without a pool count only if they
     /// are part of the rollout.
     pub fn rollout_load(&self, rollout: &Rollout) -> RolloutLoad {
+        self.count_load(rollout, true)
+    }
+
+    /// Returns the load that the state machine enforces at the group's feature level.
+    pub(crate) fn enforced_load(&self, rollout: &Rollout) -> RolloutLoad {
+        self.count_load(rollout, self.supports(Feature::Serving))
+    }
+
+    fn count_load(&self, rollout: &Rollout, counts_unusable: bool) -> RolloutLoad {
         let mut load = RolloutLoad::default();
         for pool in rollout.pools() {
-            self.add_load(rollout, pool, &mut load);
+            self.add_load(rollout, pool, counts_unusable, &mut load);
         }
         load
     }
@@ -76,7 +86,13 @@ impl FleetState {
         self.node(id.as_str()).is_none_or(|node| self.is_leaving(node))
     }
 
-    fn add_load(&self, rollout: &Rollout, pool: Option<&PoolName>, load: &mut RolloutLoad) {
+    fn add_load(
+        &self,
+        rollout: &Rollout,
+        pool: Option<&PoolName>,
+        counts_unusable: bool,
+        load: &mut RolloutLoad,
+    ) {
         let counts = |id: &NodeId| pool.is_some() || rollout.member(id.as_str()).is_some();
         // Nodes and missing machines counted as in progress must not also count as unavailable.
         let (mut counted, mut counted_missing) = (BTreeSet::new(), 0);
@@ -107,10 +123,14 @@ impl FleetState {
         }
         // The nodes of an unreachable rack stay active, because its breaker is open.
         let silent = self.domain_trips().flat_map(|trip| &trip.unreachable);
-        for node in silent.filter_map(|id| self.node(id.as_str())) {
-            let is_active =
-                !node.is_gone() && node.spare_since.is_none() && !node.is_out_of_service();
-            if is_active
+        let silent = silent.filter_map(|id| self.node(id.as_str()));
+        let silent = silent.filter(|node| node.spare_since.is_none());
+        // A broken node may have become a spare, so spares count if the scheduler cannot use them.
+        let unusable = self.nodes.withheld().chain(self.inactive_nodes());
+        let unusable = unusable.filter(|node| counts_unusable && node.unusable().is_some());
+        for node in silent.chain(unusable) {
+            if !node.is_gone()
+                && !node.is_out_of_service()
                 && node.pool.as_ref() == pool
                 && counts(&node.id)
                 && counted.insert(&node.id)

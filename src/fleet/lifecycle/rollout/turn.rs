@@ -2,6 +2,7 @@ use navarch_proto::{api::HealthStatus, fleet::FailureKind};
 
 use super::{Member, MemberState, Rollout};
 use crate::{
+    feature::Feature,
     ids::NodeId,
     lifecycle::{Cause, Need, OperationState, Step},
     model::{InstanceState, Node},
@@ -169,8 +170,11 @@ impl FleetState {
         let has_report = node.health.verdict != HealthStatus::Unknown
             || self.settings.enabled_health_checks.is_empty();
         let is_in_doubt = node.conditions().iter().any(|one| one.may_be_fault());
-        let is_ready = !node.awaits_preflight && self.not_ready(node).is_none();
-        (has_report && !is_in_doubt && is_ready && !node.is_lost())
+        let is_serving = match self.supports(Feature::Serving) {
+            true => self.is_serving(node),
+            false => self.not_ready(node).is_none() && !node.is_lost(),
+        };
+        (has_report && !is_in_doubt && is_serving && !node.awaits_preflight)
             .then(|| Ok(format!("replaced by instance {}", instance.id)))
     }
 

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{
     event::Context,
-    lifecycle::{Condition, ConditionClass, ConditionSource},
+    feature::Feature,
+    lifecycle::{Condition, ConditionClass, ConditionSource, Operation},
     model::Node,
     outcome::Refusal,
     proposal::shared,
@@ -35,7 +36,11 @@ pub(in crate::proposal) fn follow_readiness(
     let (id, now) = (node.id.as_str(), context.now);
     let fault = state.not_ready(node).filter(|one| one.verdict() == Verdict::Fault).map(|one| {
         let finding = finding(SCHEDULER_RULE, &one.reason, None, now);
-        Condition::new(ConditionSource::Scheduler, ConditionClass::Fault, finding)
+        // A rollout that caused the fault may try again, instead of a repair.
+        let in_maintenance = state.supports(Feature::Serving)
+            && node.operation().is_some_and(Operation::explains_outage);
+        let fault = Condition::new(ConditionSource::Scheduler, ConditionClass::Fault, finding);
+        Condition { in_maintenance, ..fault }
     });
     edit(state, id, |lifecycle| match fault {
         Some(fault) => merge(lifecycle, fault),

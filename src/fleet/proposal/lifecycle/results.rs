@@ -7,13 +7,14 @@ use navarch_proto::api::GpuIncidentKind;
 use super::{edit, edit_operation, operations::event};
 use crate::{
     event::{Context, EventKind},
+    feature::Feature,
     lifecycle::{
         Cause, Condition, ConditionClass, ConditionSource, FinishedStep, Lifecycle, Operation,
         OperationState, Step, StepResult,
     },
     limits::{MAX_FINISHED_STEPS, MAX_REASON_BYTES},
     model::{CommandState, Node, NodeCommand},
-    proposal::gpu_records,
+    proposal::{gpu_records, record_scheduler_nodes},
     repairs::{RepairAction, gpu_of},
     state::FleetState,
     text::stored,
@@ -174,6 +175,25 @@ pub(super) fn conclude(
     if (step, result) == (Step::Preflight, StepResult::Succeeded) {
         state.nodes.update(id, |record| record.awaits_preflight = false);
     }
+    let next = state.nodes.get(id).and_then(|node| node.operation()?.step());
+    if next == Some(Step::Verify) && state.supports(Feature::Serving) {
+        await_scheduler(state, context, node, operation.cause);
+    }
+}
+
+/// Discards what the scheduler reported about a node before its machine was changed, so that the
+/// verification relies on a later poll.
+fn await_scheduler(state: &mut FleetState, context: &Context<'_>, node: &Node, cause: Cause) {
+    // An automatic repair keeps a scheduler fault, which records the repairs that did not help.
+    if node.unusable_for_good().is_some() && !matches!(cause, Cause::Planned | Cause::Operator) {
+        return;
+    }
+    let id = node.id.as_str();
+    let reason = "the workload scheduler has not been polled since the machine was changed";
+    record_scheduler_nodes::await_poll(state, context, id, reason, false);
+    edit(state, id, |lifecycle| {
+        lifecycle.conditions.retain(|one| one.source != ConditionSource::Scheduler);
+    });
 }
 
 /// Records a repair's result on the node, so that a failed repair leads to a stronger one.
