@@ -4,14 +4,12 @@
 //! join the scheduler, which are repaired or replaced if they do not, and for the nodes that have
 //! joined it before, which only stop counting as [serving](FleetState::is_serving).
 
+use std::sync::Arc;
+
 use navarch_proto::fleet::{NotReady, PoolSpec, not_ready::Verdict};
 
 use crate::{
-    feature::Feature,
-    ids::{InstanceId, NodeId},
-    level::needs_demand,
-    lifecycle::Step,
-    model::Node,
+    feature::Feature, ids::PoolName, level::needs_demand, lifecycle::Step, model::Node,
     state::FleetState,
 };
 
@@ -103,12 +101,31 @@ impl FleetState {
         self.join_timeout_ms(node).is_some() || (node.joined_scheduler && self.has_scheduler(node))
     }
 
-    /// Returns the instances that rollouts in progress have launched, each with the node that it
-    /// replaces. An instance that was launched after that node's termination does not name it.
+    /// Returns the nodes whose place the node may have taken: the one that its instance was launched
+    /// to replace, and those that a rollout is replacing in its pool. A rollout without a surge
+    /// leaves the launches to the pool, so they name no predecessor.
     #[doc(hidden)]
-    pub fn rollout_successors(&self) -> impl Iterator<Item = (&InstanceId, &NodeId)> {
-        let all = self.rollouts().filter(|one| one.is_at_work() && one.goal() == Step::Terminate);
-        let members = all.flat_map(|rollout| rollout.members());
-        members.filter_map(|(id, member)| Some((member.successor.as_ref()?, id)))
+    pub fn predecessors<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a Arc<Node>> {
+        let instance = self.instance_of(node);
+        let named = instance.and_then(|one| self.node_of_instance(one.replaces.as_ref()?.as_str()));
+        let rollouts = self.rollouts().filter(move |rollout| {
+            rollout.is_at_work()
+                && rollout.goal() == Step::Terminate
+                && instance.is_some_and(|one| {
+                    rollout.created_at <= one.created_at && rollout.has_pool(one.pool.as_str())
+                })
+        });
+        let members = rollouts.flat_map(|rollout| rollout.members());
+        let members = members.filter(|(_, member)| member.pool == node.pool);
+        named.into_iter().chain(members.filter_map(|(id, _)| self.node(id.as_str())))
+    }
+
+    /// Returns whether a pool has a new machine that has not joined its scheduler yet.
+    pub(crate) fn has_joining_node(&self, pool: &PoolName) -> bool {
+        self.nodes.withheld().chain(self.inactive_nodes()).any(|node| {
+            node.pool.as_ref() == Some(pool)
+                && !self.is_leaving(node)
+                && node.unusable().is_some_and(|one| one.is_joining)
+        })
     }
 }

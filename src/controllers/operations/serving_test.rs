@@ -6,8 +6,8 @@ use navarch_fleet::{HIGHEST_LEVEL, InstanceState};
 use navarch_proto::{
     api::{NodeStatus, StartRolloutRequest},
     fleet::{
-        CreateOperation, NotifierSpec, PoolSpec, RecordTermination, SlurmSpec, Workload,
-        change_rollout::Change, proposal::Kind,
+        CreateOperation, NotifierSpec, PoolSpec, RecordTermination, SlurmSpec, TerminateInstance,
+        Workload, change_rollout::Change, proposal::Kind,
     },
 };
 
@@ -322,4 +322,27 @@ async fn broken_node_still_counts_against_max_unavailable_after_it_has_become_a_
         }
     }
     assert_eq!(rebooted, 1);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn resumed_rollout_does_not_accept_the_next_machine_that_never_joins_the_scheduler() {
+    let mut cluster = Cluster::new(HIGHEST_LEVEL, false, |_| {}).await;
+    let replace = StartRolloutRequest { max_surge: "0".to_owned(), ..request("replace", 1) };
+    cluster.fleet.start(replace).await.unwrap();
+    for (old, new, seconds) in [("i1", "i6", 30), ("i6", "i7", JOIN_TIMEOUT + 60)] {
+        cluster.run(seconds).await;
+        if cluster.fleet.world.instance(old).state == InstanceState::Failed {
+            let end = TerminateInstance { instance_id: old.to_owned(), ..Default::default() };
+            cluster.fleet.world.accept(Kind::TerminateInstance(end));
+        }
+        let ended = RecordTermination { instance_id: old.to_owned(), ..Default::default() };
+        cluster.fleet.world.accept(Kind::RecordTermination(ended));
+        cluster.run(600).await;
+        cluster.fleet.world.order(new, "a");
+        cluster.boot().await;
+    }
+    assert_eq!(cluster.fleet.picture(), "paused fpppp");
+    cluster.fleet.change(Change::Resume).await;
+    cluster.run(300).await;
+    assert_eq!((&*cluster.fleet.picture(), cluster.active()), ("running ipppp", 4));
 }

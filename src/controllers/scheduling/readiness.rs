@@ -31,15 +31,11 @@ impl SchedulerView {
         let mut joined: Joined = unrecorded.map(|node| node.id.to_string()).collect();
         // The state machine passes a recorded join on to a replacement by itself.
         if !joined.is_empty() {
-            let replaced = fleet.instances().filter_map(|new| {
-                Some((&new.id, &fleet.node_of_instance(new.replaces.as_ref()?.as_str())?.id))
-            });
-            let heirs: Vec<_> = replaced
-                .chain(fleet.rollout_successors())
-                .filter(|(_, old)| joined.contains(old.as_str()))
-                .filter_map(|(new, _)| fleet.node_of_instance(new.as_str()))
-                .filter(|node| !node.has_joined_scheduler())
-                .collect();
+            let is_known = |node: &Node| joined.contains(node.id.as_str());
+            let others =
+                fleet.nodes().filter(|node| !node.has_joined_scheduler() && !is_known(node));
+            let heirs: Vec<_> =
+                others.filter(|node| fleet.predecessors(node).any(|old| is_known(old))).collect();
             joined.extend(heirs.into_iter().map(|node| node.id.to_string()));
         }
         self.joined = joined;

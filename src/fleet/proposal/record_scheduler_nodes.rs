@@ -96,23 +96,12 @@ pub(super) fn forget_unchecked(state: &mut FleetState, context: &mut Context<'_>
 /// expected to join the scheduler if the node that it replaces had.
 pub(super) fn await_join(state: &mut FleetState, context: &Context<'_>, id: &str) {
     let Some(node) = state.nodes.get(id) else { return };
-    if predecessor(state, node).is_some_and(|old| old.joined_scheduler) {
+    if state.supports(Feature::Serving) && state.predecessors(node).any(|old| old.joined_scheduler)
+    {
         state.nodes.update(id, |node| node.joined_scheduler = true);
     }
     let reason = "the workload scheduler has not been polled since the node registered";
     await_poll(state, context, id, reason, true);
-}
-
-/// Returns the node whose machine the node's machine was launched to replace.
-fn predecessor<'a>(state: &'a FleetState, node: &Node) -> Option<&'a Arc<Node>> {
-    let instance = state.instance_of(node)?;
-    match &instance.replaces {
-        Some(old) => state.node_of_instance(old.as_str()),
-        None => {
-            let (_, old) = state.rollout_successors().find(|(new, _)| **new == instance.id)?;
-            state.node(old.as_str())
-        }
-    }
 }
 
 /// Marks a node that belongs in its scheduler as not ready, until a later poll shows otherwise.

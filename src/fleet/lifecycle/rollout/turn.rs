@@ -155,6 +155,13 @@ impl FleetState {
             }
             FailureKind::Stale => return failed("it did not become ready in time"),
             FailureKind::Preflight => return failed("it did not pass its preflight check"),
+            // The confirmation of a termination replaces the message that had the reason.
+            FailureKind::NotJoined
+                if self.supports(Feature::Serving)
+                    && instance.state == InstanceState::Terminated =>
+            {
+                return failed("it did not join its scheduler; see `navarch events`");
+            }
             FailureKind::NotJoined => {
                 return failed(instance.status_message.trim_start_matches("failed: "));
             }
@@ -203,6 +210,7 @@ impl FleetState {
                 let pool = member.pool.as_ref().and_then(|pool| self.pool(pool.as_str()));
                 let is_full = pool.is_none_or(|pool| {
                     self.pool_counts(pool.name.as_str()).size() >= self.wanted_size(pool)
+                        && !(self.supports(Feature::Serving) && self.has_joining_node(&pool.name))
                 });
                 let message = "the machine was terminated, and its pool needs no replacement";
                 (is_full && self.lacks_successor(member, now))
