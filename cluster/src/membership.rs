@@ -346,7 +346,10 @@ impl Membership {
                 // linearizable read waits for that commit. If the read fails, the membership change
                 // also fails and reports why.
                 let _ = running.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
-                running.raft.change_membership_if(change, keep_removed, [unchanged]).await
+                let changed = running.raft.change_membership_if(change, keep_removed, [unchanged]);
+                let response = changed.await?;
+                await_published(running, response.log_id.index).await;
+                Ok(response)
             };
             tokio::select! {
                 () = context.stop.cancelled() => {}
@@ -394,6 +397,17 @@ impl Membership {
 fn stored(running: &Running) -> Arc<StoredMembership> {
     let metrics = running.raft.server_metrics();
     metrics.borrow_watched().membership_config.clone()
+}
+
+/// Waits until [`stored`] returns the membership at log index `index`, or a later one. Raft answers
+/// a change before it publishes the result, and the caller's next request depends on that result.
+async fn await_published(running: &Running, index: u64) {
+    let mut metrics = running.raft.server_metrics();
+    while index_of(&metrics.borrow_watched().membership_config) < index {
+        if metrics.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// A replica's replication progress, as tracked by the leader.

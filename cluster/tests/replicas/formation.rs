@@ -27,8 +27,16 @@ async fn exactly_one_raft_group_forms_when_replicas_are_killed_during_bootstrap(
             live[victim] = Some(setups[victim].start().await);
         }
         let replicas: Vec<TestReplica> = live.into_iter().flatten().collect();
-        let first = leader(&replicas).await;
-        replicas[first].write("one").await;
+        // The leader's lease may rest on the replica that was just killed, and end before the write.
+        // A client then sends it to the next leader, because `NotLeader` means that nothing was done.
+        within(Duration::from_secs(10), "no leader accepted the write", async || {
+            let live = &replicas[leader(&replicas).await];
+            match live.replica.propose("one".into(), live.default_deadline()).await {
+                Err(navarch_cluster::ProposeError::NotLeader { .. }) => None,
+                written => Some(written.unwrap()),
+            }
+        })
+        .await;
         for replica in &replicas {
             within(Duration::from_secs(5), "a replica did not join the group", async || {
                 replica.replica.status().cluster_id

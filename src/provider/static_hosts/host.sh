@@ -34,6 +34,8 @@ claim() {
     ln "new.$$" claim 2>/dev/null && sync . 2>/dev/null
     rm -f "new.$$"
     if [ "$(owner)" != "$order" ] || [ "$(cat begun 2>/dev/null)" = "$order" ]; then return; fi
+    # Two leaders may send the same request at once. Only one of them can create this file.
+    (set -C && true >"begun.$order") 2>/dev/null || return 0
     printf '%s\n' "$order" >begun
     if [ -z "$user_data" ]; then return; fi
     printf '%s' "$user_data" >start
@@ -71,7 +73,7 @@ fi
 if [ -x stop ]; then ./stop 9>&- || fail "the stop script" $?; fi
 if [ -s wipe ]; then sh ./wipe 9>&- || fail wipe_command $?; fi
 touch claim
-rm -f begun running start stop start.log wipe leaving failed
+rm -f begun begun.* running start stop start.log wipe leaving failed
 mv claim "ended/$1"
 END
     mv "leave.$$" leave
